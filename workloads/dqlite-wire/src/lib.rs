@@ -78,6 +78,8 @@
 //! # }).unwrap();
 //! ```
 
+#![warn(missing_docs)]
+
 #[cfg(feature = "client")]
 pub mod client;
 pub mod outcome;
