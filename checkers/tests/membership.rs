@@ -8,10 +8,15 @@ use std::collections::BTreeSet;
 
 use harness_checkers::{
     membership::{INVARIANTS, Membership},
-    selftest::membership::{Profile, Run, SETTLE, TABLE, consistent, gain, killed_joiner, run},
+    selftest::membership::{
+        Profile, RAFT_ONLY, REPLICATED_TRUST, Run, SETTLE, TABLE, consistent, gain, killed_joiner,
+        run,
+    },
 };
 use harness_core::{
     event::EventType,
+    membership::ChangeKind,
+    membership::known::{KnownBehaviour, KnownCrash, Listing},
     verdict::{CheckInput, CheckResult, Checker, Unlimited, Verdict},
     view::{LOG, MemberState, Reading, Role, Source, UnreadKind},
 };
@@ -77,7 +82,7 @@ fn each_broken_thing_is_found_by_exactly_its_row() {
                 mutation.name
             );
             seed += 1;
-            let mut run = run(seed, mutation.system, mutation.profile);
+            let mut run = run(seed, mutation.layout, mutation.profile);
             if !(mutation.breaks)(&mut run) {
                 continue;
             }
@@ -126,7 +131,12 @@ fn every_invariant_stands_in_some_row() {
 /// LXD 5.0.2's joiner killed between the leader's Accept and its own raft add.
 #[test]
 fn a_joiner_killed_inside_its_join_is_half_a_member() {
-    let results = killed_joiner(7).judge();
+    let mut run = killed_joiner(7);
+    let leaves = [Listing::All, Listing::Any, Listing::Absent];
+    let crashes = ["LJ2", "LJ3", "LJ4", "LJ5"]
+        .map(|id| KnownCrash::new(id, ChangeKind::Join, leaves, Some(true), "the joiner"));
+    run.meta.known_behaviour.get_or_insert_default().crashes = crashes.into();
+    let results = run.judge();
     assert_eq!(
         with(&results, Verdict::Invalid),
         [
@@ -187,7 +197,7 @@ fn unread(run: &mut Run, node: &str, source: Source, kind: UnreadKind) {
 
 #[test]
 fn a_needed_source_that_was_not_read_is_unknown() {
-    let mut run = run(1, "lxd", Profile::Rich);
+    let mut run = run(1, REPLICATED_TRUST, Profile::Rich);
     unread(&mut run, "n2", Source::Truststore, UnreadKind::Timeout);
     // The canary's windows, before, are of the same final phase: they would do.
     let last = run.final_ns;
@@ -228,7 +238,7 @@ fn a_needed_source_that_was_not_read_is_unknown() {
 
 #[test]
 fn without_views_nothing_is_valid_that_needs_them() {
-    let mut run = run(1, "lxd", Profile::Rich);
+    let mut run = run(1, REPLICATED_TRUST, Profile::Rich);
     run.views.clear();
     let results = run.judge();
     assert_eq!(
@@ -247,7 +257,7 @@ fn without_views_nothing_is_valid_that_needs_them() {
 
 #[test]
 fn what_a_removed_node_says_counts_for_nothing() {
-    let mut run = run(2, "lxd", Profile::Rich);
+    let mut run = run(2, REPLICATED_TRUST, Profile::Rich);
     // A zombie: n7 was removed, still runs, and believes what it believed.
     let sample = run.views.iter().map(|view| view.sample).max().unwrap();
     let old: Vec<_> = run
@@ -269,7 +279,7 @@ fn what_a_removed_node_says_counts_for_nothing() {
 
 #[test]
 fn a_difference_that_has_no_moment_in_common_is_not_judged() {
-    let mut run = run(3, "lxd", Profile::Rich);
+    let mut run = run(3, REPLICATED_TRUST, Profile::Rich);
     // Seen only in the very last reading of one place, and nothing else was read after it began.
     let last = run.views.iter().map(|view| view.end_ns).max().unwrap();
     let sample = run.views.iter().map(|view| view.sample).max().unwrap();
@@ -326,7 +336,7 @@ fn the_checker_called_membership_says_it_all_in_one() {
 fn what_a_spare_says_of_raft_is_not_compared() {
     let mut changed = 0;
     for seed in 0..60 {
-        let mut run = run(seed, "lxd", Profile::Random);
+        let mut run = run(seed, REPLICATED_TRUST, Profile::Random);
         let addresses: std::collections::BTreeMap<String, String> = run
             .views
             .iter()
@@ -366,7 +376,7 @@ fn a_cache_may_give_the_role_of_before_for_a_settle_time() {
     };
     for (late, verdict) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
         for seed in 0..20 {
-            let mut run = run(seed, "dqlite", Profile::Rich);
+            let mut run = run(seed, RAFT_ONLY, Profile::Rich);
             let last_ns = run.views.iter().map(|view| view.start_ns).max().unwrap();
             // Raft changed between two samples of the last settle time, or long ago.
             let late_samples = run
@@ -405,7 +415,7 @@ fn who_joined_again_after_a_kill_runs() {
     let row = row.unwrap();
     let mut cleared = 0;
     for seed in 0..10 {
-        let mut run = run(seed, row.system, row.profile);
+        let mut run = run(seed, row.layout, row.profile);
         let answers = run.views.clone();
         if !(row.breaks)(&mut run) {
             continue;
@@ -429,9 +439,13 @@ fn a_list_that_forgets_is_explained_where_it_is_known() {
     let forgets = TABLE
         .iter()
         .find(|row| row.name == "a list forgets a member");
-    for (system, explained) in [("dqlite", true), ("lxd", false)] {
+    for (layout, explained) in [(RAFT_ONLY, true), (REPLICATED_TRUST, false)] {
         let broken = (0..100).find_map(|seed| {
-            let mut run = run(seed, system, Profile::Rich);
+            let mut run = run(seed, layout, Profile::Rich);
+            run.meta.known_behaviour = Some(KnownBehaviour {
+                list_anomaly: explained.then(|| "Lists are not committed.".to_owned()),
+                ..KnownBehaviour::default()
+            });
             (forgets.unwrap().breaks)(&mut run).then_some(run)
         });
         let results = broken.unwrap().judge();
@@ -441,6 +455,6 @@ fn a_list_that_forgets_is_explained_where_it_is_known() {
             .unwrap();
         assert_eq!(found.verdict, Verdict::Invalid);
         let told = found.witnesses.iter().all(|one| one.explanation.is_some());
-        assert_eq!(told, explained, "{system}: {found:#?}");
+        assert_eq!(told, explained, "{layout:?}: {found:#?}");
     }
 }

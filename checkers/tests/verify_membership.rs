@@ -15,8 +15,8 @@ const RUNS: usize = if cfg!(debug_assertions) { 3 } else { 30 };
 /// Runs with that thing broken, each with the one that it was.
 fn broken(mutation: &Mutation) -> impl Iterator<Item = (Run, Run)> {
     let both = |seed| {
-        let whole = run(seed, mutation.system, mutation.profile);
-        let mut broken = run(seed, mutation.system, mutation.profile);
+        let whole = run(seed, mutation.layout, mutation.profile);
+        let mut broken = run(seed, mutation.layout, mutation.profile);
         (mutation.breaks)(&mut broken).then_some((whole, broken))
     };
     (0..).filter_map(both).take(RUNS)

@@ -4,14 +4,15 @@
 //! as `database+truststore, not raft`, and with the crash points that are known to leave it there. Caches do not count
 //! here: they may be derived from any of the three. Roles and names have invariants of their own.
 
-use harness_core::view::{MemberState, Source};
+use harness_core::{
+    membership::known::Listing,
+    view::{MemberState, Source},
+};
 
 use super::{
-    analysis::Analysis,
-    crash_points::{self, Listing},
+    analysis::{Analysis, Settled},
     judgement::{Finding, Judgement, listed},
     presence::{lasting, places_of},
-    quiet::Settled,
     roster::Id,
     since::since,
 };
@@ -47,7 +48,7 @@ impl Row {
         match (self.inside.is_empty(), self.outside.is_empty()) {
             (false, true) => Listing::All,
             (false, false) => Listing::Part,
-            (true, _) => Listing::None,
+            (true, _) => Listing::Absent,
         }
     }
 }
@@ -95,7 +96,7 @@ fn disagreement(
         .any(|member| member.state == Some(MemberState::Pending));
     let listing = |source: Source| {
         let row = rows.iter().find(|row| row.source == source);
-        row.map_or(Listing::None, Row::listing)
+        row.map_or(Listing::Absent, Row::listing)
     };
     let found = [Source::Database, Source::Truststore, Source::Raft].map(listing);
     let mut finding = Finding::new(
@@ -111,12 +112,9 @@ fn disagreement(
         .map(|node| analysis.name(*node).to_owned()))
     .on([name.to_owned()])
     .led_by(analysis, cause.as_ref());
-    finding.explanation = crash_points::known(
-        &analysis.input.meta.system,
-        cause.map(|cause| cause.kind),
-        found,
-        pending,
-    );
+    let known = analysis.input.meta.known_behaviour.as_ref();
+    let change = cause.map(|cause| cause.kind);
+    finding.explanation = known.and_then(|known| known.explain_leftovers(change, found, pending));
     Some(finding)
 }
 
@@ -126,7 +124,7 @@ fn region(analysis: &Analysis<'_>, rows: &[Row]) -> String {
     let mut outside = Vec::new();
     for row in rows {
         match row.listing() {
-            Listing::None => outside.push(row.source.as_str()),
+            Listing::Absent => outside.push(row.source.as_str()),
             Listing::Part => {
                 let mut nodes = super::judgement::nodes_of(analysis, &row.inside);
                 nodes.sort_unstable();

@@ -23,7 +23,7 @@ use harness_core::{
 };
 
 use super::{
-    quiet::{self, Disturbance, Settled, Window},
+    disturbance::{self, Disturbance, Window},
     rules::Rules,
 };
 use crate::words::Clock;
@@ -79,7 +79,22 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Everything.
+/// What all places of the live members said in a quiet window.
+#[derive(Debug)]
+pub(super) struct Settled<'a> {
+    pub window: Window,
+    /// Numbers of readings, one a place.
+    pub readings: Vec<usize>,
+    /// Since when all of them said so together.
+    pub since_ns: u64,
+    /// A moment at which they still did.
+    pub until_ns: u64,
+    pub live: Vec<Id>,
+    /// By id.
+    pub standings: Vec<Standing<'a>>,
+}
+
+/// The input of every invariant. `quiet::analyse` makes it.
 pub(super) struct Analysis<'a> {
     pub input: CheckInput<'a>,
     pub rules: Rules,
@@ -104,6 +119,7 @@ pub(super) struct Analysis<'a> {
 }
 
 impl<'a> Analysis<'a> {
+    /// Indexes the views and finds the quiet windows; `settled` is left empty.
     pub fn new(input: &CheckInput<'a>) -> Self {
         let rules = Rules::new(input.meta, input.views);
         let operations = &input.history.operations;
@@ -138,9 +154,9 @@ impl<'a> Analysis<'a> {
             )
             .max()
             .unwrap_or(0);
-        let disturbances = quiet::disturbances(&changes.all, input.faults);
-        let windows = quiet::windows(&disturbances, rules.settle_ns, horizon_ns);
-        let mut analysis = Self {
+        let disturbances = disturbance::disturbances(&changes.all, input.faults);
+        let windows = disturbance::windows(&disturbances, rules.settle_ns, horizon_ns);
+        Self {
             input: *input,
             rules,
             roster,
@@ -155,9 +171,7 @@ impl<'a> Analysis<'a> {
             unsettled: None,
             horizon_ns,
             stripes: OnceCell::new(),
-        };
-        (analysis.settled, analysis.unsettled) = quiet::settle(&analysis);
-        analysis
+        }
     }
 
     pub fn name(&self, id: Id) -> &str {
@@ -207,7 +221,7 @@ impl<'a> Analysis<'a> {
             .faults
             .iter()
             .filter(|fault| {
-                quiet::fault_interval(fault)
+                disturbance::fault_interval(fault)
                     .is_some_and(|(start, end)| start <= until_ns && end >= from_ns)
             })
             .collect()

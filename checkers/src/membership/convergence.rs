@@ -9,9 +9,10 @@ use harness_core::view::MemberState;
 use serde_json::json;
 
 use super::{
-    analysis::Analysis,
+    analysis::{Analysis, Settled},
+    disturbance::{Doing, Window},
     judgement::{Finding, Judgement},
-    quiet::{self, Doing, Settled, Window},
+    quiet,
 };
 use crate::words::{self, Clock};
 

@@ -11,9 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::view::{Member, Source};
 
 use super::{
-    analysis::{Analysis, Reading},
+    analysis::{Analysis, Reading, Settled},
     judgement::{Finding, Judgement, listed, nodes_of},
-    quiet::Settled,
     roster::host,
 };
 use crate::words::{self, Clock, cut};

@@ -13,7 +13,10 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{analysis::Analysis, quiet::Settled, standing::Change};
+use super::{
+    analysis::{Analysis, Settled},
+    standing::Change,
+};
 use crate::words::{self, Clock, end_ns};
 
 /// Proof that something is wrong.

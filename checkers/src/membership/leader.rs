@@ -18,9 +18,9 @@ use harness_core::view::{Role, Source};
 
 use super::{
     analysis::{Analysis, Reading},
+    disturbance::Window,
     judgement::{Finding, Judgement, listed},
     presence::lasting,
-    quiet::Window,
     roster::Id,
 };
 use crate::words;

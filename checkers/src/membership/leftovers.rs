@@ -20,10 +20,11 @@ use harness_core::{
 };
 
 use super::{
-    analysis::Analysis,
+    analysis::{Analysis, Settled},
+    disturbance::Window,
     judgement::{Finding, Judgement, listed},
     presence::sources_of,
-    quiet::{Settled, Window, complete},
+    quiet::complete,
     roster::Id,
     standing::Change,
 };

@@ -14,8 +14,8 @@
 //! - a finding names the member, the places, since when, the operation that led to it and the faults in force meanwhile.
 //!
 //! Who is who and what operations prove is worked out in [`harness_core::membership`]. One file a group: `analysis` works out what
-//! all look at, `rules` (what `meta` says), `quiet` (when it was quiet, and what was said then), `since` (since when something
-//! holds), `judgement` (from findings to verdicts); then `agreement` with `crash_points`, `presence`, `outcomes`, `roles`,
+//! all look at, `rules` (what `meta` says), `disturbance` (when it was quiet), `quiet` (what sources held then), `since` (since when something
+//! holds), `judgement` (from findings to verdicts); then `agreement`, `presence`, `outcomes`, `roles`,
 //! `leader`, `identity`, `raft`, `safety`, `order`, `probes`, `restart`, `convergence`. [`INVARIANTS`] lists them all.
 //!
 //! After microcluster's CheckMembershipConsistency (its issue 515), which compares sorted addresses of three places as one
@@ -24,7 +24,7 @@
 mod agreement;
 mod analysis;
 mod convergence;
-mod crash_points;
+mod disturbance;
 mod identity;
 mod judgement;
 mod leader;
@@ -42,7 +42,7 @@ mod safety;
 mod since;
 
 use harness_core::{
-    membership::{roster, standing},
+    membership::{invariants::InvariantId, roster, standing},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::json;
@@ -51,130 +51,64 @@ use crate::words;
 use analysis::Analysis;
 use judgement::Judgement;
 
+pub use harness_core::membership::invariants::{INVARIANTS, Invariant};
 pub use rules::SETTLE_MS;
 
 /// The name of the checker that judges them all in one result.
 pub const NAME: &str = "membership";
 
-/// When an invariant must hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
-    /// At all times.
-    Safety,
-    /// What an operation said against what sources hold.
-    Operation,
-    /// When nothing is done and the settle time is over.
-    Quiescence,
-    /// Something good happens in time.
-    Liveness,
-}
-
-/// A named invariant.
-#[derive(Clone, Copy)]
-pub struct Invariant {
-    /// Its name, the one of its checker.
-    pub name: &'static str,
-    /// When it must hold.
-    pub group: Group,
-    /// What it says, for people.
-    pub says: &'static str,
-    judge: Judge,
-}
-
-/// How an invariant is judged.
-#[derive(Clone, Copy)]
-enum Judge {
-    Plain(fn(&Analysis<'_>) -> Judgement),
-    /// By a search that may run into its limits.
-    Searching(fn(&Analysis<'_>, &dyn Budget) -> Judgement),
-}
-
-const fn plain(
-    group: Group,
-    name: &'static str,
-    judge: fn(&Analysis<'_>) -> Judgement,
-    says: &'static str,
-) -> Invariant {
-    Invariant {
-        name,
-        group,
-        says,
-        judge: Judge::Plain(judge),
+fn judge(id: InvariantId, analysis: &Analysis<'_>, budget: &dyn Budget) -> Judgement {
+    match id {
+        InvariantId::ThreeSourceAgreement => agreement::three_source_agreement(analysis),
+        InvariantId::NoGhost => presence::no_ghost(analysis),
+        InvariantId::NoLost => presence::no_lost(analysis),
+        InvariantId::NoPending => presence::no_pending(analysis),
+        InvariantId::OkJoinDurable => outcomes::ok_join_durable(analysis),
+        InvariantId::FailJoinClean => outcomes::fail_join_clean(analysis),
+        InvariantId::InfoJoinAtomic => outcomes::info_join_atomic(analysis),
+        InvariantId::OkRemoveComplete => outcomes::ok_remove_complete(analysis),
+        InvariantId::FailRemoveIntact => outcomes::fail_remove_intact(analysis),
+        InvariantId::InfoRemoveAtomic => outcomes::info_remove_atomic(analysis),
+        InvariantId::TokenSingleUse => order::token_single_use(analysis),
+        InvariantId::LinearizableMembership => order::linearizable_membership(analysis, budget),
+        InvariantId::NoResurrection => safety::no_resurrection(analysis),
+        InvariantId::QuorumSafety => safety::quorum_safety(analysis),
+        InvariantId::OneLeaderPerTerm => raft::one_leader_per_term(analysis),
+        InvariantId::SingleChange => raft::single_change(analysis),
+        InvariantId::ConfigPrefix => raft::config_prefix(analysis),
+        InvariantId::IdUnique => identity::id_unique(analysis),
+        InvariantId::RoleAgreement => roles::role_agreement(analysis),
+        InvariantId::LeaderIsVoter => leader::leader_is_voter(analysis),
+        InvariantId::VoterTarget => roles::voter_target(analysis),
+        InvariantId::IdentityAgreement => identity::identity_agreement(analysis),
+        InvariantId::RemovedIsOut => probes::removed_is_out(analysis),
+        InvariantId::ProgressAfterHeal => probes::progress_after_heal(analysis),
+        InvariantId::RestartOneRestores => restart::restart_one_restores(analysis),
+        InvariantId::MembershipProgress => probes::membership_progress(analysis),
+        InvariantId::ConvergenceTime => convergence::convergence_time(analysis),
+        InvariantId::NoHang => order::no_hang(analysis),
     }
 }
 
-use Group::{Liveness, Operation, Quiescence, Safety};
-
-/// All invariants, the ones that people look for first at the head.
-#[rustfmt::skip]
-pub const INVARIANTS: [Invariant; 28] = [
-    plain(Quiescence, "three-source-agreement", agreement::three_source_agreement, "database, truststore and raft of every live node hold the same members"),
-    plain(Quiescence, "no-ghost", presence::no_ghost, "nobody is in a source who was removed or never joined"),
-    plain(Quiescence, "no-lost", presence::no_lost, "nobody who joined and was not removed is missing from a source"),
-    plain(Quiescence, "no-pending", presence::no_pending, "nobody is pending"),
-    plain(Operation, "ok-join-durable", outcomes::ok_join_durable, "who joined is in every source"),
-    plain(Operation, "fail-join-clean", outcomes::fail_join_clean, "a refused join leaves nothing"),
-    plain(Operation, "info-join-atomic", outcomes::info_join_atomic, "an indeterminate join took effect everywhere or nowhere"),
-    plain(Operation, "ok-remove-complete", outcomes::ok_remove_complete, "who was removed is in no source"),
-    plain(Operation, "fail-remove-intact", outcomes::fail_remove_intact, "a refused remove changes nothing"),
-    plain(Operation, "info-remove-atomic", outcomes::info_remove_atomic, "an indeterminate remove took effect everywhere or nowhere"),
-    plain(Operation, "token-single-use", order::token_single_use, "a token lets in one member"),
-    Invariant {
-        name: "linearizable-membership",
-        group: Operation,
-        says: "joins, removes and lists have a legal order on one set",
-        judge: Judge::Searching(order::linearizable_membership),
-    },
-    plain(Safety, "no-resurrection", safety::no_resurrection, "who was removed does not come back without a join"),
-    plain(Safety, "quorum-safety", safety::quorum_safety, "no accepted change leaves the running voters below a majority"),
-    plain(Safety, "one-leader-per-term", raft::one_leader_per_term, "a term has one leader"),
-    plain(Safety, "single-change", raft::single_change, "successive configurations differ in one member"),
-    plain(Safety, "config-prefix", raft::config_prefix, "one index of raft's log holds one configuration"),
-    plain(Safety, "id-unique", identity::id_unique, "no two members share an id"),
-    plain(Quiescence, "role-agreement", roles::role_agreement, "all sources give a member one role"),
-    plain(Quiescence, "leader-is-voter", leader::leader_is_voter, "the leader has a vote"),
-    plain(Quiescence, "voter-target", roles::voter_target, "there are as many voters as the system means to have"),
-    plain(Quiescence, "identity-agreement", identity::identity_agreement, "name, address, certificate and raft id belong together"),
-    plain(Quiescence, "removed-is-out", probes::removed_is_out, "a removed node can neither read nor write"),
-    plain(Liveness, "progress-after-heal", probes::progress_after_heal, "every live member takes a write after healing"),
-    plain(Liveness, "restart-one-restores", restart::restart_one_restores, "of two that were stopped at once, starting one restores service"),
-    plain(Liveness, "membership-progress", probes::membership_progress, "a canary and every member in doubt can be joined and removed"),
-    plain(Liveness, "convergence-time", convergence::convergence_time, "sources agree again after every disturbance"),
-    plain(Liveness, "no-hang", order::no_hang, "no operation runs into its deadline without a fault"),
-];
-
-impl Invariant {
-    /// The invariant of that name.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        INVARIANTS
-            .into_iter()
-            .find(|invariant| invariant.name == name)
+fn result(invariant: Invariant, analysis: &Analysis<'_>, budget: &dyn Budget) -> CheckResult {
+    let mut judgement = judge(invariant.id, analysis, budget);
+    if let Some(problem) = &analysis.rules.problem {
+        judgement.notes.push(words::note(
+            "options",
+            Severity::Warning,
+            format!("workload_options were not understood, defaults hold: {problem}"),
+        ));
     }
-
-    fn result(&self, analysis: &Analysis<'_>, budget: &dyn Budget) -> CheckResult {
-        let mut judgement = match self.judge {
-            Judge::Plain(judge) => judge(analysis),
-            Judge::Searching(judge) => judge(analysis, budget),
-        };
-        if let Some(problem) = &analysis.rules.problem {
-            judgement.notes.push(words::note(
-                "options",
-                Severity::Warning,
-                format!("workload_options were not understood, defaults hold: {problem}"),
-            ));
-        }
-        judgement.result(self.name)
-    }
+    judgement.result(invariant.name)
 }
 
 /// Judges all invariants, in the order of [`INVARIANTS`].
 #[must_use]
 pub fn judge_membership(input: &CheckInput<'_>, budget: &dyn Budget) -> Vec<CheckResult> {
-    let analysis = Analysis::new(input);
+    let analysis = quiet::analyse(input);
     INVARIANTS
         .iter()
-        .map(|invariant| invariant.result(&analysis, budget))
+        .map(|invariant| result(*invariant, &analysis, budget))
         .collect()
 }
 
@@ -188,7 +122,7 @@ impl Checker for One {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        self.0.result(&Analysis::new(input), budget)
+        result(self.0, &quiet::analyse(input), budget)
     }
 }
 

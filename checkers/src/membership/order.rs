@@ -26,10 +26,6 @@ use crate::{
 /// Kind of the error of an operation that ran into its deadline.
 const TIMEOUT: &str = "timeout";
 
-/// Seen on 1.18.1 (Debian's go-dqlite 2.0.0): a leader without a quorum listed who was joining, and the next leader's log did not have that entry.
-const UNCOMMITTED: &str = "dqlite answers a list from the configuration that its leader appended last, committed or not: one who joins may be \
-     listed, and be gone again when the next leader overwrites that entry. Views of raft with the label log say which configurations were committed.";
-
 pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budget) -> Judgement {
     let operations = &analysis.input.history.operations;
     let listed = |operation: &&Operation| &*operation.f == LIST && operation.outcome == Outcome::Ok;
@@ -88,8 +84,8 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
                 .between(witness.start_ns, witness.end_ns)
                 .on(witness.nodes);
                 finding.operations = witness.operations;
-                let known =
-                    (analysis.input.meta.system == "dqlite").then(|| UNCOMMITTED.to_owned());
+                let known = analysis.input.meta.known_behaviour.as_ref();
+                let known = known.and_then(|known| known.list_anomaly.clone());
                 finding.explanation = witness.explanation.or(known);
                 judgement.add(finding);
             }

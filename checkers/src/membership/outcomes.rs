@@ -17,10 +17,9 @@
 use harness_core::{history::Outcome, membership::ChangeKind};
 
 use super::{
-    analysis::Analysis,
+    analysis::{Analysis, Settled},
     judgement::{Finding, Judgement, nodes_of},
     presence::{lasting, places_of, readings_that, sources_of},
-    quiet::Settled,
     since::since,
     standing::{Change, Status},
 };

@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::view::{MemberState, Source};
 
 use super::{
-    analysis::Analysis,
+    analysis::{Analysis, Settled},
     judgement::{Finding, Judgement, listed, nodes_of},
-    quiet::Settled,
     roster::Id,
     since::since,
     standing::Status,

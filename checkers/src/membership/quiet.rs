@@ -23,126 +23,27 @@
 //! indeterminate; not live are nodes on which the system was looked for and does not run, and those left out by `live_nodes`.
 
 use harness_core::{
-    fault::FaultRecord,
-    membership::Purpose,
+    verdict::CheckInput,
     view::{Role, Source},
 };
 
 use super::{
-    analysis::{Analysis, Reading},
+    analysis::{Analysis, Reading, Settled},
+    disturbance::{Doing, Window},
     roster::Id,
-    standing::{Change, Standing, Status},
+    standing::{Standing, Status},
 };
 use crate::words::Clock;
 
-/// What somebody did to the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Doing {
-    /// A join or a remove: index of the operation.
-    Change(u64),
-    /// A fault: its number.
-    Fault(u32),
-    /// Forming the cluster.
-    Forming,
-}
-
-/// When somebody did something to the cluster.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Disturbance {
-    pub doing: Doing,
-    pub start_ns: u64,
-    /// The end of time if it was never seen to end.
-    pub end_ns: u64,
-    /// Whether the final phase did it, to see whether membership can still change.
-    pub probe: bool,
-}
-
-/// A stretch in which nothing is done and the settle time is over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Window {
-    pub start_ns: u64,
-    pub end_ns: u64,
-}
-
-/// What all places of the live members said in a quiet window.
-#[derive(Debug)]
-pub(super) struct Settled<'a> {
-    pub window: Window,
-    /// Numbers of readings, one a place.
-    pub readings: Vec<usize>,
-    /// Since when all of them said so together.
-    pub since_ns: u64,
-    /// A moment at which they still did.
-    pub until_ns: u64,
-    pub live: Vec<Id>,
-    /// By id.
-    pub standings: Vec<Standing<'a>>,
-}
-
-/// When a fault may have been in force; None if it was never injected.
-pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
-    fault.asked_ns.or(fault.observed_ns)?;
-    // Nobody recorded when a node healed itself: at the latest when we told it to.
-    let end_ns = fault.healed_ns.or(if fault.self_healed {
-        fault.heal_asked_ns
-    } else {
-        None
-    });
-    Some((fault.intended_ns, end_ns.unwrap_or(u64::MAX)))
-}
-
-/// All, by when they began.
-pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Vec<Disturbance> {
-    let mut all = vec![Disturbance {
-        doing: Doing::Forming,
-        start_ns: 0,
-        end_ns: 0,
-        probe: false,
-    }];
-    all.extend(changes.iter().map(|change| Disturbance {
-        doing: Doing::Change(change.operation.index),
-        start_ns: change.operation.invoked_ns,
-        end_ns: change.end_ns(),
-        probe: change.purpose != Purpose::Load,
-    }));
-    all.extend(faults.iter().filter_map(|fault| {
-        let (start_ns, end_ns) = fault_interval(fault)?;
-        Some(Disturbance {
-            doing: Doing::Fault(fault.id),
-            start_ns,
-            end_ns,
-            probe: false,
-        })
-    }));
-    all.sort_by_key(|disturbance| disturbance.start_ns);
-    all
-}
-
-/// Quiet windows between disturbances, up to the end of what was seen.
-pub(super) fn windows(
-    disturbances: &[Disturbance],
-    settle_ns: u64,
-    horizon_ns: u64,
-) -> Vec<Window> {
-    let mut windows = Vec::new();
-    let mut quiet_from_ns = 0_u64;
-    let ends = disturbances
-        .iter()
-        .map(|disturbance| (disturbance.start_ns, disturbance.end_ns));
-    for (start_ns, end_ns) in ends.chain([(horizon_ns, u64::MAX)]) {
-        if quiet_from_ns < start_ns {
-            windows.push(Window {
-                start_ns: quiet_from_ns,
-                end_ns: start_ns,
-            });
-        }
-        quiet_from_ns = quiet_from_ns.max(end_ns.saturating_add(settle_ns));
-    }
-    windows
+/// Analyses a run, with what the sources held in each quiet window.
+pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> Analysis<'a> {
+    let mut analysis = Analysis::new(input);
+    (analysis.settled, analysis.unsettled) = settle(&analysis);
+    analysis
 }
 
 /// Judges what can be judged of each window, and says why the end of the run cannot be, if so.
-pub(super) fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
+fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
     let last = analysis
         .disturbances
         .iter()

@@ -15,10 +15,9 @@ use harness_core::{
 };
 
 use super::{
-    analysis::Analysis,
+    analysis::{Analysis, Settled},
     judgement::{Finding, Judgement, listed, nodes_of},
     presence::lasting,
-    quiet::Settled,
     roster::Id,
     standing::Status,
 };

@@ -1,4 +1,4 @@
-//! What the membership checker is told besides history, faults and views: from `meta.system` and `meta.workload_options`.
+//! What the membership checker is told besides history, faults and views: from `meta.workload_options`.
 //!
 //! `workload_options`, each optional:
 //!
@@ -6,9 +6,9 @@
 //! | --- | --- | --- |
 //! | `settle_ms` | how long after the last disturbance sources may still differ | 30,000 |
 //! | `initial_members` | who is a member at time 0 | read from the views before the first join or remove |
-//! | `sources` | which sources the system has | DESIGN.md's table; for an unknown system those that views are of |
+//! | `sources` | which sources the system has | those that views are of |
 //! | `live_nodes` | members that are meant to run at the end | all |
-//! | `max_voters` | voters that the system keeps if it has that many members | 3 for LXD and microcluster, else not judged |
+//! | `max_voters` | voters that the system keeps if it has that many members | not judged |
 //! | `recovery_timeout_ms` | how soon a member must take a write after healing | that of `availability` |
 
 use harness_core::{
@@ -21,8 +21,6 @@ use crate::availability::RECOVERY_TIMEOUT_MS;
 
 /// How long sources may differ after a disturbance if nothing else is said, milliseconds.
 pub const SETTLE_MS: u64 = 30_000;
-/// Voters that go-dqlite keeps for LXD and microcluster.
-const GO_DQLITE_VOTERS: usize = 3;
 /// Nanoseconds in a millisecond.
 pub(super) const MS_NS: u64 = 1_000_000;
 
@@ -61,13 +59,12 @@ impl Rules {
                 Err(error) => (Options::default(), Some(error.to_string())),
             }
         };
-        let managed = matches!(meta.system.as_str(), "lxd" | "microcluster");
         Self {
             settle_ns: options.settle_ms.unwrap_or(SETTLE_MS).saturating_mul(MS_NS),
             initial_members: options.initial_members,
-            sources: sources(options.sources, &meta.system, views),
+            sources: sources(options.sources, views),
             live_nodes: options.live_nodes,
-            max_voters: options.max_voters.or(managed.then_some(GO_DQLITE_VOTERS)),
+            max_voters: options.max_voters,
             recovery_timeout_ns: options
                 .recovery_timeout_ms
                 .unwrap_or(RECOVERY_TIMEOUT_MS)
@@ -89,14 +86,12 @@ impl Rules {
     }
 }
 
-fn sources(given: Option<Vec<Source>>, system: &str, views: &[View]) -> Vec<Source> {
+fn sources(given: Option<Vec<Source>>, views: &[View]) -> Vec<Source> {
     Source::ALL
         .into_iter()
-        .filter(|source| match (&given, system) {
-            (Some(given), _) => given.contains(source),
-            (None, "lxd" | "microcluster") => true,
-            (None, "dqlite") => matches!(source, Source::Raft | Source::Cache),
-            (None, _) => views.iter().any(|view| view.source == *source),
+        .filter(|source| match &given {
+            Some(given) => given.contains(source),
+            None => views.iter().any(|view| view.source == *source),
         })
         .collect()
 }

@@ -13,7 +13,10 @@ use harness_core::{
     view::Source,
 };
 
-use super::{analysis::Analysis, quiet::Settled, roster::Id};
+use super::{
+    analysis::{Analysis, Settled},
+    roster::Id,
+};
 
 /// Since when the sources have said of a member what they say in a settled window.
 pub(super) fn since(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> u64 {

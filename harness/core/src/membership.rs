@@ -22,6 +22,8 @@
 //! member at a given time ([`standing`]), what each place said ([`places`]), and what the places of a source say together
 //! ([`stripes`]).
 
+pub mod invariants;
+pub mod known;
 pub mod places;
 pub mod roster;
 pub mod standing;
@@ -126,7 +128,8 @@ pub struct RemovedProbeValue {
 }
 
 /// What a membership operation does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum ChangeKind {
     /// Puts a member in.
     Join,

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::trigger::{FaultStep, Watch};
+use crate::{
+    membership::known::KnownBehaviour,
+    trigger::{FaultStep, Watch},
+};
 
 /// The version of `meta.json` and `plan.json`.
 pub const FORMAT_VERSION: u32 = 1;
@@ -155,6 +158,9 @@ pub struct Meta {
     /// Versions of the system, the same on all nodes or joined by `, `.
     #[serde(default)]
     pub system_versions: BTreeMap<String, String>,
+    /// Explanations for witnesses of membership; `None` in runs of versions that did not store them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_behaviour: Option<KnownBehaviour>,
     /// The workload's name.
     pub workload: String,
     /// The nemeses as asked, `none` if none.

@@ -9,31 +9,32 @@ use rand::Rng;
 
 use super::{Config, MS, World, name};
 
-/// Sources and labels of a system.
-fn places(system: &str) -> &'static [(Source, Option<&'static str>)] {
-    match system {
-        "lxd" => &[
-            (Source::Database, None),
-            (Source::Truststore, Some("global")),
-            (Source::Truststore, Some("local")),
-            (Source::Raft, Some("socket")),
-            (Source::Raft, Some("disk")),
-            (Source::Cache, Some("raft_nodes")),
-            (Source::Cache, Some("list")),
-        ],
-        "microcluster" => &[
-            (Source::Database, None),
-            (Source::Truststore, None),
-            (Source::Raft, Some("socket")),
-            (Source::Cache, Some("cluster.yaml")),
-        ],
-        _ => &[
-            (Source::Raft, Some("socket")),
-            (Source::Raft, Some("disk")),
-            (Source::Cache, Some("cluster.yaml")),
-        ],
-    }
-}
+/// The sources that each node of the model has, with their labels.
+pub type Layout = &'static [(Source, Option<&'static str>)];
+
+/// Certificates are in the shared database, and each node keeps a copy.
+pub const REPLICATED_TRUST: Layout = &[
+    (Source::Database, None),
+    (Source::Truststore, Some("global")),
+    (Source::Truststore, Some("local")),
+    (Source::Raft, Some("socket")),
+    (Source::Raft, Some("disk")),
+    (Source::Cache, Some("raft_nodes")),
+    (Source::Cache, Some("list")),
+];
+/// Certificates are only in each node's own truststore.
+pub const LOCAL_TRUST: Layout = &[
+    (Source::Database, None),
+    (Source::Truststore, None),
+    (Source::Raft, Some("socket")),
+    (Source::Cache, Some("cluster.yaml")),
+];
+/// There is neither a database of members nor a truststore.
+pub const RAFT_ONLY: Layout = &[
+    (Source::Raft, Some("socket")),
+    (Source::Raft, Some("disk")),
+    (Source::Cache, Some("cluster.yaml")),
+];
 
 pub fn address(node: usize) -> String {
     format!("10.0.0.{node}:8443")
@@ -67,7 +68,7 @@ impl World {
                 *applied = newest;
             }
             let config = self.log[*applied].clone();
-            for (source, label) in places(self.system) {
+            for (source, label) in self.layout {
                 let reading = if self.down.contains(&node) {
                     Reading::Unread {
                         kind: UnreadKind::Stopped,
@@ -80,9 +81,7 @@ impl World {
                 let raft = in_folder.then(|| self.position(&config));
                 self.push(node, *source, *label, reading, raft);
             }
-            if !self.down.contains(&node)
-                && places(self.system).contains(&(Source::Raft, Some("disk")))
-            {
+            if !self.down.contains(&node) && self.layout.contains(&(Source::Raft, Some("disk"))) {
                 self.read_log(node);
             }
         }

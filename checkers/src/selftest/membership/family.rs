@@ -5,28 +5,27 @@ use serde_json::Value;
 
 use super::{
     super::{Bug, Family, Judge, Made, Results},
-    Profile, Run, TABLE, run,
+    LOCAL_TRUST, Layout, Profile, RAFT_ONLY, REPLICATED_TRUST, Run, TABLE, run,
 };
 use crate::membership::{INVARIANTS, judge_membership};
 
-/// The systems whose places the model knows.
-const SYSTEMS: [&str; 3] = ["lxd", "microcluster", "dqlite"];
+const LAYOUTS: [Layout; 3] = [REPLICATED_TRUST, LOCAL_TRUST, RAFT_ONLY];
 
-/// A consistent run; systems and profiles take turns.
+/// A consistent run; layouts and profiles take turns.
 #[must_use]
 pub fn consistent(seed: u64) -> Run {
-    let system = SYSTEMS[(seed % SYSTEMS.len() as u64) as usize];
+    let layout = LAYOUTS[(seed % LAYOUTS.len() as u64) as usize];
     let profile = match seed % 10 {
         0 => Profile::Rich,
         1 => Profile::Double,
         _ => Profile::Random,
     };
-    run(seed, system, profile)
+    run(seed, layout, profile)
 }
 
 fn broken(seed: u64, bug: usize) -> Option<Run> {
     let mutation = &TABLE[bug];
-    let mut run = run(seed, mutation.system, mutation.profile);
+    let mut run = run(seed, mutation.layout, mutation.profile);
     (mutation.breaks)(&mut run).then_some(run)
 }
 

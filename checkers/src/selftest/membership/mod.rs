@@ -29,6 +29,7 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
+pub use emit::{LOCAL_TRUST, Layout, RAFT_ONLY, REPLICATED_TRUST};
 pub use family::consistent;
 pub(super) use family::family;
 pub use mutations::{Mutation, TABLE, gain};
@@ -119,7 +120,7 @@ impl World {
     }
 
     /// Everything is tried once more, and looked at for the last time.
-    fn finish(mut self, canary: Option<usize>, options: Value) -> Run {
+    fn finish(mut self, canary: Option<usize>, mut options: Value) -> Run {
         self.quiet();
         let recover_ns = self.now;
         for _ in 0..2 {
@@ -186,8 +187,10 @@ impl World {
         self.list();
         self.quiet();
         self.take_sample(false);
+        let sources: BTreeSet<Source> = self.layout.iter().map(|(source, _)| *source).collect();
+        options["sources"] = json!(sources);
         let meta = Meta {
-            system: self.system.to_owned(),
+            system: "model".to_owned(),
             nodes: (1..=12)
                 .map(|node| NodeMeta {
                     name: name(node),
@@ -227,10 +230,10 @@ fn options(initial: usize) -> Value {
 /// without effect; n6 a refused remove; n7 is removed; n8 joins while a voter is down; n9 a refused join; n10 a join without
 /// an answer and without effect; n11 is the canary.
 #[must_use]
-pub fn run(seed: u64, system: &'static str, profile: Profile) -> Run {
+pub fn run(seed: u64, layout: Layout, profile: Profile) -> Run {
     match profile {
         Profile::Rich => {
-            let mut world = World::new(seed, system, 7);
+            let mut world = World::new(seed, layout, 7);
             world.quiet();
             let mut steps: Vec<usize> = (0..8).collect();
             for at in (1..steps.len()).rev() {
@@ -251,19 +254,19 @@ pub fn run(seed: u64, system: &'static str, profile: Profile) -> Run {
             world.finish(Some(11), options(7))
         }
         Profile::Double => {
-            let mut world = World::new(seed, system, 4);
+            let mut world = World::new(seed, layout, 4);
             world.quiet();
             world.kill_two();
             world.join("join", 5, End::Ok);
             world.finish(Some(11), options(4))
         }
-        Profile::Random => random(seed, system),
+        Profile::Random => random(seed, layout),
     }
 }
 
-fn random(seed: u64, system: &'static str) -> Run {
+fn random(seed: u64, layout: Layout) -> Run {
     let initial = 3 + (seed % 3) as usize;
-    let mut world = World::new(seed, system, initial);
+    let mut world = World::new(seed, layout, initial);
     let mut fresh: Vec<usize> = (initial + 1..=10).collect();
     if world.rng.random_bool(0.3) {
         world.quiet();
@@ -315,7 +318,7 @@ fn random(seed: u64, system: &'static str) -> Run {
 /// are refused.
 #[must_use]
 pub fn killed_joiner(seed: u64) -> Run {
-    let mut world = World::new(seed, "lxd", 3);
+    let mut world = World::new(seed, REPLICATED_TRUST, 3);
     world.quiet();
     let fault = world.strike(4);
     world.now -= 3 * MS;

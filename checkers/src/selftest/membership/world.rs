@@ -12,7 +12,7 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{MS, RECOVERY_MS, SETTLE};
+use super::{Layout, MS, RECOVERY_MS, SETTLE};
 
 /// How an operation ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct Config {
 /// The system and those who use it.
 pub struct World {
     pub rng: rand_chacha::ChaCha8Rng,
-    pub system: &'static str,
+    pub layout: Layout,
     pub now: u64,
     pub events: Vec<Event>,
     pub views: Vec<View>,
@@ -68,10 +68,10 @@ pub fn name(node: usize) -> String {
 }
 
 impl World {
-    pub fn new(seed: u64, system: &'static str, initial: usize) -> Self {
+    pub fn new(seed: u64, layout: Layout, initial: usize) -> Self {
         let mut world = Self {
             rng: Seed(seed).stream("membership-model").draw(0),
-            system,
+            layout,
             now: 10 * MS,
             events: Vec::new(),
             views: Vec::new(),

@@ -16,8 +16,6 @@ const NS_PER_MS: u64 = 1_000_000;
 const SETTLE_MS: u64 = 30_000;
 /// Likewise.
 const RECOVERY_MS: u64 = 60_000;
-/// Voters that go-dqlite keeps for LXD and microcluster.
-const VOTERS: u64 = 3;
 /// Faults under which the system's process goes on, or is started again at once, whatever the ledger says.
 const RUNNING: [&str; 3] = ["partition", "restart", "leader-transfer"];
 
@@ -155,8 +153,7 @@ impl<'a> World<'a> {
     }
 
     pub fn voters(&self) -> Option<u64> {
-        let managed = ["lxd", "microcluster"].contains(&self.input.meta.system.as_str());
-        self.option("max_voters").or(managed.then_some(VOTERS))
+        self.option("max_voters")
     }
 
     /// Whether a node is meant to run at the end.
@@ -167,11 +164,9 @@ impl<'a> World<'a> {
 
     fn has(&self) -> Vec<Source> {
         let given = self.input.meta.workload_options["sources"].as_array();
-        let has = |source: &Source| match (given, self.input.meta.system.as_str()) {
-            (Some(given), _) => given.iter().any(|one| one == source.as_str()),
-            (None, "lxd" | "microcluster") => true,
-            (None, "dqlite") => [Source::Raft, Source::Cache].contains(source),
-            (None, _) => self.input.views.iter().any(|view| view.source == *source),
+        let has = |source: &Source| match given {
+            Some(given) => given.iter().any(|one| one == source.as_str()),
+            None => self.input.views.iter().any(|view| view.source == *source),
         };
         Source::ALL.into_iter().filter(has).collect()
     }

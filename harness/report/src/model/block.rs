@@ -1,10 +1,11 @@
 //! Checks as they stand together: blocks of the page's table, lines of the short outputs.
 
+use harness_core::membership::invariants::Group;
 use harness_core::verdict::Verdict;
 
 use super::{
     check::{Check, rank},
-    membership::{invariants::Group, told},
+    membership::told,
 };
 use crate::number;
 

@@ -1,14 +1,10 @@
 //! What each checker found, in the order in which it is shown: the worst first.
 
+use harness_core::membership::invariants::Invariant;
 use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
 use serde_json::Value;
 
-use super::{
-    ReportInput,
-    fault::Faults,
-    membership::invariants::{self, Invariant},
-    witness,
-};
+use super::{ReportInput, fault::Faults, witness};
 use crate::{
     number,
     text::{self, Anchors},
@@ -48,7 +44,7 @@ pub struct Check {
     /// Its name.
     pub name: String,
     /// The invariant of the membership checker that it judges, if it does.
-    pub invariant: Option<&'static Invariant>,
+    pub invariant: Option<Invariant>,
     /// What it says.
     pub verdict: Verdict,
     /// One line.
@@ -114,7 +110,7 @@ pub(super) fn checks(
             let name = text::clip(&result.checker, 60);
             Check {
                 anchor: anchors.claim(&format!("checker-{}", text::slug(&name))),
-                invariant: invariants::named(&name),
+                invariant: Invariant::named(&name),
                 name,
                 verdict: result.verdict,
                 summary: text::clip(&result.summary, 300),

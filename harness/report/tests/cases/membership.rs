@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use harness_checkers::{membership as checker, selftest::membership as selftest};
 use harness_core::{
+    membership::invariants::INVARIANTS,
     meta::Plan,
     verdict::Verdict,
     view::{Member, Reading, UnreadKind, View},
@@ -15,7 +16,6 @@ use harness_report::{
         membership::{
             Membership,
             cell::{Cell, Kind},
-            invariants::INVARIANTS,
             lanes::{Lane, Presence, Stretch},
             standing::Change,
         },
@@ -68,16 +68,10 @@ fn goldens() -> Result<(), RenderError> {
 }
 
 #[test]
-fn the_table_of_invariants_is_the_checker_s() {
-    let ours: BTreeMap<&str, String> = INVARIANTS
-        .iter()
-        .map(|invariant| (invariant.name, format!("{:?}", invariant.group)))
-        .collect();
-    let theirs: BTreeMap<&str, String> = checker::INVARIANTS
-        .iter()
-        .map(|invariant| (invariant.name, format!("{:?}", invariant.group)))
-        .collect();
-    assert_eq!(ours, theirs);
+fn every_invariant_has_a_checker_and_a_sentence() {
+    let checkers = checker::checkers();
+    let judged: Vec<&str> = checkers.iter().map(|one| one.name()).collect();
+    assert_eq!(judged, INVARIANTS.map(|invariant| invariant.name));
     assert!(
         INVARIANTS
             .iter()

@@ -7,6 +7,10 @@ use harness_checkers::membership::judge_membership;
 use harness_core::{
     event::EventType,
     fault::FaultRecord,
+    membership::{
+        ChangeKind,
+        known::{KnownCrash, Listing},
+    },
     meta::{NodeMeta, Phase},
     verdict::{CheckInput, Unlimited},
     view::{Member, MemberState, RaftPosition, Reading, Role, Source, UnreadKind, View},
@@ -368,6 +372,9 @@ impl World {
         meta.config = json!({"lab": {"provider": "lxc", "nodes": self.lives.len()}, "run": {"workload": "membership"}});
         meta.workload_options =
             json!({"initial_members": ["n1", "n2", "n3"], "settle_ms": self.settle_ms});
+        meta.workload_options["sources"] = json!(Source::ALL);
+        meta.workload_options["max_voters"] = json!(3);
+        meta.known_behaviour.get_or_insert_default().crashes = known_crashes();
         meta.time_limit_s = (seconds - 20) as f64;
         meta.repeat = [
             "run",
@@ -422,4 +429,23 @@ impl World {
             self.load.process(slot, end, 300 * MS, |_| 0.0);
         }
     }
+}
+
+fn known_crashes() -> Vec<KnownCrash> {
+    let leaves = [Listing::All, Listing::Any, Listing::Absent];
+    let crashes = [
+        ("LJ2", "the joiner, after the leader's cluster.Accept"),
+        ("LJ3", "the joiner, after util.WriteCert"),
+        (
+            "LJ4",
+            "the joiner, inside cluster.Join after ReplaceRaftNodes",
+        ),
+        (
+            "LJ5",
+            "the joiner, after its global folder is removed and before client.Add",
+        ),
+    ];
+    crashes
+        .map(|(id, dies)| KnownCrash::new(id, ChangeKind::Join, leaves, Some(true), dies))
+        .into()
 }

@@ -12,7 +12,9 @@ use harness_core::{
 };
 use serde_json::json;
 
-use super::{MS, Profile, Run, emit::address, name};
+use super::{
+    LOCAL_TRUST, Layout, MS, Profile, RAFT_ONLY, REPLICATED_TRUST, Run, emit::address, name,
+};
 use answers::*;
 use places::*;
 
@@ -20,8 +22,7 @@ use places::*;
 pub struct Mutation {
     /// What is broken.
     pub name: &'static str,
-    /// Of which system the places are.
-    pub system: &'static str,
+    pub layout: Layout,
     /// What the run is made of.
     pub profile: Profile,
     /// Breaks a run; false if this one has nothing to break.
@@ -32,13 +33,13 @@ pub struct Mutation {
 
 const fn row(
     name: &'static str,
-    system: &'static str,
+    layout: Layout,
     breaks: fn(&mut Run) -> bool,
     fails: &'static [&'static str],
 ) -> Mutation {
     Mutation {
         name,
-        system,
+        layout,
         profile: Profile::Rich,
         breaks,
         fails,
@@ -48,46 +49,46 @@ const fn row(
 /// The table: mutation, invariants that must fail.
 #[rustfmt::skip]
 pub const TABLE: [Mutation; 40] = [
-    row("the row of a joined member is gone", "lxd", joined_row_gone, &["convergence-time", "no-lost", "ok-join-durable", "three-source-agreement"]),
-    row("a joined member is gone from everywhere", "microcluster", joined_gone, &["no-lost", "ok-join-durable"]),
-    row("one node lost a certificate", "lxd", certificate_gone, &["convergence-time", "no-lost", "three-source-agreement"]),
-    row("one node's raft lost a member", "dqlite", raft_gone_on_one, &["convergence-time", "no-lost"]),
-    row("a member is gone from everywhere", "lxd", member_gone, &["no-lost"]),
-    row("a removed member keeps its certificate", "microcluster", removed_certificate, &["convergence-time", "no-ghost", "ok-remove-complete", "three-source-agreement"]),
-    row("a removed member stays in one cache", "lxd", removed_in_cache, &["convergence-time", "no-ghost", "ok-remove-complete"]),
-    row("a removed member stays in raft", "dqlite", removed_in_raft, &["convergence-time", "no-ghost", "ok-remove-complete"]),
-    row("a stranger is in raft", "lxd", stranger, &["convergence-time", "no-ghost", "three-source-agreement"]),
-    row("a refused join leaves a certificate", "lxd", refused_join_certificate, &["convergence-time", "fail-join-clean", "no-ghost", "three-source-agreement"]),
-    row("a refused remove drops the row", "microcluster", refused_remove_row, &["convergence-time", "fail-remove-intact", "no-lost", "three-source-agreement"]),
-    row("a join without an answer took effect by halves", "lxd", half_join, &["convergence-time", "info-join-atomic", "three-source-agreement"]),
-    row("a join without an answer is in one cache", "dqlite", half_join_in_cache, &["convergence-time", "info-join-atomic"]),
-    row("a remove without an answer took effect by halves", "lxd", half_remove, &["convergence-time", "info-remove-atomic", "three-source-agreement"]),
-    row("a row stays pending", "lxd", stays_pending, &["convergence-time", "no-pending"]),
-    row("one node has another role", "lxd", other_role, &["role-agreement"]),
-    row("the leader has no vote", "lxd", leader_without_a_vote, &["leader-is-voter"]),
-    row("there are too few voters", "lxd", too_few_voters, &["voter-target"]),
-    row("there are too many voters", "dqlite", too_many_voters, &["voter-target"]),
-    row("two certificates are swapped on one node", "microcluster", swapped_certificates, &["identity-agreement"]),
-    row("one node's raft has another id", "dqlite", other_raft_id, &["identity-agreement"]),
-    row("a raft id is given twice while things move", "lxd", id_twice, &["id-unique"]),
-    row("a removed member comes back for a moment", "lxd", back_for_a_moment, &["no-resurrection"]),
-    row("a removed member comes back for good", "lxd", back_for_good, &["no-ghost", "no-resurrection", "ok-remove-complete"]),
-    row("a term has two leaders", "lxd", two_leaders, &["one-leader-per-term"]),
-    row("a configuration changes two members", "dqlite", two_changes, &["single-change"]),
-    row("an index holds two configurations", "dqlite", two_configurations, &["config-prefix"]),
-    row("a change is accepted while most voters are down", "lxd", most_down, &["quorum-safety"]),
-    row("a change is accepted while most voters are down after a power cut", "lxd", most_cut_off_from_power, &["quorum-safety"]),
-    row("a list forgets a member", "lxd", list_forgets, &["linearizable-membership"]),
-    row("a token lets in two", "lxd", token_twice, &["token-single-use"]),
-    row("a removed node still writes", "dqlite", removed_writes, &["removed-is-out"]),
-    row("a member takes no write after healing", "lxd", no_write, &["progress-after-heal"]),
-    Mutation { profile: Profile::Double, ..row("starting one of two does not restore service", "dqlite", not_restored, &["restart-one-restores"]) },
-    row("the canary is refused", "lxd", canary_refused, &["membership-progress"]),
-    row("a name is burnt", "microcluster", burnt_name, &["membership-progress"]),
-    row("a half-joined member is not found, and joins once it is wiped", "lxd", half_joined_not_found, &["convergence-time", "info-join-atomic", "membership-progress", "no-pending", "three-source-agreement"]),
-    row("a certificate is left whose member is not found, and which joins once it is wiped", "microcluster", certificate_not_found, &["convergence-time", "info-join-atomic", "membership-progress", "three-source-agreement"]),
-    row("a join is refused of the node as it is, and works once it is wiped", "dqlite", refused_unwiped, &["membership-progress"]),
-    row("a list hangs", "lxd", list_hangs, &["no-hang"]),
+    row("the row of a joined member is gone", REPLICATED_TRUST, joined_row_gone, &["convergence-time", "no-lost", "ok-join-durable", "three-source-agreement"]),
+    row("a joined member is gone from everywhere", LOCAL_TRUST, joined_gone, &["no-lost", "ok-join-durable"]),
+    row("one node lost a certificate", REPLICATED_TRUST, certificate_gone, &["convergence-time", "no-lost", "three-source-agreement"]),
+    row("one node's raft lost a member", RAFT_ONLY, raft_gone_on_one, &["convergence-time", "no-lost"]),
+    row("a member is gone from everywhere", REPLICATED_TRUST, member_gone, &["no-lost"]),
+    row("a removed member keeps its certificate", LOCAL_TRUST, removed_certificate, &["convergence-time", "no-ghost", "ok-remove-complete", "three-source-agreement"]),
+    row("a removed member stays in one cache", REPLICATED_TRUST, removed_in_cache, &["convergence-time", "no-ghost", "ok-remove-complete"]),
+    row("a removed member stays in raft", RAFT_ONLY, removed_in_raft, &["convergence-time", "no-ghost", "ok-remove-complete"]),
+    row("a stranger is in raft", REPLICATED_TRUST, stranger, &["convergence-time", "no-ghost", "three-source-agreement"]),
+    row("a refused join leaves a certificate", REPLICATED_TRUST, refused_join_certificate, &["convergence-time", "fail-join-clean", "no-ghost", "three-source-agreement"]),
+    row("a refused remove drops the row", LOCAL_TRUST, refused_remove_row, &["convergence-time", "fail-remove-intact", "no-lost", "three-source-agreement"]),
+    row("a join without an answer took effect by halves", REPLICATED_TRUST, half_join, &["convergence-time", "info-join-atomic", "three-source-agreement"]),
+    row("a join without an answer is in one cache", RAFT_ONLY, half_join_in_cache, &["convergence-time", "info-join-atomic"]),
+    row("a remove without an answer took effect by halves", REPLICATED_TRUST, half_remove, &["convergence-time", "info-remove-atomic", "three-source-agreement"]),
+    row("a row stays pending", REPLICATED_TRUST, stays_pending, &["convergence-time", "no-pending"]),
+    row("one node has another role", REPLICATED_TRUST, other_role, &["role-agreement"]),
+    row("the leader has no vote", REPLICATED_TRUST, leader_without_a_vote, &["leader-is-voter"]),
+    row("there are too few voters", REPLICATED_TRUST, too_few_voters, &["voter-target"]),
+    row("there are too many voters", RAFT_ONLY, too_many_voters, &["voter-target"]),
+    row("two certificates are swapped on one node", LOCAL_TRUST, swapped_certificates, &["identity-agreement"]),
+    row("one node's raft has another id", RAFT_ONLY, other_raft_id, &["identity-agreement"]),
+    row("a raft id is given twice while things move", REPLICATED_TRUST, id_twice, &["id-unique"]),
+    row("a removed member comes back for a moment", REPLICATED_TRUST, back_for_a_moment, &["no-resurrection"]),
+    row("a removed member comes back for good", REPLICATED_TRUST, back_for_good, &["no-ghost", "no-resurrection", "ok-remove-complete"]),
+    row("a term has two leaders", REPLICATED_TRUST, two_leaders, &["one-leader-per-term"]),
+    row("a configuration changes two members", RAFT_ONLY, two_changes, &["single-change"]),
+    row("an index holds two configurations", RAFT_ONLY, two_configurations, &["config-prefix"]),
+    row("a change is accepted while most voters are down", REPLICATED_TRUST, most_down, &["quorum-safety"]),
+    row("a change is accepted while most voters are down after a power cut", REPLICATED_TRUST, most_cut_off_from_power, &["quorum-safety"]),
+    row("a list forgets a member", REPLICATED_TRUST, list_forgets, &["linearizable-membership"]),
+    row("a token lets in two", REPLICATED_TRUST, token_twice, &["token-single-use"]),
+    row("a removed node still writes", RAFT_ONLY, removed_writes, &["removed-is-out"]),
+    row("a member takes no write after healing", REPLICATED_TRUST, no_write, &["progress-after-heal"]),
+    Mutation { profile: Profile::Double, ..row("starting one of two does not restore service", RAFT_ONLY, not_restored, &["restart-one-restores"]) },
+    row("the canary is refused", REPLICATED_TRUST, canary_refused, &["membership-progress"]),
+    row("a name is burnt", LOCAL_TRUST, burnt_name, &["membership-progress"]),
+    row("a half-joined member is not found, and joins once it is wiped", REPLICATED_TRUST, half_joined_not_found, &["convergence-time", "info-join-atomic", "membership-progress", "no-pending", "three-source-agreement"]),
+    row("a certificate is left whose member is not found, and which joins once it is wiped", LOCAL_TRUST, certificate_not_found, &["convergence-time", "info-join-atomic", "membership-progress", "three-source-agreement"]),
+    row("a join is refused of the node as it is, and works once it is wiped", RAFT_ONLY, refused_unwiped, &["membership-progress"]),
+    row("a list hangs", REPLICATED_TRUST, list_hangs, &["no-hang"]),
 ];
 
 fn is(member: &Member, node: usize) -> bool {

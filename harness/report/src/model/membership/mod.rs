@@ -8,7 +8,6 @@
 //! - nothing is judged here: that is the checker's; its proofs are linked from the lanes they are about.
 
 pub mod cell;
-pub mod invariants;
 pub mod lanes;
 pub mod leader;
 pub mod matrix;

@@ -1,0 +1,113 @@
+//! The invariants of membership. Checkers judge each under its name, and the report explains it with its sentence.
+
+use Group::{Liveness, Operation, Quiescence, Safety};
+
+/// When an invariant must hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    /// At all times.
+    Safety,
+    /// What an operation said against what sources hold.
+    Operation,
+    /// When nothing is done and the settle time is over.
+    Quiescence,
+    /// Something good happens in time.
+    Liveness,
+}
+
+impl Group {
+    /// All, in the order in which they are shown.
+    pub const ALL: [Self; 4] = [
+        Self::Safety,
+        Self::Operation,
+        Self::Quiescence,
+        Self::Liveness,
+    ];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Safety => "Safety",
+            Self::Operation => "Operation against state",
+            Self::Quiescence => "Quiescence",
+            Self::Liveness => "Liveness",
+        }
+    }
+
+    /// When its invariants must hold.
+    #[must_use]
+    pub fn help(self) -> &'static str {
+        match self {
+            Self::Safety => "at all times",
+            Self::Operation => "what an operation said, and what sources hold",
+            Self::Quiescence => {
+                "once faults are healed, nothing is under way and the settle time is over"
+            }
+            Self::Liveness => "something good happens in time",
+        }
+    }
+}
+
+/// A named rule about membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Invariant {
+    pub id: InvariantId,
+    /// Also the name of its checker.
+    pub name: &'static str,
+    pub group: Group,
+    /// The rule in one sentence.
+    pub says: &'static str,
+}
+
+impl Invariant {
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        INVARIANTS.into_iter().find(|one| one.name == name)
+    }
+}
+
+macro_rules! invariants {
+    ($($id:ident, $name:literal, $group:ident, $says:literal;)*) => {
+        /// Identifies an invariant, so that the compiler finds one that is not judged.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum InvariantId {
+            $(#[doc = $says] $id,)*
+        }
+
+        /// All invariants, in the order of a run's results.
+        pub const INVARIANTS: [Invariant; [$($name),*].len()] = [
+            $(Invariant { id: InvariantId::$id, name: $name, group: $group, says: $says },)*
+        ];
+    };
+}
+
+invariants! {
+    ThreeSourceAgreement, "three-source-agreement", Quiescence, "Database, truststore and raft of every live node hold the same members.";
+    NoGhost, "no-ghost", Quiescence, "No source holds a member that was removed or never joined.";
+    NoLost, "no-lost", Quiescence, "No source lacks a member that joined and was not removed.";
+    NoPending, "no-pending", Quiescence, "No member is still pending.";
+    OkJoinDurable, "ok-join-durable", Operation, "A member that joined is in every source.";
+    FailJoinClean, "fail-join-clean", Operation, "A join that was refused leaves nothing behind.";
+    InfoJoinAtomic, "info-join-atomic", Operation, "A join of unknown outcome took effect in every source or in none.";
+    OkRemoveComplete, "ok-remove-complete", Operation, "A removed member is in no source.";
+    FailRemoveIntact, "fail-remove-intact", Operation, "A remove that was refused changes nothing.";
+    InfoRemoveAtomic, "info-remove-atomic", Operation, "A remove of unknown outcome took effect in every source or in none.";
+    TokenSingleUse, "token-single-use", Operation, "One token lets in one member.";
+    LinearizableMembership, "linearizable-membership", Operation, "Joins, removes and lists fit into one order, each at a moment between its start and its end.";
+    NoResurrection, "no-resurrection", Safety, "A removed member does not come back unless it joins again.";
+    QuorumSafety, "quorum-safety", Safety, "No accepted change leaves fewer running voters than a majority.";
+    OneLeaderPerTerm, "one-leader-per-term", Safety, "A term of raft has at most one leader.";
+    SingleChange, "single-change", Safety, "From one committed configuration to the next, one member changes.";
+    ConfigPrefix, "config-prefix", Safety, "One index of raft's log holds the same configuration on every node.";
+    IdUnique, "id-unique", Safety, "No two members share a raft id.";
+    RoleAgreement, "role-agreement", Quiescence, "All sources give a member the same role.";
+    LeaderIsVoter, "leader-is-voter", Quiescence, "The leader has a vote: one that loses it steps down.";
+    VoterTarget, "voter-target", Quiescence, "There are as many voters as the system means to keep.";
+    IdentityAgreement, "identity-agreement", Quiescence, "A member's name, address, certificate and raft id belong together in all sources.";
+    RemovedIsOut, "removed-is-out", Quiescence, "A removed node can neither read nor write: it was asked.";
+    ProgressAfterHeal, "progress-after-heal", Liveness, "After healing, every live member takes a write.";
+    RestartOneRestores, "restart-one-restores", Liveness, "After two were stopped at once, starting one of them restores service.";
+    MembershipProgress, "membership-progress", Liveness, "A fresh node, and every member in doubt, can be joined and removed.";
+    ConvergenceTime, "convergence-time", Liveness, "After each join, remove and heal the sources agree again in time.";
+    NoHang, "no-hang", Liveness, "Without a fault no operation runs into its deadline.";
+}

@@ -1,0 +1,131 @@
+//! Known behaviour of a system, which checkers print beside a witness. It never changes a verdict.
+//!
+//! The system's descriptor supplies it, and the run stores it in `meta.json`.
+
+use serde::{Deserialize, Serialize};
+
+use super::ChangeKind;
+
+/// What is known about how a system's membership fails.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownBehaviour {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub crashes: Vec<KnownCrash>,
+    /// Why lists of members can contradict joins and removes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub list_anomaly: Option<String>,
+}
+
+/// On how many live nodes a source lists a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Listing {
+    All,
+    Part,
+    Absent,
+    /// Matches `All` and `Part`; only in a [`KnownCrash`].
+    Any,
+}
+
+/// A step of a join or remove at which a crash leaves the member in only some sources.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownCrash {
+    pub id: String,
+    pub change: ChangeKind,
+    /// In database, truststore and raft.
+    pub leaves: [Listing; 3],
+    /// Whether the member's row is pending; `None` if it can be either.
+    pub pending: Option<bool>,
+    /// Which node dies, and when.
+    pub dies: String,
+}
+
+impl KnownCrash {
+    #[must_use]
+    pub fn new(
+        id: &str,
+        change: ChangeKind,
+        leaves: [Listing; 3],
+        pending: Option<bool>,
+        dies: &str,
+    ) -> Self {
+        Self {
+            id: id.to_owned(),
+            change,
+            leaves,
+            pending,
+            dies: dies.to_owned(),
+        }
+    }
+}
+
+impl KnownBehaviour {
+    /// A sentence that names the crashes known to leave a member as it was `found`, if there are any.
+    #[must_use]
+    pub fn explain_leftovers(
+        &self,
+        change: Option<ChangeKind>,
+        found: [Listing; 3],
+        pending: bool,
+    ) -> Option<String> {
+        let fits = |crash: &&KnownCrash| {
+            change.is_none_or(|change| change == crash.change)
+                && crash.pending.is_none_or(|wanted| wanted == pending)
+                && crash.leaves.iter().zip(found).all(|(left, found)| {
+                    *left == found || (*left == Listing::Any && found != Listing::Absent)
+                })
+        };
+        let crashes: Vec<String> = self
+            .crashes
+            .iter()
+            .filter(fits)
+            .map(|crash| format!("{} ({})", crash.id, crash.dies))
+            .collect();
+        (!crashes.is_empty()).then(|| {
+            format!(
+                "Crash points known to leave this, by who dies when: {}.",
+                crashes.join("; ")
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        ChangeKind::{Join, Remove},
+        Listing::{Absent, All, Any, Part},
+        *,
+    };
+
+    #[test]
+    fn a_crash_explains_only_what_it_leaves() {
+        let known = KnownBehaviour {
+            crashes: vec![KnownCrash::new(
+                "X2",
+                Remove,
+                [Absent, Any, Absent],
+                Some(false),
+                "the leader",
+            )],
+            list_anomaly: None,
+        };
+        for (change, found, pending, explained) in [
+            (Some(Remove), [Absent, Part, Absent], false, true),
+            (None, [Absent, All, Absent], false, true),
+            (Some(Join), [Absent, Part, Absent], false, false),
+            (Some(Remove), [Absent, Part, Absent], true, false),
+            (Some(Remove), [Absent, Part, All], false, false),
+            (Some(Remove), [Absent; 3], false, false),
+        ] {
+            let text = known.explain_leftovers(change, found, pending);
+            let expected = explained.then_some(true);
+            assert_eq!(
+                text.map(|text| text.ends_with("X2 (the leader).")),
+                expected,
+                "{change:?} {found:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Known behaviour of LXD's membership, from its source code and from sweeps.
+
+use harness_core::membership::{
+    ChangeKind::{Join, Remove},
+    known::{KnownBehaviour, KnownCrash, Listing::{Absent, All, Any}},
+};
+
+const PENDING: Option<bool> = Some(true);
+
+#[must_use]
+pub fn known_behaviour() -> KnownBehaviour {
+    #[rustfmt::skip]
+    let crashes = vec![
+        KnownCrash::new("LJ1", Join, [Absent, Any, Absent], None, "the joiner, after SetupTrust and before the leader accepts it"),
+        KnownCrash::new("LJ2", Join, [All, Any, Absent], PENDING, "the joiner, after the leader's cluster.Accept"),
+        KnownCrash::new("LJ3", Join, [All, Any, Absent], PENDING, "the joiner, after util.WriteCert"),
+        KnownCrash::new("LJ4", Join, [All, Any, Absent], PENDING, "the joiner, inside cluster.Join after ReplaceRaftNodes"),
+        KnownCrash::new("LJ5", Join, [All, Any, Absent], PENDING, "the joiner, after its global folder is removed and before client.Add"),
+        KnownCrash::new("LJ6", Join, [All, Any, All], PENDING, "the joiner, after client.Add and before its row stops being pending"),
+        KnownCrash::new("LR1", Remove, [All, Any, Absent], Some(false), "the leader, between cluster.Leave and cluster.Purge"),
+    ];
+    KnownBehaviour { crashes, list_anomaly: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remains_name_their_crash_points() {
+        let said = known_behaviour().explain_leftovers(Some(Join), [All, All, Absent], true).unwrap();
+        for id in ["LJ2", "LJ3", "LJ4", "LJ5"] {
+            assert!(said.contains(&format!("{id} (")), "{said}");
+        }
+        assert!(!said.contains("LJ1 ("), "{said}");
+        assert!(!said.contains("LR1 ("), "{said}");
+    }
+}
