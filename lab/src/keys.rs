@@ -7,8 +7,8 @@
 use std::{fs, path::Path};
 
 use crate::{
+    error::LabError,
     host,
-    provider::LabError,
     state::{self, State},
 };
 

@@ -21,9 +21,8 @@ use crate::{
         NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, plan_nodes,
         random_hex, ssh::SshProvider,
     },
-    ssh::SshTransport,
     state::{self, RunLock, STATE_FORMAT_VERSION, State, StateError},
-    transport::{Transport, TransportError},
+    transport::TransportError,
 };
 
 /// Bytes of a lab's identity.
@@ -104,7 +103,7 @@ impl Lab {
     }
 
     pub(crate) fn of(record: LabRecord) -> Self {
-        let nodes = record.nodes.iter().map(node).collect();
+        let nodes = record.nodes.iter().map(NodeRecord::node).collect();
         Self { record, nodes }
     }
 
@@ -143,17 +142,6 @@ impl Lab {
         for node in &self.nodes {
             node.transport.close().await;
         }
-    }
-}
-
-/// A node with a transport that is not connected yet.
-pub(crate) fn node(record: &NodeRecord) -> Node {
-    let transport = SshTransport::new(record.access.target(record.name.as_str()));
-    Node {
-        name: record.name.clone(),
-        ordinal: record.ordinal,
-        address: record.address,
-        transport: Arc::new(transport) as Arc<dyn Transport>,
     }
 }
 

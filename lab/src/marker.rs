@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     node::Node,
-    provider::ProviderKind,
+    record::ProviderKind,
     transport::{Transport, TransportError},
 };
 

@@ -29,7 +29,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
-use crate::{host::shell_word, provider::LabRecord};
+use crate::host::shell_word;
 
 /// Where the state is unless `HARNESS_STATE` says otherwise.
 pub const DEFAULT_STATE: &str = "/var/lib/harness";
@@ -283,7 +283,7 @@ impl State {
         self.root.join("ssh_config")
     }
 
-    fn lab_file(&self) -> PathBuf {
+    pub(crate) fn lab_file(&self) -> PathBuf {
         self.root.join(LAB_FILE)
     }
 
@@ -341,22 +341,6 @@ impl State {
         };
         let free = flock(&file, FlockOperation::NonBlockingLockShared).is_ok();
         Ok((!free).then(|| read_holder(&mut file)))
-    }
-
-    /// The lab that is up, coming up or going down.
-    ///
-    /// # Errors
-    /// If its file is there and cannot be understood.
-    pub fn read_lab(&self) -> Result<Option<LabRecord>, StateError> {
-        read_json(&self.lab_file())
-    }
-
-    /// Records the lab.
-    ///
-    /// # Errors
-    /// If it cannot be written.
-    pub fn write_lab(&self, _lock: &RunLock, lab: &LabRecord) -> Result<(), StateError> {
-        write_json(&self.lab_file(), lab)
     }
 
     /// Puts a record that cannot be understood where nobody reads it, and says where that is.
@@ -525,6 +509,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::LabRecord;
 
     #[test]
     fn the_lock_has_one_holder_and_says_who() {

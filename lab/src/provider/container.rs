@@ -18,13 +18,15 @@ use rustix::{
     process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal},
 };
 
-use super::{LabError, LxcSpec, NodeRecord, identity::SSH_PORT, lxc::ANSWER_TIMEOUT};
+use super::{LabError, LxcSpec, NodeRecord, identity::SSH_PORT};
 use crate::{
     host::{self, QUICK},
     node::NodeName,
     state::{self, State},
 };
 
+/// How long a started node may take until its SSH server answers.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long one attempt to connect may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Pause between two attempts, and between two looks at whether a container has ended.

@@ -39,8 +39,6 @@ use crate::{
     state::{self, State, StateError},
 };
 
-/// How long a started node may take until its SSH server answers.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Name of the file that says that a node's folder is complete.
 const PREPARED: &str = "prepared";
 

@@ -19,7 +19,7 @@ use super::{
     ProgressFn, Provider, ProviderKind, Record,
 };
 use crate::{
-    host, lab,
+    host,
     marker::{self, MARKER, Marker},
     node::Node,
     remedy,
@@ -137,7 +137,7 @@ impl Provider for SshProvider {
         record: &Record<'_>,
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
-        let nodes: Vec<Node> = lab.nodes.iter().map(lab::node).collect();
+        let nodes: Vec<Node> = lab.nodes.iter().map(super::NodeRecord::node).collect();
         // First look at all, then change any: a lab that is refused leaves no machine half adopted.
         let seen = all(&nodes, inspect).await;
         let seen: Vec<Seen> = seen
@@ -172,7 +172,7 @@ impl Provider for SshProvider {
 
     async fn down(&self, lab: &LabRecord, forget: bool) -> Result<Gone, LabError> {
         let forget = forget || lab.phase == LabPhase::ComingUp;
-        let nodes: Vec<Node> = lab.nodes.iter().map(lab::node).collect();
+        let nodes: Vec<Node> = lab.nodes.iter().map(super::NodeRecord::node).collect();
         let let_go = |node: Node| {
             let (id, name) = (lab.id.clone(), node.name.to_string());
             async move {

@@ -28,7 +28,7 @@ use rustix::{
 use ssh2::{BlockDirections, Channel, Session};
 use tokio::sync::oneshot;
 
-use super::{bootstrap, link::Link, session, target::SshTarget};
+use super::{bootstrap, jump, link::Link, session, target::SshTarget};
 use crate::transport::TransportError;
 
 /// Time between two pings; they keep what is between us open, and the agent from taking us for dead.
@@ -93,7 +93,7 @@ fn main(target: &SshTarget, deadline: Instant, opening: Opening) {
 }
 
 fn begin(target: &SshTarget, deadline: Instant) -> Result<Actor, TransportError> {
-    let opened = session::open(target, deadline)?;
+    let opened = jump::open(target, deadline)?;
     let started = bootstrap::start(target, opened, deadline)?;
     let login = session::Login::of_node(target);
     let link = Link::new(started.hello).map_err(|error| login.unreachable(error))?;

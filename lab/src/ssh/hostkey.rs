@@ -11,10 +11,7 @@ use openssl::{hash::MessageDigest, pkey::PKey, sign::Signer};
 use sha2::{Digest, Sha256};
 use ssh2::{CheckResult, HostKeyType, KnownHostFileKind, KnownHosts, MethodType, Session};
 
-use super::{
-    session::options,
-    target::{DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost},
-};
+use super::target::{DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, options};
 use crate::host;
 
 /// What we offer for an rsa key; the plain `ssh-rsa` signature is SHA-1.

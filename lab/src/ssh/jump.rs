@@ -1,4 +1,4 @@
-//! Over a jump host: a session there carries a connection to the node's sshd.
+//! The way to a node: direct, or over a jump host whose session carries a connection to the node's sshd.
 //!
 //! A thread owns the jump host's session and copies between its channel and one end of a socket
 //! pair; the node's session runs over the other end and knows nothing of it.
@@ -37,8 +37,31 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The same while bytes wait to go out.
 const LOOK_OFTEN: Duration = Duration::from_millis(5);
 
+/// Logs in on a node, over its jump host if it has one.
+pub(super) fn open(target: &SshTarget, deadline: Instant) -> Result<Opened, TransportError> {
+    let login = Login::of_node(target);
+    match &target.jump {
+        None => {
+            let stream = session::connect(&login, deadline)?;
+            let socket = stream
+                .try_clone()
+                .map_err(|error| login.unreachable(error))?
+                .into();
+            session::log_in(&login, stream, socket, deadline)
+        }
+        Some(host) => {
+            let stream = through(target, host, deadline)?;
+            let socket = stream
+                .try_clone()
+                .map_err(|error| login.unreachable(error))?
+                .into();
+            session::log_in(&login, stream, socket, deadline)
+        }
+    }
+}
+
 /// A socket whose other end is the node's sshd, as the jump host reaches it.
-pub(super) fn through(
+fn through(
     target: &SshTarget,
     jump: &JumpHost,
     deadline: Instant,

@@ -10,7 +10,8 @@ use std::{
 use ssh2::{Channel, ExtendedData};
 
 use super::{
-    session::{self, Login, Opened, left_ms},
+    jump,
+    session::{Login, Opened, left_ms},
     target::SshTarget,
 };
 use crate::transport::TransportError;
@@ -42,7 +43,7 @@ impl PlainSession {
     /// Logs in.
     pub(crate) fn open(target: &SshTarget, deadline: Instant) -> Result<Self, TransportError> {
         Ok(Self {
-            opened: session::open(target, deadline)?,
+            opened: jump::open(target, deadline)?,
             target: target.clone(),
         })
     }

@@ -15,9 +15,9 @@ use std::{
 use ssh2::{MethodType, Session};
 
 use super::{
-    hostkey, jump,
+    hostkey,
     keyfile::{self, KeyFile},
-    target::{Auth, DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, SshTarget, display_address},
+    target::{Auth, HostKeyPolicy, JumpHost, SshTarget, display_address, options},
 };
 use crate::{host, remedy, transport::TransportError};
 
@@ -92,29 +92,6 @@ impl<'a> Login<'a> {
 pub(super) struct Opened {
     pub(super) session: Session,
     pub(super) socket: OwnedFd,
-}
-
-/// Logs in on a node, over its jump host if it has one.
-pub(super) fn open(target: &SshTarget, deadline: Instant) -> Result<Opened, TransportError> {
-    let login = Login::of_node(target);
-    match &target.jump {
-        None => {
-            let stream = connect(&login, deadline)?;
-            let socket = stream
-                .try_clone()
-                .map_err(|error| login.unreachable(error))?
-                .into();
-            log_in(&login, stream, socket, deadline)
-        }
-        Some(host) => {
-            let stream = jump::through(target, host, deadline)?;
-            let socket = stream
-                .try_clone()
-                .map_err(|error| login.unreachable(error))?
-                .into();
-            log_in(&login, stream, socket, deadline)
-        }
-    }
 }
 
 /// Connects by TCP, trying each address that the name has.
@@ -227,18 +204,6 @@ fn how_to_authorize(login: &Login<'_>) -> String {
         login.user,
         login.host
     )
-}
-
-/// What OpenSSH's commands must be told of a login, each with a space before it.
-pub(super) fn options(auth: &Auth, port: u16) -> String {
-    let key = match auth {
-        Auth::KeyFile(file) => format!(" -i {}", host::shell_word(&file.to_string_lossy())),
-        Auth::Agent => String::new(),
-    };
-    match port {
-        DEFAULT_SSH_PORT => key,
-        port => format!("{key} -p {port}"),
-    }
 }
 
 /// Tries each key that the ssh-agent has, or only those that may be the one of a file.

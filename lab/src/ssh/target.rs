@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::host::shell_word;
+
 /// The port of a node that names none.
 pub const DEFAULT_SSH_PORT: u16 = 22;
 
@@ -78,5 +80,17 @@ pub fn display_address(host: &str, port: u16) -> String {
         format!("[{host}]:{port}")
     } else {
         format!("{host}:{port}")
+    }
+}
+
+/// What OpenSSH's commands must be told of a login, each with a space before it.
+pub(super) fn options(auth: &Auth, port: u16) -> String {
+    let key = match auth {
+        Auth::KeyFile(file) => format!(" -i {}", shell_word(&file.to_string_lossy())),
+        Auth::Agent => String::new(),
+    };
+    match port {
+        DEFAULT_SSH_PORT => key,
+        port => format!("{key} -p {port}"),
     }
 }

@@ -7,16 +7,15 @@
 //!
 //! Source: LXD's documentation, "Main API specification"; Incus kept it, but for the names of some headers.
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{io, time::Duration};
 
 use http_body_util::{BodyExt as _, Full, Limited, combinators::BoxBody};
 use hyper::{Method, Request, StatusCode, body::Bytes, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use thiserror::Error;
 
-use super::stream::{self, Remote};
+use super::{Remote, ServerError, stream};
 
 /// Time that a call may take, without what it starts.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,104 +25,6 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 pub(super) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Longest answer that is read, in bytes.
 const ANSWER_LIMIT_BYTES: usize = 16 * 1024 * 1024;
-
-/// Why a server did not do what was asked.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum ServerError {
-    /// Nobody answers.
-    #[error(
-        "the server at {server} cannot be reached (remedy: start it, or name another by `remote` in lab.yaml)"
-    )]
-    Connect {
-        /// Where it should be.
-        server: String,
-        /// The kernel's answer.
-        #[source]
-        source: io::Error,
-    },
-    /// TLS could not be set up.
-    #[error("no TLS session with {server}: {detail}")]
-    Tls {
-        /// Which server.
-        server: String,
-        /// What OpenSSL said.
-        detail: String,
-    },
-    /// Our certificate or its key cannot be used.
-    #[error(
-        "{} cannot be used to log in: {detail} (remedy: fields `certificate` and `key` of lab.yaml name a PEM certificate and its key)",
-        .path.display()
-    )]
-    ClientCertificate {
-        /// Which file.
-        path: PathBuf,
-        /// What OpenSSL said.
-        detail: String,
-    },
-    /// The server is another one.
-    #[error(
-        "{server} shows a certificate with fingerprint {found}, expected is {expected} (remedy: if that is the server that is meant, correct `fingerprint` in lab.yaml)"
-    )]
-    Fingerprint {
-        /// Which server.
-        server: String,
-        /// What it showed.
-        found: String,
-        /// What lab.yaml says.
-        expected: String,
-    },
-    /// The server does not know us.
-    #[error("{server} does not trust us (remedy: on the server, lxc config trust add CERTIFICATE)")]
-    Untrusted {
-        /// Which server.
-        server: String,
-    },
-    /// The server lacks something that the lab needs.
-    #[error("{server} has no {what} (remedy: {mend})")]
-    Lacks {
-        /// Which server.
-        server: String,
-        /// What it lacks.
-        what: String,
-        /// What to do.
-        mend: String,
-    },
-    /// The server said no.
-    #[error("{call} was refused with status {status}: {detail}")]
-    Refused {
-        /// Method and path.
-        call: String,
-        /// The status of HTTP.
-        status: u16,
-        /// The server's words.
-        detail: String,
-    },
-    /// It began and did not succeed.
-    #[error("{call} failed: {detail}")]
-    Operation {
-        /// Method and path.
-        call: String,
-        /// The server's words.
-        detail: String,
-    },
-    /// The connection broke, or what came is not what the API promises.
-    #[error("{call} was not answered as it should: {detail}")]
-    Answer {
-        /// Method and path.
-        call: String,
-        /// What went wrong.
-        detail: String,
-    },
-    /// It took too long.
-    #[error("{call} took longer than {} s", .timeout.as_secs())]
-    TimedOut {
-        /// Method and path.
-        call: String,
-        /// The time that it had.
-        timeout: Duration,
-    },
-}
 
 /// A request's body.
 pub(super) type Body = BoxBody<Bytes, io::Error>;

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, fmt::Write as _, net::Ipv4Addr};
 
 use serde_json::{Value, json};
 
-use super::{LxdSpec, spec::Instance};
+use super::{Instance, LxdSpec};
 use crate::{
     image,
     provider::identity::{NodeFile, hardware_address},

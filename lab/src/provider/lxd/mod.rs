@@ -18,7 +18,6 @@ mod import;
 mod node;
 mod server;
 mod settle;
-mod spec;
 mod stream;
 
 use std::{
@@ -32,11 +31,6 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use self::{client::Client, config::LAB_KEY, node::Plan, server::Network};
-pub use self::{
-    client::ServerError,
-    spec::{DEFAULT_NETWORK, DEFAULT_SUBNET, Instance, LxdSpec, MAX_CONFIG_KEYS},
-    stream::{DEFAULT_SERVER_PORT, Https, Remote, SOCKETS},
-};
 use super::{
     Gone, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeStatus, ProgressFn,
     Provider, ProviderKind, Record, blocking, bridge, identity,
@@ -47,6 +41,13 @@ use crate::{
     keys, remedy,
     state::{self, State},
     subnet::Subnet,
+};
+pub use crate::{
+    error::ServerError,
+    record::lxd::{
+        DEFAULT_NETWORK, DEFAULT_SERVER_PORT, DEFAULT_SUBNET, Https, Instance, LxdSpec,
+        MAX_CONFIG_KEYS, Remote, SOCKETS,
+    },
 };
 
 /// How long nothing of a lab may come to light until it is gone, if whoever made it may have been killed.

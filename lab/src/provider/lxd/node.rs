@@ -14,20 +14,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    LabError, LabProgress, LxdSpec, NodeRecord, ProgressFn, ServerError, blocking,
+    Instance, LabError, LabProgress, LxdSpec, NodeRecord, ProgressFn, ServerError, blocking,
     client::{Client, state_change},
     config::{HOST_KEY_KEY, LAB_KEY, LIMIT_KEYS, NodeConfig, PREPARED_KEY},
     settle,
-    spec::Instance,
 };
 use crate::{
     host, keys,
-    lab::node as reach,
     provider::{
         NodeState, NodeStatus, ProviderKind,
+        container::ANSWER_TIMEOUT,
         container::ssh_banner,
         identity::{Identity, SSH_FOLDER, SSH_PORT},
-        lxc::ANSWER_TIMEOUT,
     },
     state::State,
     transport::Exec,
@@ -277,7 +275,7 @@ impl Plan {
         }
         let mut node = node.clone();
         node.access.known_by = crate::access::KnownBy::HostKey(host_key.to_owned());
-        let transport = reach(&node).transport;
+        let transport = node.node().transport;
         let tried = transport.exec(Exec::new(["true"])).await;
         transport.close().await;
         tried.map(drop).map_err(|error| error.to_string())

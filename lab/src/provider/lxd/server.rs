@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use super::{LxdSpec, ServerError, client::Client, spec::Instance};
+use super::{Instance, LxdSpec, ServerError, client::Client};
 
 /// Extensions of the API that are used and that not every server in use has.
 const EXTENSIONS: [&str; 4] = [

@@ -11,75 +11,13 @@ use openssl::{
     hash::MessageDigest,
     ssl::{Ssl, SslConnector, SslFiletype, SslMethod, SslVerifyMode, SslVersion},
 };
-use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpStream, UnixStream},
 };
 use tokio_openssl::SslStream;
 
-use super::ServerError;
-
-/// Port of a server that names none.
-pub const DEFAULT_SERVER_PORT: u16 = 8443;
-/// Where a server's socket is, by how it was installed: Debian's LXD, the snap, Incus.
-pub const SOCKETS: [&str; 3] = [
-    "/var/lib/lxd/unix.socket",
-    "/var/snap/lxd/common/lxd/unix.socket",
-    "/var/lib/incus/unix.socket",
-];
-
-/// Which server makes the nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Remote {
-    /// One on this machine, by its socket.
-    Unix(PathBuf),
-    /// One that is reached over the network.
-    Https(Https),
-}
-
-/// A server that is reached over the network.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Https {
-    /// Host name or IP address, an IPv6 address without brackets.
-    pub host: String,
-    /// TCP port.
-    pub port: u16,
-    /// Our certificate, which the server trusts; PEM.
-    pub certificate: PathBuf,
-    /// Its private key; PEM.
-    pub key: PathBuf,
-    /// SHA-256 of the server's certificate, as 64 lower-case hexadecimal digits.
-    pub fingerprint: String,
-}
-
-impl Remote {
-    /// The socket of the server that is installed here, else the first place where one could be.
-    #[must_use]
-    pub fn of_this_machine() -> Self {
-        let there = SOCKETS.iter().find(|path| PathBuf::from(path).exists());
-        Self::Unix(there.unwrap_or(&SOCKETS[0]).into())
-    }
-
-    /// Whether the server is on this machine.
-    #[must_use]
-    pub fn is_local(&self) -> bool {
-        matches!(self, Self::Unix(_))
-    }
-}
-
-impl fmt::Display for Remote {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unix(path) => write!(f, "{}", path.display()),
-            Self::Https(https) if https.host.contains(':') => {
-                write!(f, "https://[{}]:{}", https.host, https.port)
-            }
-            Self::Https(https) => write!(f, "https://{}:{}", https.host, https.port),
-        }
-    }
-}
+use super::{Https, Remote, ServerError};
 
 /// A connection, whatever carries it.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -1,0 +1,329 @@
+//! What a lab is: the specification that is asked for, and the record of it in the state folder.
+
+pub(crate) mod lxd;
+
+use std::{net::IpAddr, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+
+use self::lxd::LxdSpec;
+use crate::{
+    access::Access,
+    error::LabError,
+    image::Recipe,
+    node::{Node, NodeName},
+    ssh::SshTransport,
+    state::{RunLock, State, StateError, read_json, write_json},
+    subnet::Subnet,
+    transport::Transport,
+};
+
+/// Most nodes of a lab.
+pub const MAX_NODES: usize = 16;
+
+/// Nodes of the built-in lab unless told otherwise.
+pub const DEFAULT_NODES: usize = 5;
+
+/// The bridge of the built-in lab unless told otherwise.
+pub const DEFAULT_BRIDGE: &str = "harness0";
+
+/// Longest name of a bridge, in bytes: `-n16` is added to it, and an interface's name has 15 at most.
+pub const MAX_BRIDGE_BYTES: usize = 11;
+
+/// How nodes come to exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProviderKind {
+    /// Containers that we make.
+    Lxc,
+    /// Instances that a server of LXD or Incus makes.
+    Lxd,
+    /// Machines that exist.
+    Ssh,
+}
+
+impl ProviderKind {
+    /// Its name, as in `lab.yaml`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Lxc => "lxc",
+            Self::Lxd => "lxd",
+            Self::Ssh => "ssh",
+        }
+    }
+
+    /// Whether its `up` and `down` must be root on the controller.
+    #[must_use]
+    pub fn needs_root(self) -> bool {
+        match self {
+            // Images are built as root, and so are routes made.
+            Self::Lxc | Self::Lxd => true,
+            Self::Ssh => false,
+        }
+    }
+}
+
+/// The built-in lab: containers on a bridge of our own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LxcSpec {
+    /// How many nodes, 1 to [`MAX_NODES`].
+    pub nodes: usize,
+    /// What they are made from.
+    pub image: Recipe,
+    /// Name of the bridge, at most [`MAX_BRIDGE_BYTES`] bytes.
+    pub bridge: String,
+    /// The subnet of the bridge.
+    pub subnet: Subnet,
+}
+
+impl Default for LxcSpec {
+    fn default() -> Self {
+        Self {
+            nodes: DEFAULT_NODES,
+            image: Recipe::default(),
+            bridge: DEFAULT_BRIDGE.to_owned(),
+            subnet: Subnet::default(),
+        }
+    }
+}
+
+impl LxcSpec {
+    /// Whether such a lab can be made.
+    ///
+    /// # Errors
+    /// [`LabError::Spec`] says what it cannot have.
+    pub fn check(&self) -> Result<(), LabError> {
+        check_nodes(self.nodes, self.subnet)?;
+        check_interface("bridge", &self.bridge)
+    }
+}
+
+/// Whether a lab can have that many nodes in that subnet.
+fn check_nodes(nodes: usize, subnet: Subnet) -> Result<(), LabError> {
+    if !(1..=MAX_NODES).contains(&nodes) {
+        return Err(LabError::Spec(format!(
+            "{nodes} nodes (it has 1 to {MAX_NODES})"
+        )));
+    }
+    match subnet.node(nodes - 1) {
+        Some(_) => Ok(()),
+        None => Err(LabError::Spec(format!("{nodes} nodes in {subnet}"))),
+    }
+}
+
+/// Whether an interface can have that name, and names of nodes begin with it.
+fn check_interface(what: &str, name: &str) -> Result<(), LabError> {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let good = (1..=MAX_BRIDGE_BYTES).contains(&name.len())
+        && name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(plain);
+    if good {
+        return Ok(());
+    }
+    Err(LabError::Spec(format!(
+        "the {what} `{name}` (a lower-case letter, then up to {} letters and digits)",
+        MAX_BRIDGE_BYTES - 1
+    )))
+}
+
+/// Machines that exist.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SshSpec {
+    /// The machines, in the inventory's order.
+    pub nodes: Vec<NodeRecord>,
+}
+
+impl SshSpec {
+    /// Whether both list the same machines, in any order and however they are reached.
+    fn has_machines_of(&self, other: &Self) -> bool {
+        let is_there = |node: &NodeRecord| other.nodes.iter().any(|its| its.is_machine_of(node));
+        self.nodes.len() == other.nodes.len() && self.nodes.iter().all(is_there)
+    }
+}
+
+/// What lab is wanted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "provider", rename_all = "kebab-case")]
+pub enum LabSpec {
+    /// Containers that we make.
+    Lxc(LxcSpec),
+    /// Instances that a server of LXD or Incus makes.
+    Lxd(Box<LxdSpec>),
+    /// Machines that exist.
+    Ssh(SshSpec),
+}
+
+impl Default for LabSpec {
+    /// Five containers of bookworm with dqlite.
+    fn default() -> Self {
+        Self::Lxc(LxcSpec::default())
+    }
+}
+
+impl LabSpec {
+    /// Its provider.
+    #[must_use]
+    pub fn kind(&self) -> ProviderKind {
+        match self {
+            Self::Lxc(_) => ProviderKind::Lxc,
+            Self::Lxd(_) => ProviderKind::Lxd,
+            Self::Ssh(_) => ProviderKind::Ssh,
+        }
+    }
+
+    /// Whether such a lab can be made.
+    ///
+    /// # Errors
+    /// [`LabError::Spec`] says what it cannot have.
+    pub fn check(&self) -> Result<(), LabError> {
+        match self {
+            Self::Lxc(spec) => spec.check(),
+            Self::Lxd(spec) => spec.check(),
+            // An inventory is checked where it is read.
+            Self::Ssh(_) => Ok(()),
+        }
+    }
+
+    /// The number of nodes and the image of nodes that we make, to be changed; none for machines that exist.
+    pub fn made_mut(&mut self) -> Option<(&mut usize, &mut Recipe)> {
+        match self {
+            Self::Lxc(spec) => Some((&mut spec.nodes, &mut spec.image)),
+            Self::Lxd(spec) => Some((&mut spec.nodes, &mut spec.image)),
+            Self::Ssh(_) => None,
+        }
+    }
+
+    /// What the nodes are made from, if we build it.
+    #[must_use]
+    pub fn recipe(&self) -> Option<&Recipe> {
+        match self {
+            Self::Lxc(spec) => Some(&spec.image),
+            Self::Lxd(spec) if spec.server_image.is_none() => Some(&spec.image),
+            Self::Lxd(_) | Self::Ssh(_) => None,
+        }
+    }
+
+    /// The names that the nodes have or will have, in their order.
+    #[must_use]
+    pub fn node_names(&self) -> Vec<String> {
+        let numbered = |nodes: usize| (1..=nodes).map(|number| format!("n{number}")).collect();
+        match self {
+            Self::Lxc(spec) => numbered(spec.nodes),
+            Self::Lxd(spec) => numbered(spec.nodes),
+            Self::Ssh(spec) => spec
+                .nodes
+                .iter()
+                .map(|node| node.name.to_string())
+                .collect(),
+        }
+    }
+
+    /// Whether `other` means the same nodes. They may be reached in another way: a key, a certificate, a jump host or a port that was
+    /// corrected makes no other lab.
+    #[must_use]
+    pub fn is_same_lab(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Ssh(one), Self::Ssh(other)) => one.has_machines_of(other),
+            (Self::Lxd(one), Self::Lxd(other)) => one.reached_as(other) == **other,
+            _ => self == other,
+        }
+    }
+
+    /// In a few words, for messages.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        match self {
+            Self::Lxc(spec) => format!(
+                "{} containers of {} on {} {}",
+                spec.nodes, spec.image, spec.bridge, spec.subnet
+            ),
+            Self::Lxd(spec) => spec.to_string(),
+            Self::Ssh(_) => format!("the machines {}", self.node_names().join(", ")),
+        }
+    }
+}
+
+/// What is recorded about a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRecord {
+    /// Its name.
+    pub name: NodeName,
+    /// Its place, from 0.
+    pub ordinal: usize,
+    /// The address that the other nodes reach it at.
+    pub address: IpAddr,
+    /// How we reach it.
+    pub access: Access,
+}
+
+impl NodeRecord {
+    /// A node with a transport that is not connected yet.
+    pub(crate) fn node(&self) -> Node {
+        let transport = SshTransport::new(self.access.target(self.name.as_str()));
+        Node {
+            name: self.name.clone(),
+            ordinal: self.ordinal,
+            address: self.address,
+            transport: Arc::new(transport) as Arc<dyn Transport>,
+        }
+    }
+
+    /// Whether both are one machine under one name.
+    fn is_machine_of(&self, other: &Self) -> bool {
+        self.name == other.name && self.address == other.address
+    }
+}
+
+/// How far a lab has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LabPhase {
+    /// Its first `up` is under way, or was cut short. Of machines, some may be marked as ours.
+    ComingUp,
+    /// `up` has ended well.
+    Up,
+    /// `down` is under way, or was cut short.
+    GoingDown,
+}
+
+/// The lab as recorded in the state folder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabRecord {
+    /// Version of this file's form.
+    pub format_version: u32,
+    /// The lab's identity: 16 hexadecimal digits, also in every node's marker.
+    pub id: String,
+    /// How far it has come.
+    pub phase: LabPhase,
+    /// When it was first brought up, in milliseconds of the Unix epoch.
+    pub created_unix_ms: u64,
+    /// What was asked for.
+    pub spec: LabSpec,
+    /// Whether a command such as `run` made it because it needed one, and not somebody by `lab up`. Labs that were recorded before
+    /// this field existed count as asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_demand: bool,
+    /// The image that the nodes are made from, where we make them.
+    pub image: Option<String>,
+    /// The nodes.
+    pub nodes: Vec<NodeRecord>,
+}
+
+impl State {
+    /// The lab that is up, coming up or going down.
+    ///
+    /// # Errors
+    /// If its file is there and cannot be understood.
+    pub fn read_lab(&self) -> Result<Option<LabRecord>, StateError> {
+        read_json(&self.lab_file())
+    }
+
+    /// Records the lab.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_lab(&self, _lock: &RunLock, lab: &LabRecord) -> Result<(), StateError> {
+        write_json(&self.lab_file(), lab)
+    }
+}
