@@ -23,9 +23,9 @@ use crate::{
         headline::SIMULATION,
         log::Line,
         membership::{
+            cell::NodeState,
             cell::{Cell, Kind},
             lanes::Lane,
-            matrix::NodeState,
             told::{self, Convergence},
             words,
         },

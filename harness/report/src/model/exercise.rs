@@ -6,10 +6,14 @@ use harness_core::{
 };
 
 use super::{
+    ReportInput,
     check::Check,
     fault::Faults,
-    membership::told,
-    story::{Scene, Sentence},
+    membership::{Membership, told},
+    node::Node,
+    sentence::Sentence,
+    series::Series,
+    tally::Tally,
 };
 use crate::{
     number,
@@ -20,6 +24,17 @@ use crate::{
 pub(super) const OPERATIONS: &str = "operations-by-kind";
 /// From here on a stretch without an ok is worth a sentence.
 const GAP_WORTH_NS: u64 = number::NS_PER_S;
+
+/// What the sentences are made from.
+pub(super) struct Scene<'a> {
+    pub input: &'a ReportInput<'a>,
+    pub tally: &'a Tally,
+    pub faults: &'a Faults,
+    pub checks: &'a [Check],
+    pub membership: Option<&'a Membership>,
+    pub series: &'a Series,
+    pub nodes: &'a [Node],
+}
 
 /// What was really done: operations by kind and outcome.
 pub(super) fn exercised(scene: &Scene<'_>) -> Sentence {

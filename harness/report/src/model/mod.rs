@@ -17,6 +17,7 @@ pub mod near;
 pub mod node;
 pub mod operation;
 pub mod rest;
+pub mod sentence;
 pub mod series;
 pub mod story;
 pub mod tally;
@@ -76,7 +77,7 @@ pub struct Model {
     /// What was run.
     pub headline: headline::Headline,
     /// What happened, the worst first.
-    pub sentences: Vec<story::Sentence>,
+    pub sentences: Vec<sentence::Sentence>,
     /// How many more there would have been.
     pub sentences_left_out: usize,
     /// The path of the page, which short outputs name; whoever knows that it was not written takes it away.
@@ -98,7 +99,7 @@ pub struct Model {
     /// Membership over time and at the end, if the run has views.
     pub membership: Option<membership::Membership>,
     /// Operations that have an anchor of their own: of witnesses, close to them, extreme.
-    pub operations: Vec<operation::Listed>,
+    pub operations: Vec<near::Listed>,
     /// The nodes.
     pub nodes: Vec<node::Node>,
     /// Log lines that were taken from whole logs, and what was left out.
@@ -122,9 +123,9 @@ impl Model {
         let changes = membership
             .as_ref()
             .map_or(&[][..], |membership| &membership.changes);
-        let operations = operation::listed(input, &checks, changes);
+        let operations = near::listed(input, &checks, changes);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
-        let told = story::tell(&story::Scene {
+        let told = story::tell(&exercise::Scene {
             input,
             tally: &tally,
             faults: &faults,

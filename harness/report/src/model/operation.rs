@@ -1,51 +1,12 @@
-//! Operations that are shown one by one: how each is written, and which have a row and an anchor.
-
-use std::collections::BTreeMap;
+//! Finds an operation in the history, and writes its label.
 
 use harness_core::{
-    history::{Operation, Outcome},
+    history::{History, Operation, Outcome},
     membership::{change, member_of},
 };
 use serde_json::Value;
 
-use super::{ReportInput, check::Check, membership::standing::Change, near, tally::latency_ns};
-use crate::{number, text};
-
-/// Rows of the list of operations, at most.
-pub const LISTED_LIMIT: usize = 400;
-/// Joins and removes that are listed beside those of witnesses.
-pub const CHANGES_LISTED: usize = 200;
-/// Slowest operations that are listed.
-const SLOWEST: usize = 5;
-/// `info` operations that are listed beside those of witnesses.
-const OPEN_LISTED: usize = 20;
-
-/// An operation with its own row; its anchor is `op-<index>`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
-    /// Its identity.
-    pub index: u64,
-    /// Its process.
-    pub process: String,
-    /// The node that the process works on.
-    pub node: String,
-    /// What kind of operation.
-    pub f: String,
-    /// Its arguments.
-    pub input: String,
-    /// How it ended.
-    pub outcome: Outcome,
-    /// Its result, or why it is not ok.
-    pub result: String,
-    /// When it was invoked.
-    pub invoked: String,
-    /// When it ended; for an `info`, when we stopped waiting.
-    pub ended: String,
-    /// How long it took.
-    pub latency: String,
-    /// Why it is listed.
-    pub reason: &'static str,
-}
+use crate::text;
 
 /// An operation in a few words: its kind, and its result or else its arguments.
 #[must_use]
@@ -116,78 +77,13 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// The operations that are listed, by index.
-pub(super) fn listed(input: &ReportInput<'_>, checks: &[Check], changes: &[Change]) -> Vec<Listed> {
-    let operations = &input.history.operations;
-    let mut places: BTreeMap<usize, &'static str> = BTreeMap::new();
-    let mut add = |place: Option<usize>, reason| {
-        if let Some(place) = place
-            && places.len() < LISTED_LIMIT
-        {
-            places.entry(place).or_insert(reason);
-        }
-    };
-    for witness in checks.iter().flat_map(|check| &check.witnesses) {
-        for shown in witness.operations.iter().filter(|shown| !shown.neighbour) {
-            add(near::place_of(input.history, shown.index), "in a witness");
-        }
-    }
-    for witness in checks.iter().flat_map(|check| &check.witnesses) {
-        for shown in witness.operations.iter().filter(|shown| shown.neighbour) {
-            add(
-                near::place_of(input.history, shown.index),
-                "beside a witness",
-            );
-        }
-    }
-    for change in changes.iter().take(CHANGES_LISTED) {
-        add(Some(change.place), "a join or a remove");
-    }
-    let mut slowest: Vec<(u64, usize)> = operations
-        .iter()
-        .enumerate()
-        .filter_map(|(place, operation)| Some((latency_ns(operation)?, place)))
-        .collect();
-    let kept = SLOWEST.min(slowest.len());
-    if kept > 0 {
-        slowest.select_nth_unstable_by(kept - 1, |a, b| b.cmp(a));
-    }
-    for (_, place) in &slowest[..kept] {
-        add(Some(*place), "among the slowest");
-    }
-    let open = (0..operations.len()).filter(|place| operations[*place].outcome == Outcome::Info);
-    for place in open.take(OPEN_LISTED) {
-        add(Some(place), "may still take effect");
-    }
-    places
-        .into_iter()
-        .map(|(place, reason)| row(&operations[place], reason))
-        .collect()
-}
-
-fn row(operation: &Operation, reason: &'static str) -> Listed {
-    let result = match (&operation.error, operation.outcome) {
-        (Some(error), _) => format!("{}: {}", error.kind, error.message),
-        (None, _) => text::value(&operation.output, text::VALUE_CHARS),
-    };
-    Listed {
-        index: operation.index,
-        process: operation.process.to_string(),
-        node: text::clip(operation.node.as_deref().unwrap_or_default(), 40),
-        f: text::clip(&operation.f, 40),
-        input: text::value(&operation.input, text::VALUE_CHARS),
-        outcome: operation.outcome,
-        result: text::clip(&result, text::VALUE_CHARS),
-        invoked: number::instant_fine(operation.invoked_ns),
-        ended: match (operation.outcome, operation.completed_ns) {
-            (Outcome::Info, Some(end)) => format!("open (gave up {})", number::instant_fine(end)),
-            (Outcome::Info, None) => "open".to_owned(),
-            (_, Some(end)) => number::instant_fine(end),
-            (_, None) => "?".to_owned(),
-        },
-        latency: latency_ns(operation).map_or_else(|| "–".to_owned(), number::duration),
-        reason,
-    }
+/// The place of the operation with that index.
+#[must_use]
+pub fn place_of(history: &History, index: u64) -> Option<usize> {
+    history
+        .operations
+        .binary_search_by_key(&index, |operation| operation.index)
+        .ok()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use harness_core::{
     verdict::Witness,
 };
 
-use super::{ReportInput, fault::Faults, near, operation};
+use super::{ReportInput, fault::Faults, operation};
 use crate::{
     glossary::{self, Term},
     number,
@@ -105,7 +105,7 @@ pub(super) fn view(
     let history = input.history;
     let mut named: Vec<usize> = Vec::new();
     for index in &witness.operations {
-        if let Some(place) = near::place_of(history, *index)
+        if let Some(place) = operation::place_of(history, *index)
             && !named.contains(&place)
             && named.len() < DRAWN_LIMIT
         {

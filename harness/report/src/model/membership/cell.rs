@@ -3,20 +3,51 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
-    membership::places::Said,
+    membership::places::{Place, Said, SaidFrom},
     view::{Member, MemberState, Source},
 };
 
-use super::{
-    matrix::{Last, MESSAGE_CHARS, NodeState, place_name},
-    roster::{Id, Roster},
-};
+use super::roster::{Id, Roster};
 use crate::{number, text};
 
 /// Characters of a fingerprint that are shown.
 const PRINT_CHARS: usize = 8;
 /// Characters of an address that are shown.
 const ADDRESS_CHARS: usize = 60;
+/// Characters that are shown of why a place could not be read.
+pub(super) const MESSAGE_CHARS: usize = 200;
+
+/// What a node is at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeState {
+    /// It runs and is a member: what it says counts.
+    Live,
+    /// It is a member and does not run.
+    Stopped,
+    /// It is no member: shown, held against nothing.
+    Outside,
+    /// It is not known whether it is a member: shown, held against nothing.
+    Doubtful,
+    /// It is a spare, and this place is raft: shown, held against nothing.
+    Spare,
+}
+
+/// A place that is shown, and its last reading.
+pub(super) struct Last<'s, 'a> {
+    pub place: &'s Place<'a>,
+    pub node: Id,
+    /// When it was last read.
+    pub read_ns: u64,
+    pub reading: &'s SaidFrom<'a>,
+    pub state: NodeState,
+}
+
+pub(super) fn place_name(place: &Place<'_>) -> String {
+    match place.label {
+        Some(label) => format!("{} ({})", place.source, text::clip(label, LABEL_CHARS)),
+        None => place.source.to_string(),
+    }
+}
 
 /// What a cell is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use harness_core::{
 };
 
 use super::{
-    cell::{Cell, Expected, cell, most, short_print},
+    cell::{Cell, Expected, Last, MESSAGE_CHARS, NodeState, cell, most, place_name, short_print},
     roster::{Id, Roster},
     standing::{Change, Standing},
 };
@@ -39,26 +39,9 @@ const FOLD_FROM: usize = 36;
 const HEAD_LIMIT: usize = 3;
 /// Characters of a place's label that are shown.
 const LABEL_CHARS: usize = 24;
-/// Characters that are shown of why a place could not be read.
-pub(super) const MESSAGE_CHARS: usize = 200;
 
 /// Columns, at most.
 pub const COLUMN_LIMIT: usize = 144;
-
-/// What a node is at the end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NodeState {
-    /// It runs and is a member: what it says counts.
-    Live,
-    /// It is a member and does not run.
-    Stopped,
-    /// It is no member: shown, held against nothing.
-    Outside,
-    /// It is not known whether it is a member: shown, held against nothing.
-    Doubtful,
-    /// It is a spare, and this place is raft: shown, held against nothing.
-    Spare,
-}
 
 /// A place, or several of a source that say the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -155,16 +138,6 @@ impl Matrix {
         }
         words
     }
-}
-
-/// A place that is shown, and its last reading.
-pub(super) struct Last<'s, 'a> {
-    pub place: &'s Place<'a>,
-    pub node: Id,
-    /// When it was last read.
-    pub read_ns: u64,
-    pub reading: &'s SaidFrom<'a>,
-    pub state: NodeState,
 }
 
 /// What the table is made from, besides the readings.
@@ -289,13 +262,6 @@ pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
         left_out: (shown.len() - rows.len(), columns_left_out),
         rows,
         until: number::instant(seen.until_ns),
-    }
-}
-
-pub(super) fn place_name(place: &Place<'_>) -> String {
-    match place.label {
-        Some(label) => format!("{} ({})", place.source, text::clip(label, LABEL_CHARS)),
-        None => place.source.to_string(),
     }
 }
 

@@ -15,7 +15,7 @@ use super::{
     standing::Change,
 };
 use crate::{
-    model::{check::Check, fault::Faults, story::Sentence, witness::WitnessView},
+    model::{check::Check, fault::Faults, sentence::Sentence, witness::WitnessView},
     number, text,
 };
 

@@ -1,0 +1,45 @@
+//! One statement at the top of a report, with the link to its proof.
+
+use harness_core::verdict::Verdict;
+
+/// One sentence, with a headline before it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sentence {
+    /// What it is about: invalid, unknown, valid.
+    pub verdict: Verdict,
+    /// A few words, ending in a full stop.
+    pub lead: String,
+    /// The sentence, or a few.
+    pub text: String,
+    /// What was in force then.
+    pub around: Option<String>,
+    /// Known behaviour that explains it.
+    pub explanation: Option<String>,
+    /// The anchor of its proof, without `#`.
+    pub anchor: String,
+    /// What the link says: `witness 1`.
+    pub link: String,
+    /// Further proofs of the same: anchors, and what their links say.
+    pub more: Vec<(String, String)>,
+}
+
+impl Sentence {
+    pub(super) fn new(verdict: Verdict, lead: impl Into<String>, text: impl Into<String>) -> Self {
+        Self {
+            verdict,
+            lead: full_stop(lead.into()),
+            text: text.into(),
+            around: None,
+            explanation: None,
+            anchor: String::new(),
+            link: String::new(),
+            more: Vec::new(),
+        }
+    }
+
+    pub(super) fn proof(mut self, anchor: &str, link: impl Into<String>) -> Self {
+        anchor.clone_into(&mut self.anchor);
+        self.link = link.into();
+        self
+    }
+}
