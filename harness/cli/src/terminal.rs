@@ -95,11 +95,11 @@ pub fn say_bytes(bytes: &[u8]) {
     let _ = write_bytes(&mut io::stderr().lock(), bytes);
 }
 
-/// A reader that went away ends us quietly.
+/// A closed pipe is no failure. The command goes on, so that it cleans up and exits with its verdict.
 fn ended(written: io::Result<()>) {
     match written {
         Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         Err(error) => {
             UNPRINTED.get_or_init(|| error.to_string());
         }

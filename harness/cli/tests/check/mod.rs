@@ -245,6 +245,20 @@ fn a_history_comes_from_a_pipe() {
 }
 
 #[test]
+fn a_closed_pipe_does_not_change_the_verdict() {
+    let folder = Folder::new();
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let output = harness()
+        .args(["check", "--checker", "linearizable"])
+        .arg(register(&folder, "stale.jsonl", 0))
+        .stdout(writer)
+        .output()
+        .expect("the binary starts");
+    expect_code(&output, 1);
+}
+
+#[test]
 fn what_cannot_be_generated_is_refused_and_loses_nothing() {
     let folder = Folder::new();
     let kept = folder.path().join("kept.jsonl");
