@@ -6,7 +6,7 @@
 //! Laws: every call is idempotent, ends by itself within a bounded time, and returns only
 //! once what it says has been *seen* (a process gone, a process running), not when it was asked.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::{
@@ -18,6 +18,66 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::{node::Node, transport::TransportError};
+
+/// The capabilities of one system. `None` means that it lacks one.
+#[derive(Clone, Default)]
+pub struct Capabilities {
+    pub start: Option<Arc<dyn Start>>,
+    pub stop: Option<Arc<dyn Stop>>,
+    pub kill: Option<Arc<dyn Kill>>,
+    pub pause: Option<Arc<dyn Pause>>,
+    pub wipe: Option<Arc<dyn Wipe>>,
+    pub transfer: Option<Arc<dyn Transfer>>,
+    /// Needed for crash points, and for faults that act on the process by its id.
+    pub program: Option<Arc<dyn Program>>,
+    /// The TCP port at which members reach each other.
+    pub peer_port: Option<u16>,
+    pub data: Option<Arc<dyn DataFolder>>,
+    /// Without it, targets such as `leader` and `majority` treat every member as a voter.
+    pub leader: Option<Arc<dyn Leader>>,
+    pub log_files: Option<Arc<dyn LogFiles>>,
+    pub membership: Option<Arc<dyn Membership>>,
+    pub sources: Option<Arc<dyn Sources>>,
+    pub query: Option<Arc<dyn Query>>,
+}
+
+impl Capabilities {
+    /// For a system that implements every capability.
+    pub fn all<T>(system: &Arc<T>, peer_port: u16) -> Self
+    where
+        T: Start
+            + Stop
+            + Kill
+            + Pause
+            + Wipe
+            + Transfer
+            + Program
+            + Leader
+            + LogFiles
+            + Membership
+            + Sources
+            + DataFolder
+            + Query
+            + 'static,
+    {
+        Self {
+            start: Some(system.clone()),
+            stop: Some(system.clone()),
+            kill: Some(system.clone()),
+            pause: Some(system.clone()),
+            wipe: Some(system.clone()),
+            transfer: Some(system.clone()),
+            program: Some(system.clone()),
+            peer_port: Some(peer_port),
+            data: Some(system.clone()),
+            leader: Some(system.clone()),
+            log_files: Some(system.clone()),
+            membership: Some(system.clone()),
+            sources: Some(system.clone()),
+            query: Some(system.clone()),
+        }
+    }
+}
 
 /// Why a capability could not do what it was asked.
 #[derive(Debug, Error)]
