@@ -40,8 +40,8 @@ use serde::Deserialize;
 
 use self::endpoint::Lookup;
 use crate::{
-    image::{ImageSystem, Recipe, RecipeError, Suite},
-    provider::{DEFAULT_BRIDGE, DEFAULT_NODES, LabSpec, LxcSpec},
+    image::{Catalog, Recipe, Suite},
+    provider::{DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, LxcSpec},
     subnet::{Subnet, SubnetError},
     yaml::{Document, Step, YamlError},
 };
@@ -66,7 +66,7 @@ struct RawLxc {
     _provider: Provider,
     nodes: Option<usize>,
     suite: Option<Suite>,
-    with: Option<BTreeSet<ImageSystem>>,
+    with: Option<BTreeSet<String>>,
     #[serde(default)]
     packages: BTreeSet<String>,
     bridge: Option<String>,
@@ -77,10 +77,10 @@ struct RawLxc {
 ///
 /// # Errors
 /// If the file cannot be read, something in it is wrong, or a file that it names cannot be used.
-pub fn read(file: &Path) -> Result<LabSpec, YamlError> {
+pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
     let reader = Reader::new(&document, &endpoint::look_up);
-    let spec = reader.spec()?;
+    let spec = reader.resolved(catalog)?;
     match reader.files.into_inner().into_iter().next() {
         Some(error) => Err(error),
         None => Ok(spec),
@@ -91,12 +91,12 @@ pub fn read(file: &Path) -> Result<LabSpec, YamlError> {
 ///
 /// # Errors
 /// If the file cannot be read, or something in it is wrong.
-pub fn read_without_files(file: &Path) -> Result<LabSpec, YamlError> {
+pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
-    Reader::new(&document, &endpoint::look_up).spec()
+    Reader::new(&document, &endpoint::look_up).resolved(catalog)
 }
 
-/// Reads an inventory's text; `file` is for messages and for relative paths. Files that it names are not looked at.
+/// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names are not looked up.
 ///
 /// # Errors
 /// If something in it is wrong.
@@ -131,6 +131,18 @@ impl<'a> Reader<'a> {
                 "is missing; write `provider: ssh` for machines that exist, `lxc` or `lxd` for nodes that are made",
             )),
         }
+    }
+
+    /// The lab, with the systems of its image looked up.
+    fn resolved(&self, catalog: Catalog) -> Result<LabSpec, YamlError> {
+        let mut spec = self.spec()?;
+        if let Some((_, image)) = spec.made_mut() {
+            let contents = image
+                .resolve(catalog)
+                .map_err(|error| self.at("with", error))?;
+            *image = contents.recipe;
+        }
+        Ok(spec)
     }
 
     /// What is wrong with a field of the file itself.
@@ -170,17 +182,12 @@ impl<'a> Reader<'a> {
     fn recipe(
         &self,
         suite: Option<Suite>,
-        with: Option<BTreeSet<ImageSystem>>,
+        with: Option<BTreeSet<String>>,
         packages: BTreeSet<String>,
     ) -> Result<Recipe, YamlError> {
-        let systems = with.unwrap_or_else(|| BTreeSet::from([ImageSystem::Dqlite]));
-        Recipe::new(suite.unwrap_or_default(), systems, packages).map_err(|error| {
-            let field = match error {
-                RecipeError::Package(_) | RecipeError::TooMany(_) => "packages",
-                _ => "with",
-            };
-            self.at(field, error)
-        })
+        let systems = with.unwrap_or_else(|| BTreeSet::from([DEFAULT_SYSTEM.to_owned()]));
+        Recipe::new(suite.unwrap_or_default(), systems, packages)
+            .map_err(|error| self.at("packages", error))
     }
 
     /// A path of the inventory, relative to it unless it is absolute or begins with `~/` or `$HOME/`.

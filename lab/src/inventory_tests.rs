@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use super::*;
 use crate::{
     access::{Credential, KnownBy},
+    image::software::tests::CATALOG,
     provider::SshSpec,
 };
 
@@ -28,7 +29,7 @@ fn read_all(text: &str) -> Result<(LabSpec, Vec<String>), String> {
     let document =
         Document::from_bytes(Path::new("/etc/lab.yaml"), text.as_bytes()).map_err(told)?;
     let reader = Reader::new(&document, &names);
-    let spec = reader.spec().map_err(told)?;
+    let spec = reader.resolved(CATALOG).map_err(told)?;
     Ok((
         spec,
         reader.files.into_inner().into_iter().map(told).collect(),
@@ -230,9 +231,9 @@ fn files_that_cannot_be_used_are_told_with_their_fields() {
     assert!(files[2].contains("is a public key"), "{}", files[2]);
     let file = folder.path().join("lab.yaml");
     std::fs::write(&file, text).unwrap();
-    let said = super::read(&file).unwrap_err().to_string();
+    let said = super::read(&file, CATALOG).unwrap_err().to_string();
     assert!(said.contains("defaults.key: "), "{said}");
-    assert!(read_without_files(&file).is_ok());
+    assert!(read_without_files(&file, CATALOG).is_ok());
 }
 
 #[test]

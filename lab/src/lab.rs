@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     BoxFuture,
-    image::{BuildOptions, ImageStore, Recipe},
+    image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
     node::{Node, NodeName},
     provider::{
@@ -41,6 +41,20 @@ pub struct UpOptions {
     pub inventory: Option<PathBuf>,
     /// How a missing image is built.
     pub build: BuildOptions,
+}
+
+impl UpOptions {
+    /// The defaults, for images of this catalog.
+    #[must_use]
+    pub fn new(catalog: Catalog) -> Self {
+        Self {
+            build: BuildOptions {
+                mirror: None,
+                catalog,
+            },
+            ..Self::default()
+        }
+    }
 }
 
 /// What is to become of a recorded lab now that one is asked for.

@@ -9,6 +9,8 @@
     reason = "helpers of tests, which clippy does not take for tests"
 )]
 
+mod software;
+
 use std::{
     fs,
     path::Path,
@@ -60,7 +62,7 @@ impl Fixture {
     }
 
     async fn up(&self) -> Result<Lab, LabError> {
-        self.up_with(&LabSpec::Lxc(self.spec.clone()), &UpOptions::default())
+        self.up_with(&LabSpec::Lxc(self.spec.clone()), &software::up_options())
             .await
     }
 
@@ -200,7 +202,7 @@ async fn containers_come_up_conform_and_leave_nothing() {
         nodes: 2,
         ..fixture.spec.clone()
     });
-    let refused = fixture.up_with(&other, &UpOptions::default()).await;
+    let refused = fixture.up_with(&other, &software::up_options()).await;
     assert!(
         matches!(refused, Err(LabError::Different { .. })),
         "{refused:?}"
@@ -298,8 +300,8 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
     let strangers = Fixture::new("none", "10.184.0.0/24", 1);
     let file = strangers.folder.path().join("lab.yaml");
     fs::write(&file, inventory_of(&fixture, &containers)).unwrap();
-    let spec = inventory::read(&file).unwrap();
-    let refused = strangers.up_with(&spec, &UpOptions::default()).await;
+    let spec = inventory::read(&file, &[]).unwrap();
+    let refused = strangers.up_with(&spec, &software::up_options()).await;
     assert!(
         matches!(refused, Err(LabError::NotAdopted { .. })),
         "{refused:?}"
@@ -311,7 +313,7 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
 
     let adopt = UpOptions {
         adopt: true,
-        ..UpOptions::default()
+        ..software::up_options()
     };
     let lab = strangers.up_with(&spec, &adopt).await.unwrap();
     assert_conforms(&lab).await;
@@ -325,7 +327,7 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
     );
     // Once it is ours, consent is not needed again; but it is not another lab's.
     strangers
-        .up_with(&spec, &UpOptions::default())
+        .up_with(&spec, &software::up_options())
         .await
         .unwrap();
     let rival = Fixture::new("none", "10.183.0.0/24", 1);
@@ -435,7 +437,7 @@ async fn child_of_the_kill_test() {
         ..LxcSpec::default()
     });
     let lock = state.lock("test").unwrap();
-    let options = UpOptions::default();
+    let options = software::up_options();
     lab::up(&state, &lock, &spec, &options, &quiet())
         .await
         .unwrap();

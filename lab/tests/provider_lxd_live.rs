@@ -8,6 +8,8 @@
     reason = "helpers of tests, which clippy does not take for tests"
 )]
 
+mod software;
+
 use std::{
     path::{Path, PathBuf},
     process::{Command, Output, Stdio},
@@ -16,7 +18,7 @@ use std::{
 };
 
 use harness_lab::{
-    Exec, Lab, UpOptions, conformance, doctor, lab,
+    Exec, Lab, conformance, doctor, lab,
     provider::{
         LabError, LabSpec, NodeState, ProgressFn,
         lxd::{Https, Instance, LxdSpec, Remote, ServerError},
@@ -81,7 +83,7 @@ impl Fixture {
     async fn up(&self, spec: &LxdSpec) -> Result<Lab, LabError> {
         let lock = self.state.lock("test").unwrap();
         let begun = Instant::now();
-        let (spec, options) = (LabSpec::Lxd(Box::new(spec.clone())), UpOptions::default());
+        let (spec, options) = (LabSpec::Lxd(Box::new(spec.clone())), software::up_options());
         let lab = lab::up(&self.state, &lock, &spec, &options, &quiet()).await;
         eprintln!("{} up: {:?}", self.spec.network, begun.elapsed());
         lab
@@ -318,7 +320,7 @@ async fn child_of_the_kill_test() {
     let state = state(&folder);
     let lock = state.lock("test").unwrap();
     let spec = LabSpec::Lxd(Box::new(spec(&folder, KILL_NETWORK, KILL_SUBNET, 2)));
-    let options = UpOptions::default();
+    let options = software::up_options();
     lab::up(&state, &lock, &spec, &options, &quiet())
         .await
         .unwrap();

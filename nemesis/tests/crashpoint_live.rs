@@ -9,6 +9,9 @@
     reason = "helpers of tests, which clippy does not take for tests"
 )]
 
+#[path = "../../lab/tests/software/mod.rs"]
+mod software;
+
 use std::{
     future::Future,
     path::Path,
@@ -19,7 +22,7 @@ use std::{
 
 use harness_core::frame::guard::GuardRequest;
 use harness_lab::{
-    Daemon, Exec, Lab, Node, TransportError, UpOptions, lab,
+    Daemon, Exec, Lab, Node, TransportError, lab,
     probe::{Fire, Keep, ProbeError, ProbeHit, ProbeMethod, ProbeOrder, ProbeSignal, Site},
     provider::{LabSpec, LxcSpec, ProgressFn},
     state::State,
@@ -72,7 +75,7 @@ impl Fixture {
         });
         let lock = state.lock("test").unwrap();
         let quiet: ProgressFn = Arc::new(|_| {});
-        let lab = lab::up(&state, &lock, &spec, &UpOptions::default(), &quiet).await;
+        let lab = lab::up(&state, &lock, &spec, &software::up_options(), &quiet).await;
         drop(lock);
         let fixture = Self {
             state,

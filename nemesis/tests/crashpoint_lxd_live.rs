@@ -9,11 +9,14 @@
     reason = "helpers of tests, which clippy does not take for tests"
 )]
 
+#[path = "../../lab/tests/software/mod.rs"]
+mod software;
+
 use std::{path::Path, process::Command, sync::Arc, time::Duration};
 
 use harness_lab::{
-    Daemon, Exec, Lab, Node, UpOptions,
-    image::{ImageSystem, Recipe, Suite},
+    Daemon, Exec, Lab, Node,
+    image::Recipe,
     lab,
     probe::ProbeSignal,
     provider::{LabSpec, LxcSpec, ProgressFn},
@@ -49,12 +52,11 @@ impl Fixture {
             nodes: 3,
             bridge: BRIDGE.into(),
             subnet: SUBNET.parse().unwrap(),
-            image: Recipe::new(Suite::Bookworm, [ImageSystem::Dqlite, ImageSystem::Lxd], [])
-                .unwrap(),
+            image: Recipe::of("dqlite").with_system("lxd"),
         });
         let lock = state.lock("test").unwrap();
         let quiet: ProgressFn = Arc::new(|_| {});
-        let lab = lab::up(&state, &lock, &spec, &UpOptions::default(), &quiet).await;
+        let lab = lab::up(&state, &lock, &spec, &software::up_options(), &quiet).await;
         drop(lock);
         Self {
             state,

@@ -3,6 +3,7 @@
 pub mod client;
 pub mod judges;
 pub mod membership;
-pub mod sim;
+pub mod options;
+pub mod sql;
 pub mod systems;
 pub mod workload;

@@ -30,9 +30,9 @@ use harness_lab::{
     state::State,
 };
 use harness_workloads::systems::{
-    System,
+    System, catalog,
     dqlite::{Dqlite, Options, SETTLE, VOTER_TARGET, paths},
-    raft_disk, sampling,
+    raft_disk,
 };
 use tempfile::TempDir;
 
@@ -54,7 +54,7 @@ impl Fixture {
         let images = State::look_from_environment().unwrap().images().to_owned();
         let state = State::at(folder.path()).unwrap().with_images(images);
         let spec = match std::env::var_os("HARNESS_LAB") {
-            Some(file) => inventory::read(&PathBuf::from(file)).unwrap(),
+            Some(file) => inventory::read(&PathBuf::from(file), catalog()).unwrap(),
             None => LabSpec::Lxc(LxcSpec {
                 nodes: 5,
                 bridge: "hltdql".into(),
@@ -63,7 +63,7 @@ impl Fixture {
             }),
         };
         let lock = state.lock("test").unwrap();
-        let lab = lab::up(&state, &lock, &spec, &UpOptions::default(), &quiet())
+        let lab = lab::up(&state, &lock, &spec, &UpOptions::new(catalog()), &quiet())
             .await
             .unwrap();
         drop(lock);
@@ -280,7 +280,7 @@ async fn members_come_and_go_and_every_place_says_so() {
 
     assert_positions(&on, &all).await;
     let nodes: Vec<&Node> = on.lab.nodes.iter().collect();
-    let interval = sampling::usual_interval("dqlite", nodes.len());
+    let interval = harness_workloads::systems::dqlite::DESCRIPTOR.sample_interval(nodes.len());
     reading_cost::assert_within_limit("dqlite", dqlite, &nodes, interval).await;
 
     leadership_and_roles(&on).await;

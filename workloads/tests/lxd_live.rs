@@ -24,7 +24,7 @@ use harness_core::view::{Member, MemberState, Reading, Role, Source, UnreadKind}
 use harness_lab::{
     Exec, Lab, Node, UpOptions,
     capability::{ChangeError, Invitation, Membership, Place, Sources},
-    image::{ImageSystem, Recipe, Suite},
+    image::{Recipe, Suite},
     inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},
     state::State,
@@ -32,11 +32,10 @@ use harness_lab::{
 use harness_workloads::{
     client::{Completion, Invocation},
     systems::{
-        System,
+        System, catalog,
         lxd::{Lxd, Options},
-        sampling,
     },
-    workload::Kind,
+    workload::set,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -86,14 +85,14 @@ async fn fixture() -> Fixture {
     let (state, spec, own) = match std::env::var_os("HARNESS_LAB") {
         Some(file) => (
             from_environment,
-            inventory::read(&PathBuf::from(file)).unwrap(),
+            inventory::read(&PathBuf::from(file), catalog()).unwrap(),
             None,
         ),
         None => {
             let folder = TempDir::new_in("/var/tmp").unwrap();
             let images = from_environment.images().to_owned();
             let state = State::at(folder.path()).unwrap().with_images(images);
-            let systems = BTreeSet::from([ImageSystem::Dqlite, ImageSystem::Lxd]);
+            let systems = ["dqlite", "lxd"].map(str::to_owned);
             let spec = LabSpec::Lxc(LxcSpec {
                 nodes: NODES,
                 image: Recipe::new(Suite::Bookworm, systems, BTreeSet::new()).unwrap(),
@@ -105,7 +104,7 @@ async fn fixture() -> Fixture {
     };
     let lock = state.lock("test").unwrap();
     let quiet: ProgressFn = Arc::new(|_| {});
-    let options = UpOptions::default();
+    let options = UpOptions::new(catalog());
     let lab = lab::up(&state, &lock, &spec, &options, &quiet)
         .await
         .unwrap();
@@ -297,7 +296,7 @@ async fn name_taken(lxd: &Lxd, nodes: &[Node]) {
 }
 
 async fn clients_work(lxd: &Lxd, members: &[Node]) {
-    let kind = Kind::Set(harness_workloads::workload::set::Parameters {});
+    let kind = set::workload();
     lxd.prepare(members, &kind).await.unwrap();
     let clients = lxd.clients(members, &kind);
     let probes = lxd.probes(members);
@@ -483,7 +482,7 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     assert!(!lxd.takes_part(n4, READ).await.unwrap());
     refusals(&lxd, nodes).await;
     name_taken(&lxd, nodes).await;
-    let interval = sampling::usual_interval("lxd", 3);
+    let interval = harness_workloads::systems::lxd::DESCRIPTOR.sample_interval(3);
     reading_cost::assert_within_limit("lxd", &lxd, &[n1, n2, n3], interval).await;
     clients_work(&lxd, &nodes[..3]).await;
 

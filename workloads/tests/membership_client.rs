@@ -18,7 +18,7 @@ use harness_lab::{
 use harness_workloads::{
     client::{Client, Clients, Completion, Invocation, OpenError},
     membership::{Group, MembershipClients, client::Needs, digest},
-    sim,
+    systems::sim,
     workload::membership::Parameters,
 };
 use serde_json::{Value, json};

@@ -15,7 +15,7 @@ use harness_core::{
     seed::Seed,
 };
 use harness_workloads::workload::{
-    Load,
+    Load, Workload,
     membership::{Change, Parameters, changes::TRIES},
 };
 use proptest::prelude::*;
@@ -42,8 +42,7 @@ fn run(
         rate: Some(1.0),
         time_limit: Duration::from_secs(120),
     };
-    let mut generator =
-        harness_workloads::workload::Kind::Membership(parameters.clone()).load(&load);
+    let mut generator = parameters.load(&load);
     let mut number = 0;
     let simulated = simulate(
         &mut generator,

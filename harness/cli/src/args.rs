@@ -2,18 +2,22 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use harness_core::format::Format;
 use harness_run::interpreter::CONCURRENCY_LIMIT;
 
-use crate::options::{CHECK_MEMORY_MIB, RunOptions};
+use crate::options::{
+    CHECK_MEMORY_MIB, RunOptions, SystemOptions, choices_help, default_system, hide_foreign,
+};
 
+mod lab;
 mod sweep;
 mod trace;
 
 /// Clients of a bench, at most: what the interpreter takes.
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
+pub use lab::{ImageCommand, LabArgs, LabChoice, LabCommand};
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
 
@@ -39,18 +43,14 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// The arguments of this process; those of a run with where each came from.
+    /// The arguments of this process.
     ///
     /// # Errors
     /// What clap has to say: wrong usage, or help that was asked for.
     pub fn read() -> Result<Self, clap::Error> {
-        let matches = Self::command().try_get_matches()?;
-        let mut cli =
-            Self::from_arg_matches(&matches).map_err(|error| error.format(&mut Self::command()))?;
-        if let Command::Run(run) = &mut cli.command {
-            run.matches = matches.subcommand().map(|(_, of_run)| of_run.clone());
-        }
-        Ok(cli)
+        let mut command = Self::command().mut_subcommands(hide_foreign);
+        let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+        Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
     }
 }
 
@@ -106,14 +106,10 @@ pub enum Command {
 
 /// `harness run`.
 #[derive(Args, Debug)]
-#[command(after_long_help = harness_nemesis::catalog::help())]
+#[command(after_help = choices_help(), after_long_help = format!("{}\n{}", choices_help(), harness_nemesis::catalog::help()))]
 pub struct RunArgs {
-    /// What the run is.
     #[command(flatten)]
     pub options: RunOptions,
-    /// Which of them are flags and which variables.
-    #[arg(skip)]
-    pub matches: Option<ArgMatches>,
     /// Configuration file, or none; harness.yaml in the current folder if it exists
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -241,129 +237,17 @@ pub struct ShowArgs {
     pub json: bool,
 }
 
-/// `harness lab`.
-#[derive(Args, Debug)]
-pub struct LabArgs {
-    /// What to do.
-    #[command(subcommand)]
-    pub command: LabCommand,
-}
-
-/// Options that say which lab.
-#[derive(Args, Debug, Clone, Default)]
-pub struct LabChoice {
-    /// The lab: a lab.yaml; without it, the built-in lab of containers
-    #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
-    pub lab: Option<PathBuf>,
-    /// Nodes of the built-in lab
-    #[arg(long, env = "HARNESS_NODES", value_name = "N")]
-    pub nodes: Option<usize>,
-    /// Debian suite of the built-in lab's nodes
-    #[arg(long, env = "HARNESS_SUITE", value_name = "SUITE")]
-    pub suite: Option<String>,
-}
-
-/// What to do with the lab.
-#[derive(Subcommand, Debug)]
-pub enum LabCommand {
-    /// Root file systems that nodes are made from
-    Image(ImageArgs),
-    /// Bring the nodes up
-    Up {
-        /// Which lab.
-        #[command(flatten)]
-        choice: LabChoice,
-        /// Systems in the image of nodes that the harness makes, as a comma list: dqlite, lxd [default: dqlite]
-        #[arg(long, value_delimiter = ',', value_name = "SYSTEMS")]
-        with: Vec<String>,
-        /// Mark machines of an inventory as ours to break; without it they are refused
-        #[arg(long)]
-        adopt: bool,
-        /// Take down another lab that is up, first
-        #[arg(long)]
-        recreate: bool,
-    },
-    /// Say what is up
-    Status {
-        /// As JSON
-        #[arg(long)]
-        json: bool,
-    },
-    /// Run a command on a node
-    Exec {
-        /// The node's name, or all
-        node: String,
-        /// The command, after --
-        #[arg(last = true, required = true)]
-        command: Vec<String>,
-        /// Time that it may take
-        #[arg(long, default_value = "60s")]
-        timeout: String,
-    },
-    /// Undo what faults left on the nodes, from the ledger of a harness that was killed
-    Heal {
-        /// A run whose ledger to replay besides the active one
-        #[arg(long, value_name = "RUN")]
-        run: Option<PathBuf>,
-        /// Also remove the agent and its guard from the nodes; the next command that needs them puts them there again
-        #[arg(long)]
-        purge: bool,
-    },
-    /// Take the nodes down
-    Down {
-        /// Forget the lab though machines or a server cannot be reached; what the harness put there stays there
-        #[arg(long)]
-        forget: bool,
-    },
-}
-
-/// `harness lab image`.
-#[derive(Args, Debug)]
-pub struct ImageArgs {
-    /// What to do.
-    #[command(subcommand)]
-    pub command: ImageCommand,
-}
-
-/// What to do with images.
-#[derive(Subcommand, Debug)]
-pub enum ImageCommand {
-    /// Make an image; instant if it exists
-    Build {
-        /// Debian suite: bookworm, trixie or forky
-        #[arg(long, env = "HARNESS_SUITE", default_value = "bookworm")]
-        suite: String,
-        /// Systems to put in, as a comma list: dqlite, lxd
-        #[arg(long, value_delimiter = ',', default_value = "dqlite")]
-        with: Vec<String>,
-        /// Another mirror than debootstrap's own
-        #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]
-        mirror: Option<String>,
-    },
-    /// List images
-    List {
-        /// As JSON
-        #[arg(long)]
-        json: bool,
-    },
-    /// Remove an image
-    Remove {
-        /// Its name, as list says it
-        name: String,
-    },
-}
-
 /// `harness faults`.
 #[derive(Args, Debug)]
 pub struct FaultsArgs {
     /// Only these, by name
     #[arg(value_name = "FAULT")]
     pub only: Vec<String>,
-    /// The system that they are to strike: dqlite or lxd
+    /// The system that they are injected into
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
-        default_value = "dqlite",
+        default_value = default_system(),
         value_name = "NAME"
     )]
     pub system: String,
@@ -375,7 +259,7 @@ pub struct FaultsArgs {
 /// Which functions of which program.
 #[derive(Args, Debug)]
 pub struct PointChoice {
-    /// The system whose program is meant: dqlite or lxd [default: dqlite; lxd with --op]
+    /// The system whose program is meant [default: dqlite; lxd with --op]
     #[arg(long, env = "HARNESS_SYSTEM", value_name = "NAME")]
     pub system: Option<String>,
     /// Another program or library, by its path on the node
@@ -392,6 +276,8 @@ pub struct PointChoice {
     /// The node; the first one if not given
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
+    #[command(flatten)]
+    pub system_options: SystemOptions,
 }
 
 /// `harness points`.
@@ -411,17 +297,16 @@ pub struct DoctorArgs {
     /// The lab that is wanted; the one that is up if there is one, else the built-in one
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
-    /// The system that machines of a lab.yaml are to run: dqlite or lxd
+    /// The system that machines of a lab.yaml are to run
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
-        default_value = "dqlite",
+        default_value = default_system(),
         value_name = "NAME"
     )]
     pub system: String,
-    /// LXD's paths and programs, as for run
-    #[arg(long, env = "HARNESS_LXD_OPTIONS", value_name = "FILE")]
-    pub lxd_options: Option<PathBuf>,
+    #[command(flatten)]
+    pub system_options: SystemOptions,
     /// As JSON
     #[arg(long)]
     pub json: bool,

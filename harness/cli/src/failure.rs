@@ -3,6 +3,7 @@
 use std::{error::Error, fmt, io};
 
 use harness_core::exit::Exit;
+use harness_workloads::options::OptionError;
 
 /// A failure with its exit code.
 #[derive(Debug)]
@@ -80,6 +81,12 @@ impl fmt::Display for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+impl From<OptionError> for Failure {
+    fn from(error: OptionError) -> Self {
+        Self::usage(error.to_string())
+    }
+}
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {

@@ -22,7 +22,7 @@ use harness_nemesis::exec::{
     Clock, HealReport, Ledger, SystemClock, heal_everything, heal_ledger, purge,
 };
 use harness_run::{conduct::capabilities, ledger::LedgerWriter};
-use harness_workloads::systems::{System, dqlite, lxd};
+use harness_workloads::systems::{self, System};
 use serde_json::Value;
 
 use crate::{
@@ -172,13 +172,6 @@ async fn heal_cells(state: &State, lab: &Lab, told: &mut Told) -> Result<Exit, F
 
 /// Undoes what a sweep left that was killed, so that the next one can begin.
 pub async fn before_sweep(state: &State, lab: &Lab) -> Result<(), Failure> {
-    let open = crate::commands::open_faults(state);
-    if let Some(fault) = open.iter().find(|fault| fault.blocks_a_run()) {
-        return Err(Failure::usage(format!(
-            "an earlier run left a fault that is not healed ({}); harness lab heal",
-            fault.label
-        )));
-    }
     let mut told = Told::default();
     let exit = heal_cells(state, lab, &mut told).await?;
     let exit = exit.worst(told.tell(&heal_everything(&lab.nodes, &[]).await));
@@ -223,21 +216,8 @@ fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
     if config["workload"]["name"] == "membership" {
         return None;
     }
-    match config["system"].as_str()? {
-        "dqlite" => {
-            let options = dqlite::Options {
-                trace: config["trace"].as_bool().unwrap_or_default(),
-                data_size_bytes: config["data_size_bytes"].as_u64(),
-                data_layer: config["data_layer"].as_bool().unwrap_or_default(),
-            };
-            Some(Arc::new(dqlite::Dqlite::new(nodes, options)))
-        }
-        "lxd" => {
-            let options = serde_json::from_value(config["lxd"].clone()).ok()?;
-            Some(Arc::new(lxd::Lxd::new(nodes, options).ok()?))
-        }
-        _ => None,
-    }
+    let system = systems::named(config["system"].as_str()?).ok()?;
+    Some((system.restore)(config)?.on(nodes))
 }
 
 /// Says what was done, and what could not be, each thing once.

@@ -237,7 +237,7 @@ fn members_that_join_at_once_are_judged() {
 }
 
 /// Each process fault is seen to hold and to be healed, two lanes at once too. What the system makes of it is not asserted:
-/// the first node that is stopped gracefully within 30 s of forming and started again never takes a write (see `DQLITE_LONELY_RESTART`).
+/// the first node that is stopped gracefully within 30 s of forming and started again never takes a write (see `LONELY_RESTART`).
 #[test]
 fn process_faults_take_hold_and_heal() {
     let nemesis = "kill:minority@at=2s,pause:leader@at=8s,stop:one@at=14s,partition:one@at=20s,kill:one@at=21s";

@@ -67,7 +67,11 @@ fn its_runs_are_runs_that_the_harness_accepts() {
 
 #[test]
 fn its_steps_are_scripts_and_its_lab_is_one_of_lxd() {
-    let spec = inventory::read(&top().join("lab/nightly.yaml")).unwrap();
+    let spec = inventory::read(
+        &top().join("lab/nightly.yaml"),
+        harness_workloads::systems::catalog(),
+    )
+    .unwrap();
     assert_eq!(spec.kind(), ProviderKind::Lxd);
     let workflow = workflow();
     for step in workflow["jobs"]["run"]["steps"].as_array().unwrap() {

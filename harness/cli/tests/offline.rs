@@ -557,6 +557,11 @@ fn help_is_as_documented() {
             .env_remove("HARNESS_LAB")
             .output()
             .unwrap();
-        insta::assert_snapshot!(name, stdout(&output));
+        // The lists follow from the descriptors: see systems.rs.
+        let help = stdout(&output);
+        let is_list =
+            |text: &&str| text.starts_with("Systems (") || text.starts_with("Workloads (");
+        let rest: Vec<&str> = help.split("\n\n").filter(|text| !is_list(text)).collect();
+        insta::assert_snapshot!(name, rest.join("\n\n"));
     }
 }

@@ -76,6 +76,17 @@ pub fn write(time: Duration) -> String {
     }
 }
 
+/// A length in bytes: a whole number, bare or with `KiB`, `MiB` or `GiB`.
+#[must_use]
+pub fn parse_bytes(text: &str) -> Option<u64> {
+    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let power = ["", "KiB", "MiB", "GiB"]
+        .iter()
+        .position(|known| *known == unit)?;
+    let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
+    number.checked_mul(1 << (10 * power))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

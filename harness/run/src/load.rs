@@ -203,11 +203,13 @@ impl LoadedRun {
 /// # Errors
 /// If there is no `meta.json`, or it makes no sense.
 pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
-    folder
+    let mut meta = folder
         .read_json("meta.json")?
         .ok_or_else(|| LoadError::NoMeta {
             path: folder.folder().to_owned(),
-        })
+        })?;
+    harness_workloads::systems::complete(&mut meta);
+    Ok(meta)
 }
 
 /// How many threads help to read a large history. None where address space is limited: each reserves a part of it.

@@ -37,9 +37,11 @@ use harness_run::{
 use harness_workloads::{
     client::{Client, Clients, Completion, Invocation, OpenError},
     judges,
-    sim::{self, Sim},
-    systems::{CoreDump, Handles, System, SystemError},
-    workload::{Kind, Reads},
+    systems::{
+        CoreDump, System, SystemError,
+        sim::{self, Sim},
+    },
+    workload::{Workload, set},
 };
 use serde_json::{Value, json};
 
@@ -164,10 +166,10 @@ impl System for OnMachines {
         "sim"
     }
 
-    fn handles(&self) -> Handles {
-        Handles {
+    fn handles(&self) -> harness_lab::capability::Capabilities {
+        harness_lab::capability::Capabilities {
             log_files: Some(Arc::new(self.clone())),
-            ..Handles::default()
+            ..harness_lab::capability::Capabilities::default()
         }
     }
 
@@ -183,11 +185,15 @@ impl System for OnMachines {
         self.sim.form(nodes).await
     }
 
-    async fn prepare(&self, nodes: &[Node], workload: &Kind) -> Result<(), SystemError> {
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
         self.sim.prepare(nodes, workload).await
     }
 
-    fn clients(&self, nodes: &[Node], workload: &Kind) -> Arc<dyn Clients> {
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
         self.sim.clients(nodes, workload)
     }
 
@@ -269,7 +275,7 @@ impl Bench {
             .create("machines", clock::wall_ns())
             .unwrap();
         let names: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
-        let workload = Kind::named("set", Reads::Leader).unwrap();
+        let workload = set::workload();
         let mut options = workload.options();
         options["live_nodes"] = json!(names);
         options["recovery_timeout_ms"] = json!(500);

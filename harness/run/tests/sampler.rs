@@ -106,7 +106,7 @@ impl Sources for Made {
 
 fn start(path: &Path, sources: Arc<Made>, read_timeout: Duration) -> Sampler {
     let sampling = Sampling {
-        nodes: harness_workloads::sim::nodes(3),
+        nodes: harness_workloads::systems::sim::nodes(3),
         sources,
         interval: INTERVAL,
         read_timeout,
@@ -224,7 +224,7 @@ async fn a_complete_round_has_ended_when_it_says_so() {
     let path = folder.path().join("views.jsonl");
     let made = Made::new(&[("sim2", Mood::Slow(Duration::from_millis(300)))]);
     let sampling = Sampling {
-        nodes: harness_workloads::sim::nodes(3),
+        nodes: harness_workloads::systems::sim::nodes(3),
         sources: made,
         // Nothing but what is asked for, after the first round.
         interval: Duration::from_secs(3600),

@@ -19,7 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{BuildOptions, ImageError, Phase, Progress, Recipe, Suite};
+use super::{BuildOptions, Contents, ImageError, Phase, Progress, Suite};
 use crate::host::{self, HostError};
 
 /// Time that a whole build may take.
@@ -52,18 +52,18 @@ pub(crate) fn script(suite: Suite) -> Option<PathBuf> {
 
 /// Fills `rootfs`, which must not exist.
 pub(super) fn run(
-    recipe: &Recipe,
+    contents: &Contents,
     options: &BuildOptions,
     rootfs: &Path,
     progress: &mut dyn FnMut(&Progress),
 ) -> Result<(), ImageError> {
-    let suite = recipe.suite();
+    let suite = contents.recipe.suite();
     let line = format!("debootstrap {suite}");
     let start = |source| HostError::Start {
         command: line.clone(),
         source,
     };
-    let mut child = command(recipe, options, rootfs)?.spawn().map_err(start)?;
+    let mut child = command(contents, options, rootfs)?.spawn().map_err(start)?;
     let lines = lines(&mut child);
     let mut reader = Reader::default();
     let deadline = Instant::now() + BUILD_TIMEOUT;
@@ -91,15 +91,23 @@ pub(super) fn run(
 }
 
 /// debootstrap in namespaces of its own. `setpriv` ties it to the thread that starts it, which therefore waits for it.
-fn command(recipe: &Recipe, options: &BuildOptions, rootfs: &Path) -> Result<Command, ImageError> {
-    let suite = recipe.suite();
+fn command(
+    contents: &Contents,
+    options: &BuildOptions,
+    rootfs: &Path,
+) -> Result<Command, ImageError> {
+    let suite = contents.recipe.suite();
     let keyring = keyring().ok_or(ImageError::Keyring)?;
     let debootstrap = host::find("debootstrap").ok_or_else(|| HostError::Missing {
         tool: "debootstrap".into(),
         package: "debootstrap",
     })?;
     let script = script(suite).ok_or(ImageError::Script { suite })?;
-    let packages = recipe.packages().into_iter().collect::<Vec<_>>().join(",");
+    let packages = contents
+        .packages()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(",");
     let mut command = host::command("setpriv")?;
     command
         .args([

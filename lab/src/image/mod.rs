@@ -15,6 +15,7 @@
 mod debootstrap;
 mod finish;
 mod recipe;
+pub(crate) mod software;
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +31,8 @@ use thiserror::Error;
 pub(crate) use self::debootstrap::{KEYRINGS, keyring, script};
 pub use self::{
     finish::INIT,
-    recipe::{ImageSystem, MAX_EXTRA_PACKAGES, RECIPE_VERSION, Recipe, RecipeError, Suite},
+    recipe::{MAX_EXTRA_PACKAGES, Recipe, RecipeError, Suite},
+    software::{Catalog, Contents, RECIPE_VERSION, Software},
 };
 use crate::{
     host::{self, HostError},
@@ -116,6 +118,8 @@ pub enum ImageError {
 pub struct BuildOptions {
     /// Mirror to take packages from; debootstrap's own default if there is none.
     pub mirror: Option<String>,
+    /// Where the systems of a recipe are looked up.
+    pub catalog: Catalog,
 }
 
 /// Where a build is.
@@ -225,12 +229,14 @@ impl ImageStore {
         Ok(images)
     }
 
-    /// The image of a recipe, if it is cached.
+    /// The cached image of that name.
     ///
     /// # Errors
-    /// If its description cannot be read.
-    pub fn find(&self, recipe: &Recipe) -> Result<Option<Image>, ImageError> {
-        self.load(&recipe.name())
+    /// If there is none, or its description cannot be read.
+    pub fn get(&self, name: &str) -> Result<Image, ImageError> {
+        self.load(name)?.ok_or_else(|| ImageError::NotFound {
+            name: name.to_owned(),
+        })
     }
 
     fn load(&self, name: &str) -> Result<Option<Image>, ImageError> {
@@ -253,32 +259,34 @@ impl ImageStore {
         options: &BuildOptions,
         progress: &mut dyn FnMut(&Progress),
     ) -> Result<Image, ImageError> {
-        if let Some(image) = self.find(recipe)? {
+        let contents = recipe.resolve(options.catalog)?;
+        let name = contents.name();
+        if let Some(image) = self.load(&name)? {
             return Ok(image);
         }
         state::make_folder(&self.folder, 0o755)?;
-        let _lock = self.lock(&recipe.name(), progress)?;
-        if let Some(image) = self.find(recipe)? {
+        let _lock = self.lock(&name, progress)?;
+        if let Some(image) = self.load(&name)? {
             return Ok(image);
         }
-        self.build_locked(recipe, options, progress)
+        self.build_locked(&contents, options, progress)
     }
 
     fn build_locked(
         &self,
-        recipe: &Recipe,
+        contents: &Contents,
         options: &BuildOptions,
         progress: &mut dyn FnMut(&Progress),
     ) -> Result<Image, ImageError> {
         self.check_space()?;
         let begun = Instant::now();
-        let name = recipe.name();
+        let (recipe, name) = (&contents.recipe, contents.name());
         let building = self.folder.join(format!(".building-{name}"));
         // What a killed build left: its processes and mounts went with it.
         state::remove_folder(&building)?;
         state::make_folder(&building, 0o755)?;
         let rootfs = building.join("rootfs");
-        if let Err(error) = debootstrap::run(recipe, options, &rootfs, progress) {
+        if let Err(error) = debootstrap::run(contents, options, &rootfs, progress) {
             state::remove_folder(&building)?;
             return Err(error);
         }
@@ -287,7 +295,7 @@ impl ImageStore {
         let meta = ImageMeta {
             format_version: state::STATE_FORMAT_VERSION,
             recipe: recipe.clone(),
-            hash: recipe.hash(),
+            hash: contents.hash(),
             built_unix_ms: state::now_unix_ms(),
             build_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
             size_bytes: size_bytes(&rootfs)?,
@@ -394,7 +402,7 @@ fn is_mounted(rootfs: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{software::tests::CATALOG, *};
 
     #[test]
     fn half_an_image_is_no_image() {
@@ -402,13 +410,14 @@ mod tests {
         let state = State::at(folder.path()).unwrap();
         let store = ImageStore::new(&state);
         assert!(store.list().unwrap().is_empty());
-        let recipe = Recipe::default();
-        fs::create_dir_all(state.images().join(recipe.name()).join("rootfs")).unwrap();
+        let recipe = Recipe::of("dqlite");
+        let contents = recipe.resolve(CATALOG).unwrap();
+        fs::create_dir_all(state.images().join(contents.name()).join("rootfs")).unwrap();
         fs::create_dir_all(state.images().join(".building-x").join("rootfs")).unwrap();
-        assert!(store.find(&recipe).unwrap().is_none());
+        assert!(store.load(&contents.name()).unwrap().is_none());
         assert!(store.list().unwrap().is_empty());
         assert!(matches!(
-            store.remove(&recipe.name()),
+            store.remove(&contents.name()),
             Err(ImageError::NotFound { .. })
         ));
         assert!(matches!(
@@ -422,12 +431,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let state = State::at(folder.path()).unwrap();
         let store = ImageStore::new(&state);
-        let recipe = Recipe::default();
-        let image = state.images().join(recipe.name());
+        let recipe = Recipe::of("dqlite");
+        let contents = recipe.resolve(CATALOG).unwrap();
+        let image = state.images().join(contents.name());
         fs::create_dir_all(image.join("rootfs")).unwrap();
         let meta = ImageMeta {
             format_version: state::STATE_FORMAT_VERSION,
-            hash: recipe.hash(),
+            hash: contents.hash(),
             recipe: recipe.clone(),
             built_unix_ms: 1,
             build_ms: 2,
@@ -435,15 +445,22 @@ mod tests {
             packages: BTreeMap::new(),
         };
         state::write_json(&image.join(META), &meta).unwrap();
-        assert_eq!(store.find(&recipe).unwrap().unwrap().meta, meta);
+        assert_eq!(store.load(&contents.name()).unwrap().unwrap().meta, meta);
         assert_eq!(store.list().unwrap().len(), 1);
         // Found in the cache: nothing is built, which would need root and a network.
         let mut steps = 0;
         store
-            .build(&recipe, &BuildOptions::default(), &mut |_| steps += 1)
+            .build(
+                &recipe,
+                &BuildOptions {
+                    mirror: None,
+                    catalog: CATALOG,
+                },
+                &mut |_| steps += 1,
+            )
             .unwrap();
         assert_eq!(steps, 0);
-        store.remove(&recipe.name()).unwrap();
+        store.remove(&contents.name()).unwrap();
         assert!(!image.exists());
     }
 }

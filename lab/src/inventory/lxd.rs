@@ -30,7 +30,7 @@ use serde::Deserialize;
 
 use super::{Provider, Reader, machines::RawJump};
 use crate::{
-    image::{ImageSystem, Suite},
+    image::Suite,
     provider::lxd::{DEFAULT_SERVER_PORT, DEFAULT_SUBNET, Https, Instance, LxdSpec, Remote},
     subnet::SubnetError,
     yaml::YamlError,
@@ -46,7 +46,7 @@ struct RawLxd {
     _provider: Provider,
     nodes: Option<usize>,
     suite: Option<Suite>,
-    with: Option<BTreeSet<ImageSystem>>,
+    with: Option<BTreeSet<String>>,
     packages: Option<BTreeSet<String>>,
     image: Option<String>,
     instance: Option<Instance>,

@@ -73,11 +73,7 @@ impl LxcProvider {
         lab: &mut LabRecord,
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
-        let image = ImageStore::new(&self.state)
-            .find(&spec.image)?
-            .ok_or_else(|| image::ImageError::NotFound {
-                name: spec.image.name(),
-            })?;
+        let image = ImageStore::new(&self.state).get(lab.image.as_deref().unwrap_or_default())?;
         let authorized = {
             let state = self.state.clone();
             blocking(move || keys::ensure(&state)).await?

@@ -30,8 +30,8 @@ pub(crate) use self::{
 pub use crate::{
     error::LabError,
     record::{
-        DEFAULT_BRIDGE, DEFAULT_NODES, LabPhase, LabRecord, LabSpec, LxcSpec, MAX_BRIDGE_BYTES,
-        MAX_NODES, NodeRecord, ProviderKind, SshSpec,
+        DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, LxcSpec,
+        MAX_BRIDGE_BYTES, MAX_NODES, NodeRecord, ProviderKind, SshSpec,
     },
 };
 use crate::{image, node::NodeName};

@@ -75,7 +75,7 @@ impl LxdSpec {
     pub fn new(remote: Remote, subnet: Subnet) -> Self {
         Self {
             nodes: DEFAULT_NODES,
-            image: Recipe::default(),
+            image: Recipe::of(super::DEFAULT_SYSTEM),
             server_image: None,
             instance: Instance::default(),
             remote,

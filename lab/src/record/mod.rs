@@ -23,6 +23,8 @@ pub const MAX_NODES: usize = 16;
 
 /// Nodes of the built-in lab unless told otherwise.
 pub const DEFAULT_NODES: usize = 5;
+/// What nodes have installed if `lab.yaml` has no `with`.
+pub const DEFAULT_SYSTEM: &str = "dqlite";
 
 /// The bridge of the built-in lab unless told otherwise.
 pub const DEFAULT_BRIDGE: &str = "harness0";
@@ -81,7 +83,7 @@ impl Default for LxcSpec {
     fn default() -> Self {
         Self {
             nodes: DEFAULT_NODES,
-            image: Recipe::default(),
+            image: Recipe::of(DEFAULT_SYSTEM),
             bridge: DEFAULT_BRIDGE.to_owned(),
             subnet: Subnet::default(),
         }

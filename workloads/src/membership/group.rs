@@ -184,7 +184,7 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim;
+    use crate::systems::sim;
 
     #[test]
     fn a_member_that_left_meanwhile_is_told_apart() {

@@ -15,6 +15,17 @@ use super::{scripts::quote, supervised::script};
 pub const SIZE_MIN_BYTES: u64 = 32 << 20;
 /// The largest size, in bytes.
 pub const SIZE_MAX_BYTES: u64 = 4 << 30;
+
+/// A size such as `64MiB` within those limits, in bytes.
+pub fn parse_size(text: &str) -> Result<u64, String> {
+    let bytes = harness_core::length::parse_bytes(text);
+    bytes
+        .filter(|bytes| (SIZE_MIN_BYTES..=SIZE_MAX_BYTES).contains(bytes))
+        .ok_or_else(|| {
+            let (min, max) = (SIZE_MIN_BYTES >> 20, SIZE_MAX_BYTES >> 30);
+            format!("{text:?} is no size between {min} MiB and {max} GiB; write it as in 64MiB")
+        })
+}
 /// How long making one may take.
 const MAKE_TIMEOUT: Duration = Duration::from_secs(60);
 

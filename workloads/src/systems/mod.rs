@@ -1,37 +1,81 @@
 //! The systems under test: how each is installed, formed, observed and taken apart.
 //!
+//! Each is a folder with a [`Descriptor`], listed in [`ALL`]. The other modules here are shared by them.
+//!
 //! Laws:
 //! - a system never decides what is a fault and what a verdict is; it does and it tells;
 //! - what it does not offer is `None`, and a fault that needs it is refused before the run begins;
 //! - data is wiped only after the process is seen gone.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use harness_core::meta::ProcessExit;
+use harness_core::meta::{Meta, ProcessExit};
 use harness_lab::{
     Node,
-    capability::{
-        CapabilityError, DataFolder, Kill, Leader, LogFiles, Membership, Pause, Program, Query,
-        Sources, Start, Stop, Transfer, Wipe,
-    },
+    capability::{Capabilities, CapabilityError},
     doctor::SystemNeeds,
+    image::{Catalog, Software},
 };
 use thiserror::Error;
 
-use crate::{client::Clients, workload::Kind};
+use crate::{client::Clients, options::OptionError, workload::Workload};
 
 mod asking;
 pub(crate) mod data_layer;
 pub mod data_mount;
-pub mod dqlite;
+mod descriptor;
 pub mod fresh;
 pub mod http;
-pub mod lxd;
 pub mod raft_disk;
 pub mod sampling;
 pub mod scripts;
 pub mod supervised;
+
+pub use descriptor::{Configured, Descriptor, Symptom};
+
+pub mod dqlite;
+pub mod lxd;
+pub mod sim;
+
+/// Every system. The default of a command is the first that can do what the command needs.
+pub static ALL: &[&Descriptor] = &[&dqlite::DESCRIPTOR, &lxd::DESCRIPTOR, &sim::DESCRIPTOR];
+
+/// The system that `NAME` or `NAME@VERSION` means.
+pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {
+    let found = ALL
+        .iter()
+        .find(|system| system.names().any(|known| known == name));
+    found.copied().ok_or_else(|| {
+        let names: Vec<&str> = ALL.iter().flat_map(|system| system.names()).collect();
+        let names = names.join(", ");
+        OptionError::new(
+            "system",
+            format!("there is no system {name:?}; there are {names}"),
+        )
+    })
+}
+
+/// Everything that an image can hold.
+#[must_use]
+pub fn catalog() -> Catalog {
+    static CATALOG: LazyLock<Vec<&Software>> =
+        LazyLock::new(|| ALL.iter().flat_map(|system| system.software).collect());
+    &CATALOG
+}
+
+/// Adds the facts about a run's system that older versions did not store.
+pub fn complete(meta: &mut Meta) {
+    if let Ok(system) = named(&meta.system) {
+        meta.known_behaviour
+            .get_or_insert_with(system.known_behaviour);
+    }
+}
 
 /// Why a system could not be made ready. Says nothing about its consistency: exit 255, with its logs.
 #[derive(Debug, Error)]
@@ -66,77 +110,6 @@ pub enum SystemError {
     },
 }
 
-/// The capabilities of a system that the nemesis may use.
-#[derive(Clone, Default)]
-pub struct Handles {
-    /// Starts it.
-    pub start: Option<Arc<dyn Start>>,
-    /// Stops it.
-    pub stop: Option<Arc<dyn Stop>>,
-    /// Kills it.
-    pub kill: Option<Arc<dyn Kill>>,
-    /// Freezes it.
-    pub pause: Option<Arc<dyn Pause>>,
-    /// Takes its data away.
-    pub wipe: Option<Arc<dyn Wipe>>,
-    /// Makes another node lead.
-    pub transfer: Option<Arc<dyn Transfer>>,
-    /// Names its program.
-    pub program: Option<Arc<dyn Program>>,
-    /// The TCP port at which its members reach each other.
-    pub peer_port: Option<u16>,
-    /// Names its data folder.
-    pub data: Option<Arc<dyn DataFolder>>,
-    /// Says who leads.
-    pub leader: Option<Arc<dyn Leader>>,
-    /// Says where logs are.
-    pub log_files: Option<Arc<dyn LogFiles>>,
-    /// Joins and removes members.
-    pub membership: Option<Arc<dyn Membership>>,
-    /// Reads the places where membership is kept.
-    pub sources: Option<Arc<dyn Sources>>,
-    /// Asks it as its users do.
-    pub query: Option<Arc<dyn Query>>,
-}
-
-impl Handles {
-    /// Those of a system that offers all of them, and whose members reach each other at that port.
-    fn all<T>(system: &Arc<T>, peer_port: u16) -> Self
-    where
-        T: Start
-            + Stop
-            + Kill
-            + Pause
-            + Wipe
-            + Transfer
-            + Program
-            + Leader
-            + LogFiles
-            + Membership
-            + Sources
-            + DataFolder
-            + Query
-            + 'static,
-    {
-        Self {
-            start: Some(system.clone()),
-            stop: Some(system.clone()),
-            kill: Some(system.clone()),
-            pause: Some(system.clone()),
-            wipe: Some(system.clone()),
-            transfer: Some(system.clone()),
-            program: Some(system.clone()),
-            peer_port: Some(peer_port),
-            data: Some(system.clone()),
-            leader: Some(system.clone()),
-            log_files: Some(system.clone()),
-            membership: Some(system.clone()),
-            sources: Some(system.clone()),
-            query: Some(system.clone()),
-        }
-    }
-}
-
 /// Lines of a package and its version; who has no version is not installed.
 fn packages(text: &str) -> BTreeMap<String, String> {
     text.lines()
@@ -169,7 +142,7 @@ pub trait System: Send + Sync {
     }
 
     /// What the nemesis may use.
-    fn handles(&self) -> Handles;
+    fn handles(&self) -> Capabilities;
 
     /// Whether a function of its program is a place where dying inside a join or a remove may leave something: by its name, and
     /// the source file that the program's table gives it.
@@ -203,10 +176,14 @@ pub trait System: Send + Sync {
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError>;
 
     /// Makes a workload's tables.
-    async fn prepare(&self, nodes: &[Node], workload: &Kind) -> Result<(), SystemError>;
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError>;
 
     /// Clients that do a workload's operations.
-    fn clients(&self, nodes: &[Node], workload: &Kind) -> Arc<dyn Clients>;
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
 
     /// Clients whose one operation, `availability`, is a write through the interface that users of this system use:
     /// one thread a node, in the order of `nodes`.

@@ -1,13 +1,33 @@
 //! Transactions of appends to lists and reads of them, after Elle: a read shows the whole order of what was appended.
 //!
 //! A key takes a limited number of appends and is then left for a new one, so that lists stay short.
+//!
+//! | f | invoke | ok |
+//! | --- | --- | --- |
+//! | txn | `[["append",k,v],["r",k,null]]` | `[["append",k,v],["r",k,[v,…]]]` |
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
-use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Load;
+use super::{Checkers, DATA_RATE, Descriptor, Load, Workload};
+use crate::{
+    client::Invocation,
+    sql::session::{BeginMode, Session, Sql, SqlError, Transaction},
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "append",
+    description: "transactions that append to lists and read them",
+    options: &[],
+    operations: &["txn"],
+    rate: DATA_RATE,
+    configure: |_| Ok(Arc::new(Append)),
+    checkers: |_, stale_reads| checkers(stale_reads),
+};
 
 /// Keys that are worked on at a time.
 const ACTIVE_KEYS: u64 = 10;
@@ -16,12 +36,27 @@ const TRANSACTIONS_PER_KEY: u64 = 16;
 /// The most micro-operations of a transaction.
 const STEPS_MAX: usize = 4;
 
-/// Parameters of the workload.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Parameters {}
+const STALE_READS_REMEDY: &str =
+    "A transaction that also writes goes through the log and is not affected.";
 
-impl Parameters {
-    pub(super) fn load(&self, load: &Load) -> BoxGenerator {
+fn checkers(stale_reads: Option<&str>) -> Checkers {
+    let mut options = json!({});
+    if let Some(why) = stale_reads {
+        options["explanation_for_realtime"] = json!(format!("{why} {STALE_READS_REMEDY}"));
+    }
+    vec![("append", options)]
+}
+
+#[derive(Debug)]
+pub struct Append;
+
+#[async_trait]
+impl Workload for Append {
+    fn descriptor(&self) -> &'static Descriptor {
+        &DESCRIPTOR
+    }
+
+    fn load(&self, load: &Load) -> BoxGenerator {
         let all = from_fn(
             load.seed.stream("workload/append"),
             |rng, number, _context| {
@@ -43,4 +78,51 @@ impl Parameters {
         );
         super::paced(all.boxed(), load)
     }
+
+    fn schema(&self) -> Vec<String> {
+        vec!["CREATE TABLE IF NOT EXISTS lists (k INTEGER PRIMARY KEY, v TEXT NOT NULL)".into()]
+    }
+
+    async fn execute(
+        &self,
+        mut session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError> {
+        let Some(steps) = invocation.value.as_array() else {
+            return Err(SqlError::malformed(invocation));
+        };
+        let mut transaction = session.begin(BeginMode::Deferred).await?;
+        let result = execute_steps(&mut transaction, steps).await;
+        transaction.finish(result).await
+    }
+}
+
+async fn execute_steps(
+    transaction: &mut Transaction<'_>,
+    steps: &[Value],
+) -> Result<Value, SqlError> {
+    const APPEND: &str = "INSERT INTO lists (k, v) VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET v = v || ',' || excluded.v";
+    const READ: &str = "SELECT v FROM lists WHERE k = ?";
+    let mut done = Vec::with_capacity(steps.len());
+    for step in steps {
+        match (step[0].as_str(), step[1].as_i64(), step[2].as_i64()) {
+            (Some("append"), Some(key), Some(element)) => {
+                let arguments = [Sql::Integer(key), Sql::Text(element.to_string())];
+                transaction.write(APPEND, &arguments).await?;
+                done.push(step.clone());
+            }
+            (Some("r"), Some(key), _) => {
+                let rows = transaction.query(READ, &[Sql::Integer(key)]).await?;
+                let text = rows.first().and_then(|row| row.first()?.as_str());
+                let elements = text.unwrap_or_default().split(',');
+                let list: Vec<i64> = elements.filter_map(|one| one.parse().ok()).collect();
+                done.push(json!(["r", key, list]));
+            }
+            _ => {
+                let message = format!("{step} is no step of a transaction");
+                return Err(SqlError::Declined("malformed", message));
+            }
+        }
+    }
+    Ok(Value::Array(done))
 }

@@ -2,18 +2,50 @@
 //!
 //! A transfer reads both balances and writes both back in one transaction, so that two transfers at once
 //! break the total unless the system isolates them.
+//!
+//! | f | invoke | ok |
+//! | --- | --- | --- |
+//! | transfer | `{"from":a,"to":b,"amount":n}` | the same |
+//! | read | `null` | `{"0":10,"1":12,…}` |
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Load;
+use super::{DATA_RATE, Descriptor, Load, Workload};
+use crate::{
+    client::Invocation,
+    options::{OptionSpec, Type},
+    sql::session::{BeginMode, Session, Sql, SqlError, Transaction, integer},
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "bank",
+    description: "transfers between accounts whose total must not change",
+    options: &[OptionSpec::new(
+        "allow-negative",
+        Type::Switch,
+        "Let accounts go below 0; only their total is judged then",
+    )
+    .default("false")],
+    operations: &["transfer", "read"],
+    rate: DATA_RATE,
+    configure: |values| {
+        Ok(Arc::new(Parameters {
+            allow_negative: values.switch("allow-negative"),
+            ..Parameters::default()
+        }))
+    },
+    checkers: |_, _| vec![("bank", Value::Null)],
+};
 
 /// One operation in so many is a read.
 const READ_ONE_IN: u32 = 3;
 
-/// Parameters of the workload.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Parameters {
     /// How many accounts, numbered from 0.
@@ -44,7 +76,46 @@ impl Parameters {
         (0..self.accounts).map(move |account| (account, balance))
     }
 
-    pub(super) fn options(&self) -> Value {
+    async fn transfer(
+        &self,
+        transaction: &mut Transaction<'_>,
+        from: i64,
+        to: i64,
+        amount: i64,
+    ) -> Result<(), SqlError> {
+        let of_from = read_balance(transaction, from).await?;
+        let of_to = read_balance(transaction, to).await?;
+        if of_from < amount && !self.allow_negative {
+            let message = format!("account {from} has {of_from}");
+            return Err(SqlError::Declined("no-cover", message));
+        }
+        let update = "UPDATE accounts SET balance = ? WHERE id = ?";
+        for row in [[of_from - amount, from], [of_to + amount, to]] {
+            transaction.write(update, &row.map(Sql::Integer)).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_balance(transaction: &mut Transaction<'_>, account: i64) -> Result<i64, SqlError> {
+    let select = "SELECT balance FROM accounts WHERE id = ?";
+    let rows = transaction.query(select, &[Sql::Integer(account)]).await?;
+    let balance = rows.first().and_then(|row| integer(row, 0));
+    balance
+        .ok_or_else(|| SqlError::Declined("no-account", format!("account {account} is not there")))
+}
+
+#[async_trait]
+impl Workload for Parameters {
+    fn descriptor(&self) -> &'static Descriptor {
+        &DESCRIPTOR
+    }
+
+    fn parameters(&self) -> Value {
+        json!(self)
+    }
+
+    fn options(&self) -> Value {
         json!({
             "total": self.accounts * self.balance,
             "accounts": (0..self.accounts).collect::<Vec<_>>(),
@@ -52,7 +123,7 @@ impl Parameters {
         })
     }
 
-    pub(super) fn load(&self, load: &Load) -> BoxGenerator {
+    fn load(&self, load: &Load) -> BoxGenerator {
         let Self {
             accounts,
             transfer_max,
@@ -76,7 +147,39 @@ impl Parameters {
         super::paced(all.boxed(), load)
     }
 
-    pub(super) fn final_reads(&self, load: &Load) -> BoxGenerator {
-        super::read_on_every_thread(OpSpec::new("read", ()), load)
+    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
+        Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
+    }
+
+    fn schema(&self) -> Vec<String> {
+        let table = "CREATE TABLE IF NOT EXISTS accounts (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)";
+        let rows = self.initial().map(|(account, balance)| {
+            format!("INSERT OR IGNORE INTO accounts (id, balance) VALUES ({account}, {balance})")
+        });
+        [table.to_owned()].into_iter().chain(rows).collect()
+    }
+
+    async fn execute(
+        &self,
+        mut session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError> {
+        if invocation.f == "read" {
+            let rows = session
+                .query("SELECT id, balance FROM accounts", &[])
+                .await?;
+            let balances = rows
+                .iter()
+                .filter_map(|row| Some((integer(row, 0)?.to_string(), json!(integer(row, 1)))));
+            return Ok(Value::Object(balances.collect()));
+        }
+        let fields = ["from", "to", "amount"].map(|name| invocation.value[name].as_i64());
+        let [Some(from), Some(to), Some(amount)] = fields else {
+            return Err(SqlError::malformed(invocation));
+        };
+        let mut transaction = session.begin(BeginMode::Deferred).await?;
+        let result = self.transfer(&mut transaction, from, to, amount).await;
+        transaction.finish(result).await?;
+        Ok(invocation.value.clone())
     }
 }

@@ -1,31 +1,21 @@
-//! Workloads: what clients do to the system, and which checkers judge it.
-//!
-//! A workload is data about the operations ([`Kind`]) and a pure generator. How an operation is done on a given
-//! system is that system's business ([`crate::systems`]); the SQL ones are in `systems::dqlite::sql`.
-//!
-//! Values in histories:
-//!
-//! | workload | f | invoke | ok |
-//! | --- | --- | --- | --- |
-//! | register | read | `[k, null]` | `[k, v]`, `[k, null]` if never written |
-//! | | write | `[k, v]` | the same |
-//! | | cas | `[k, [old, new]]` | the same; a mismatch is a `fail` |
-//! | set | add | `v` | `v` |
-//! | | read | `null` | `[v, …]` |
-//! | bank | transfer | `{"from":a,"to":b,"amount":n}` | the same |
-//! | | read | `null` | `{"0":10,"1":12,…}` |
-//! | append | txn | `[["append",k,v],["r",k,null]]` | `[["append",k,v],["r",k,[v,…]]]` |
-//! | membership | join, remove, list, … | see [`harness_core::membership`] | |
-//! | | add, read | as those of set | |
+//! Workloads. Each is one file with a [`Descriptor`] (name, options, checkers) and a [`Workload`] (generator, SQL), and one name in
+//! the list below.
 
-use std::{str::FromStr, sync::Arc, time::Duration};
+use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
 
+use async_trait::async_trait;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
+    meta::Meta,
     seed::Seed,
 };
-use serde::Serialize;
 use serde_json::{Value, json};
+
+use crate::{
+    client::Invocation,
+    options::{OptionError, OptionSpec, Values},
+    sql::session::{Session, SqlError},
+};
 
 pub mod append;
 pub mod bank;
@@ -33,49 +23,103 @@ pub mod membership;
 pub mod register;
 pub mod set;
 
-/// The names of all workloads, for help and errors.
-pub const NAMES: [&str; 5] = ["membership", "register", "set", "bank", "append"];
+/// Every workload; the first is the default.
+pub static ALL: &[&Descriptor] = &[
+    &membership::DESCRIPTOR,
+    &register::DESCRIPTOR,
+    &set::DESCRIPTOR,
+    &bank::DESCRIPTOR,
+    &append::DESCRIPTOR,
+];
 
-/// How a read gets its answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Reads {
-    /// From the leader, which does not ask a quorum: what the system's users do.
-    #[default]
-    Leader,
-    /// Through the log: with a write in the same transaction, so that a deposed leader cannot answer.
-    Log,
+/// Operations a second of a workload on data, unless `--rate` is given.
+const DATA_RATE: f64 = 100.0;
+
+/// Names of checkers, each with its options.
+pub type Checkers = Vec<(&'static str, Value)>;
+
+type Configure = fn(&mut Values) -> Result<Arc<dyn Workload>, OptionError>;
+
+/// What is known of a workload before its options are read.
+#[derive(Debug)]
+pub struct Descriptor {
+    /// As in `--workload`.
+    pub name: &'static str,
+    /// A few words for `--help`.
+    pub description: &'static str,
+    pub options: &'static [OptionSpec],
+    /// The operations that a client must offer, and that a fault can wait for.
+    pub operations: &'static [&'static str],
+    /// The default of `--rate`.
+    pub rate: f64,
+    /// Reads its options, whose declared defaults are set.
+    pub configure: Configure,
+    /// The checkers of a stored run. `stale_reads` is the system's explanation of such reads, if it has one.
+    pub checkers: fn(meta: &Meta, stale_reads: Option<&str>) -> Checkers,
 }
 
-impl FromStr for Reads {
-    type Err = String;
+/// The workload of that name.
+pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {
+    let found = ALL.iter().find(|workload| workload.name == name);
+    found.copied().ok_or_else(|| {
+        OptionError::new(
+            "workload",
+            format!("there is no workload {name:?}; there are {}", names(ALL)),
+        )
+    })
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "leader" => Ok(Self::Leader),
-            "log" => Ok(Self::Log),
-            other => Err(format!("{other:?} is no way to read; use leader or log")),
-        }
+/// A comma list for messages.
+#[must_use]
+pub fn names(workloads: &[&Descriptor]) -> String {
+    let names: Vec<&str> = workloads.iter().map(|workload| workload.name).collect();
+    names.join(", ")
+}
+
+/// A workload with its parameters. A system without SQL downcasts it to read them.
+#[async_trait]
+pub trait Workload: Any + Debug + Send + Sync {
+    fn descriptor(&self) -> &'static Descriptor;
+
+    fn name(&self) -> &'static str {
+        self.descriptor().name
     }
+
+    /// Stored as `config.workload` in `meta.json`.
+    fn parameters(&self) -> Value {
+        json!({})
+    }
+
+    /// What its checkers need to know: stored as `workload_options` in `meta.json`.
+    fn options(&self) -> Value {
+        json!({})
+    }
+
+    /// The operations while faults are injected.
+    fn load(&self, load: &Load) -> BoxGenerator;
+
+    /// The operations once all faults are healed.
+    fn final_reads(&self, _load: &Load) -> Option<BoxGenerator> {
+        None
+    }
+
+    /// Its parameters, if it changes the membership.
+    fn membership(&self) -> Option<&membership::Parameters> {
+        None
+    }
+
+    /// Idempotent statements that make its tables and first rows.
+    fn schema(&self) -> Vec<String>;
+
+    /// One attempt at an operation as SQL; returns the value of its `ok`.
+    async fn execute(
+        &self,
+        session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError>;
 }
 
-/// A workload and its parameters.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(tag = "name", rename_all = "lowercase")]
-pub enum Kind {
-    /// Reads, writes and compare-and-sets of several keys.
-    Register(register::Parameters),
-    /// Adds of distinct elements, and reads of all.
-    Set(set::Parameters),
-    /// Transfers between accounts whose total must not change.
-    Bank(bank::Parameters),
-    /// Transactions of appends to lists and reads of them.
-    Append(append::Parameters),
-    /// Joins and removes of members; its data operations are those of [`Kind::Set`].
-    Membership(membership::Parameters),
-}
-
-/// What every generator is told.
+/// The parameters of every generator.
 #[derive(Clone, Debug)]
 pub struct Load {
     /// The run's seed.
@@ -88,96 +132,6 @@ pub struct Load {
     pub rate: Option<f64>,
     /// How long load lasts.
     pub time_limit: Duration,
-}
-
-impl Kind {
-    /// The workload of that name with its usual parameters.
-    pub fn named(name: &str, reads: Reads) -> Result<Self, String> {
-        match name {
-            "register" => Ok(Self::Register(register::Parameters {
-                reads,
-                ..register::Parameters::default()
-            })),
-            "set" => Ok(Self::Set(set::Parameters::default())),
-            "bank" => Ok(Self::Bank(bank::Parameters::default())),
-            "append" => Ok(Self::Append(append::Parameters::default())),
-            "membership" => Ok(Self::Membership(membership::Parameters::default())),
-            other => Err(format!(
-                "there is no workload {other:?}; there are {}",
-                NAMES.join(", ")
-            )),
-        }
-    }
-
-    /// Its name.
-    #[must_use]
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Register(_) => "register",
-            Self::Set(_) => "set",
-            Self::Bank(_) => "bank",
-            Self::Append(_) => "append",
-            Self::Membership(_) => "membership",
-        }
-    }
-
-    /// The kinds of operations that its load consists of: what a fault can wait for.
-    #[must_use]
-    pub fn operations(&self) -> &'static [&'static str] {
-        match self {
-            Self::Register(_) => &["read", "write", "cas"],
-            Self::Set(_) => &["add", "read"],
-            Self::Bank(_) => &["transfer", "read"],
-            Self::Append(_) => &["txn"],
-            Self::Membership(_) => {
-                use harness_core::membership::{DATA_WRITE, JOIN, LIST, REMOVE};
-                &[JOIN, REMOVE, LIST, DATA_WRITE, "read"]
-            }
-        }
-    }
-
-    /// What is done while faults strike.
-    #[must_use]
-    pub fn load(&self, load: &Load) -> BoxGenerator {
-        match self {
-            Self::Register(parameters) => parameters.load(load),
-            Self::Set(parameters) => parameters.load(load),
-            Self::Bank(parameters) => parameters.load(load),
-            Self::Append(parameters) => parameters.load(load),
-            Self::Membership(parameters) => parameters.load(load),
-        }
-    }
-
-    /// What is read once all is healed; none if the workload needs no last reads.
-    #[must_use]
-    pub fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
-        match self {
-            Self::Register(_) | Self::Append(_) => None,
-            Self::Set(parameters) => Some(parameters.final_reads(load)),
-            Self::Bank(parameters) => Some(parameters.final_reads(load)),
-            Self::Membership(parameters) => Some(parameters.final_reads(load)),
-        }
-    }
-
-    /// What its checkers need to know: kept in `meta.json`.
-    #[must_use]
-    pub fn options(&self) -> Value {
-        match self {
-            Self::Register(parameters) => json!({ "reads": parameters.reads }),
-            Self::Set(_) | Self::Append(_) => json!({}),
-            Self::Bank(parameters) => parameters.options(),
-            Self::Membership(parameters) => parameters.options(),
-        }
-    }
-
-    /// Its parameters, if it changes the membership.
-    #[must_use]
-    pub fn membership(&self) -> Option<&membership::Parameters> {
-        match self {
-            Self::Membership(parameters) => Some(parameters),
-            _ => None,
-        }
-    }
 }
 
 /// How long the last reads may take until one succeeded on every thread.

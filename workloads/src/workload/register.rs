@@ -3,20 +3,69 @@
 //! Every value is written once a key, so that a stale read cannot hide behind an equal value. A key is worked on by a group of
 //! threads that spans the nodes, for a limited number of operations: checking linearizability costs more the longer
 //! a key lives, and what never ended stays open for ever.
+//!
+//! | f | invoke | ok |
+//! | --- | --- | --- |
+//! | read | `[k, null]` | `[k, v]`, or `[k, null]` if never written |
+//! | write | `[k, v]` | the same |
+//! | cas | `[k, [old, new]]` | the same; a mismatch is a `fail` |
 
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn, per_key};
-use harness_core::seed::Stream;
+use std::{str::FromStr, sync::Arc};
+
+use async_trait::async_trait;
+use harness_core::{
+    format::MISMATCH,
+    generator::{BoxGenerator, Combine, OpSpec, from_fn, per_key},
+    meta::Meta,
+    seed::Stream,
+};
 use rand::Rng;
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::{Load, Reads};
+use super::{Checkers, DATA_RATE, Descriptor, Load, Workload};
+use crate::{
+    client::Invocation,
+    options::{OptionSpec, Type},
+    sql::session::{BeginMode, Row, Session, Sql, SqlError, integer},
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "register",
+    description: "reads, writes and compare-and-sets of several keys",
+    options: &[OptionSpec::new(
+        "reads",
+        Type::Text("HOW"),
+        "How reads are answered: leader (as its users read) or log (through the log)",
+    )
+    .default("leader")],
+    operations: &["read", "write", "cas"],
+    rate: DATA_RATE,
+    configure: |values| {
+        Ok(Arc::new(Parameters {
+            reads: values.parse("reads")?.unwrap_or_default(),
+            operations_per_key: OPERATIONS_PER_KEY,
+        }))
+    },
+    checkers,
+};
 
 /// Operations before a key is left for the next one.
 pub const OPERATIONS_PER_KEY: u64 = 200;
 /// How far back a compare-and-set looks for the last value.
 const LOOK_BACK: u64 = 20;
+const STALE_READS_REMEDY: &str = "Writes are not affected. Reading through the log, in a transaction that also writes, prevents it: --reads log.";
 
-/// Parameters of the workload.
+fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
+    let mut options = json!({ "model": "cas-register", "keyed": "yes" });
+    if let Some(why) = stale_reads
+        && meta.workload_options["reads"] != "log"
+    {
+        options["stale_read_explanation"] = json!(format!("{why} {STALE_READS_REMEDY}"));
+    }
+    vec![("linearizable", options)]
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Parameters {
     /// How reads are answered.
@@ -25,11 +74,25 @@ pub struct Parameters {
     pub operations_per_key: u64,
 }
 
-impl Default for Parameters {
-    fn default() -> Self {
-        Self {
-            reads: Reads::default(),
-            operations_per_key: OPERATIONS_PER_KEY,
+/// How a read gets its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Reads {
+    /// From the leader, which does not ask a quorum: what the system's users do.
+    #[default]
+    Leader,
+    /// Through the log: with a write in the same transaction, so that a deposed leader cannot answer.
+    Log,
+}
+
+impl FromStr for Reads {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "leader" => Ok(Self::Leader),
+            "log" => Ok(Self::Log),
+            other => Err(format!("{other:?} is no way to read; use leader or log")),
         }
     }
 }
@@ -58,8 +121,21 @@ fn last_written(stream: &Stream, number: u64) -> u64 {
         .map_or(0, |earlier| earlier + 1)
 }
 
-impl Parameters {
-    pub(super) fn load(&self, load: &Load) -> BoxGenerator {
+#[async_trait]
+impl Workload for Parameters {
+    fn descriptor(&self) -> &'static Descriptor {
+        &DESCRIPTOR
+    }
+
+    fn parameters(&self) -> Value {
+        json!(self)
+    }
+
+    fn options(&self) -> Value {
+        json!({ "reads": self.reads })
+    }
+
+    fn load(&self, load: &Load) -> BoxGenerator {
         let seed = load.seed;
         let per_key_count = self.operations_per_key;
         let threads = load.names.len().clamp(1, load.concurrency.max(1));
@@ -76,4 +152,62 @@ impl Parameters {
         });
         super::paced(keys.boxed(), load)
     }
+
+    fn schema(&self) -> Vec<String> {
+        vec![
+            "CREATE TABLE IF NOT EXISTS ticks (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)".into(),
+            "INSERT OR IGNORE INTO ticks (id, n) VALUES (0, 0)".into(),
+            "CREATE TABLE IF NOT EXISTS registers (k INTEGER PRIMARY KEY, v INTEGER)".into(),
+        ]
+    }
+
+    async fn execute(
+        &self,
+        mut session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError> {
+        let value = invocation.value;
+        let number = |part: &Value| part.as_i64().ok_or_else(|| SqlError::malformed(invocation));
+        let key = number(&value[0])?;
+        match invocation.f {
+            "read" => {
+                let rows = read(session, key, self.reads).await?;
+                Ok(json!([key, rows.first().and_then(|row| integer(row, 0))]))
+            }
+            "write" => {
+                let insert = "INSERT OR REPLACE INTO registers (k, v) VALUES (?, ?)";
+                let arguments = [key, number(&value[1])?].map(Sql::Integer);
+                session.write(insert, &arguments).await?;
+                Ok(value.clone())
+            }
+            "cas" => {
+                let (old, new) = (number(&value[1][0])?, number(&value[1][1])?);
+                let update = "UPDATE registers SET v = ? WHERE k = ? AND v = ?";
+                let arguments = [new, key, old].map(Sql::Integer);
+                match session.write(update, &arguments).await? {
+                    true => Ok(value.clone()),
+                    false => Err(SqlError::Declined(
+                        MISMATCH,
+                        format!("no row had the value {old}"),
+                    )),
+                }
+            }
+            _ => Err(SqlError::malformed(invocation)),
+        }
+    }
+}
+
+async fn read(mut session: Session<'_>, key: i64, reads: Reads) -> Result<Vec<Row>, SqlError> {
+    let (select, key) = ("SELECT v FROM registers WHERE k = ?", [Sql::Integer(key)]);
+    if reads == Reads::Leader {
+        return session.query(select, &key).await;
+    }
+    // Only the current leader can commit a write.
+    let tick = "UPDATE ticks SET n = n + 1 WHERE id = 0";
+    let mut transaction = session.begin(BeginMode::Immediate).await?;
+    let rows = match transaction.write(tick, &[]).await {
+        Ok(()) => transaction.query(select, &key).await,
+        Err(error) => Err(error),
+    };
+    transaction.finish(rows).await
 }

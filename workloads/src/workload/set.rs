@@ -1,22 +1,53 @@
 //! A set that only grows: adds of distinct elements, reads of all, and last reads once all is healed.
 //!
 //! What was acknowledged must be in the last reads; what is there twice, or was never added, is reported too.
+//!
+//! | f | invoke | ok |
+//! | --- | --- | --- |
+//! | add | `v` | `v` |
+//! | read | `null` | `[v, …]` |
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
-use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::Load;
+use super::{DATA_RATE, Descriptor, Load, Workload};
+use crate::{
+    client::Invocation,
+    sql::session::{Session, Sql, SqlError, integer},
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "set",
+    description: "adds of distinct elements, and reads of all",
+    options: &[],
+    operations: &["add", "read"],
+    rate: DATA_RATE,
+    configure: |_| Ok(workload()),
+    checkers: |_, _| vec![("set-full", Value::Null)],
+};
 
 /// One operation in so many is a read: each carries all elements.
 const READ_ONE_IN: u32 = 40;
 
-/// Parameters of the workload.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Parameters {}
+#[derive(Debug)]
+pub struct Set;
 
-impl Parameters {
-    pub(super) fn load(&self, load: &Load) -> BoxGenerator {
+#[must_use]
+pub fn workload() -> Arc<dyn Workload> {
+    Arc::new(Set)
+}
+
+#[async_trait]
+impl Workload for Set {
+    fn descriptor(&self) -> &'static Descriptor {
+        &DESCRIPTOR
+    }
+
+    fn load(&self, load: &Load) -> BoxGenerator {
         let all = from_fn(load.seed.stream("workload/set"), |rng, number, _context| {
             if rng.random_ratio(1, READ_ONE_IN) {
                 OpSpec::new("read", ())
@@ -27,7 +58,31 @@ impl Parameters {
         super::paced(all.boxed(), load)
     }
 
-    pub(super) fn final_reads(&self, load: &Load) -> BoxGenerator {
-        super::read_on_every_thread(OpSpec::new("read", ()), load)
+    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
+        Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
+    }
+
+    fn schema(&self) -> Vec<String> {
+        // No unique index: an element that was added twice must be seen twice.
+        vec!["CREATE TABLE IF NOT EXISTS elements (v INTEGER NOT NULL)".into()]
+    }
+
+    async fn execute(
+        &self,
+        mut session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError> {
+        match (invocation.f, invocation.value.as_i64()) {
+            ("add", Some(element)) => {
+                let insert = "INSERT INTO elements (v) VALUES (?)";
+                session.write(insert, &[Sql::Integer(element)]).await?;
+                Ok(json!(element))
+            }
+            ("read", _) => {
+                let rows = session.query("SELECT v FROM elements", &[]).await?;
+                Ok(rows.iter().map(|row| integer(row, 0)).collect())
+            }
+            _ => Err(SqlError::malformed(invocation)),
+        }
     }
 }

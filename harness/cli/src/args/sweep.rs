@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::LabChoice;
+use crate::options::{SystemOptions, default_restorable_system};
 
 /// `harness sweep`.
 #[derive(Args, Debug)]
@@ -13,7 +14,7 @@ pub struct SweepArgs {
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
-        default_value = "lxd",
+        default_value = default_restorable_system(),
         value_name = "NAME"
     )]
     pub system: String,
@@ -79,4 +80,6 @@ pub struct SweepArgs {
     /// Results as JSON on standard output
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    pub system_options: SystemOptions,
 }

@@ -2,18 +2,16 @@
 
 use harness_core::exit::Exit;
 use harness_lab::{
-    doctor::{self, Check, Status, Subject, SystemNeeds},
+    doctor::{self, Check, Status, Subject},
     provider::{DEFAULT_BRIDGE, LabSpec},
     state::State,
     subnet::Subnet,
 };
-use harness_workloads::systems::{System as _, dqlite::Dqlite, lxd::Lxd};
 use serde_json::json;
 
 use crate::{
     args::DoctorArgs,
     failure::{Failure, chain},
-    options::{RunConfig, RunOptions},
     terminal,
 };
 
@@ -27,7 +25,12 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         LabSpec::Ssh(_) => (Subnet::default(), DEFAULT_BRIDGE),
     };
     let system = match &lab {
-        LabSpec::Ssh(_) => system_needs(&args)?,
+        LabSpec::Ssh(_) => args
+            .system_options
+            .configure(&args.system)?
+            .configured
+            .on(&[])
+            .needs(),
         LabSpec::Lxc(_) | LabSpec::Lxd(_) => None,
     };
     let checks = doctor::examine(&Subject {
@@ -50,23 +53,6 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     Ok(match worst {
         Status::Pass | Status::Warn => Exit::Valid,
         Status::Fail => Exit::Unknown,
-    })
-}
-
-/// What the system needs of machines that exist.
-fn system_needs(args: &DoctorArgs) -> Result<Option<SystemNeeds>, Failure> {
-    let config = RunConfig::from_options(&RunOptions {
-        system: Some(args.system.clone()),
-        // An environment may name it for other runs.
-        lxd_options: args.lxd_options.clone().filter(|_| args.system == "lxd"),
-        ..RunOptions::default()
-    })?;
-    Ok(match config.system.as_str() {
-        "lxd" => Lxd::new(&[], config.lxd)
-            .map_err(|error| Failure::usage(error.to_string()))?
-            .needs(),
-        "dqlite" => Dqlite::new(&[], Default::default()).needs(),
-        _ => None,
     })
 }
 

@@ -9,7 +9,7 @@ use harness_core::{
 };
 use harness_lab::yaml::Document;
 use harness_nemesis::plan::{self, Lane, LaneFile, Selector, Timing, WaitsFor};
-use harness_workloads::workload::Kind as Workload;
+use harness_workloads::workload::Workload;
 
 use crate::failure::{Failure, chain};
 
@@ -48,8 +48,8 @@ impl FaultsAsked {
     }
 
     /// Refuses to wait for what the workload never does: nobody would be struck, and nobody would say so before the end.
-    pub fn fit(&self, workload: &Workload) -> Result<(), Failure> {
-        let operations = workload.operations();
+    pub fn fit(&self, workload: &dyn Workload) -> Result<(), Failure> {
+        let operations = workload.descriptor().operations;
         let name = workload.name();
         for lane in &self.lanes {
             let Some((trigger, phase)) = lane

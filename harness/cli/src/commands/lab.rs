@@ -13,11 +13,14 @@ use harness_lab::{
     provider::{Gone, LabError, LabPhase, LabSpec, NodeState, ProgressFn},
     state::{RunLock, State},
 };
+use harness_workloads::systems::catalog;
 
 mod choice;
+mod session;
 
-use choice::{recipe, with_systems};
-pub use choice::{spec_or_up, spec_to_look_at, with_system};
+use choice::{recipe, spec_with_only};
+pub use choice::{spec_to_look_at, spec_with};
+pub use session::{Afterwards, LabRequest, interruptible, with_lab};
 
 use crate::{
     args::{ImageCommand, LabArgs, LabChoice, LabCommand},
@@ -55,18 +58,10 @@ fn up_options(inventory: Option<&Path>) -> UpOptions {
     UpOptions {
         build: BuildOptions {
             mirror: mirror.filter(|mirror| !mirror.is_empty()),
+            catalog: catalog(),
         },
         inventory: inventory.map(Path::to_owned),
         ..UpOptions::default()
-    }
-}
-
-/// How a lab is brought up for a command that needs one.
-#[must_use]
-pub fn on_demand(inventory: Option<&Path>) -> UpOptions {
-    UpOptions {
-        on_demand: true,
-        ..up_options(inventory)
     }
 }
 
@@ -135,9 +130,11 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             mirror,
         } => {
             if with.iter().all(String::is_empty) {
-                return Err(Failure::usage(
-                    "with: an image without a system is of no use; name one or several: dqlite, lxd",
-                ));
+                let names: Vec<&str> = catalog().iter().map(|software| software.name).collect();
+                return Err(Failure::usage(format!(
+                    "with: an image without a system is of no use; name one or several: {}",
+                    names.join(", ")
+                )));
             }
             let recipe = recipe(&suite, &with)?;
             elevate::require_root("building an image")?;
@@ -145,7 +142,14 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             let bars = Bars::new();
             let mut tell = |step: &harness_lab::image::Progress| bars.image(step);
             let built = store(&state)
-                .build(&recipe, &BuildOptions { mirror }, &mut tell)
+                .build(
+                    &recipe,
+                    &BuildOptions {
+                        mirror,
+                        catalog: catalog(),
+                    },
+                    &mut tell,
+                )
                 .map_err(|error| Failure::harness(chain(&error)));
             bars.clear();
             let built = built?;
@@ -191,7 +195,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
 }
 
 /// Brings the lab up with a progress bar. Says in a line if another one gives way to it.
-pub async fn bring_up(
+async fn bring_up(
     state: &State,
     lock: &RunLock,
     spec: &LabSpec,
@@ -248,7 +252,7 @@ async fn make_room(
 }
 
 /// Takes the lab down with what is known of its faults, and says what could not be removed.
-pub async fn take_down(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Failure> {
+async fn take_down(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Failure> {
     let gone = lab::take_down(state, lock, forget)
         .await
         .map_err(|error| failure(&error))?;
@@ -259,25 +263,9 @@ pub async fn take_down(state: &State, lock: &RunLock, forget: bool) -> Result<Go
     Ok(gone)
 }
 
-/// Takes the lab down that a run was on. Machines that stay keep it for as long as a fault is left on them.
-pub async fn down_after_run(state: &State, lock: &RunLock, spec: &LabSpec) -> Result<(), Failure> {
-    if matches!(spec, LabSpec::Ssh(_))
-        && let Some(fault) = crate::heal::left_on_lab(state)?
-    {
-        terminal::say(&format!(
-            "harness: the lab stays up, because a fault is left on its machines ({fault}); harness lab heal, then harness lab down"
-        ));
-        return Ok(());
-    }
-    take_down(state, lock, false).await.map(drop)
-}
-
 fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Result<Exit, Failure> {
     let inventory = choice.lab.as_deref();
-    let mut spec = spec_or_up(inventory, choice.nodes, choice.suite.as_deref())?;
-    if !with.is_empty() {
-        spec = with_systems(spec, with)?;
-    }
+    let spec = spec_with_only(choice, with)?;
     elevate_for(&spec)?;
     let state = state()?;
     let lock = lock(&state, "lab up")?;
@@ -357,7 +345,7 @@ fn status(json: bool) -> Result<Exit, Failure> {
 }
 
 /// Faults of the active ledger that nobody has undone yet.
-pub fn open_faults(state: &State) -> Vec<fault::FaultRecord> {
+fn open_faults(state: &State) -> Vec<fault::FaultRecord> {
     let Ok(Some(path)) = state.active_ledger() else {
         return Vec::new();
     };

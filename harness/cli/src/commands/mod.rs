@@ -18,7 +18,7 @@ mod sources;
 mod sweep;
 mod traced;
 
-pub use lab::{failure as lab_failure, open_faults};
+pub use lab::failure as lab_failure;
 
 use clap::CommandFactory;
 use harness_core::exit::Exit;

@@ -3,12 +3,11 @@
 use std::{future::Future, path::PathBuf};
 
 use harness_core::exit::Exit;
-use harness_lab::{Node, lab::Lab};
+use harness_lab::{Node, capability::Capabilities, lab::Lab};
 use harness_nemesis::{
     points::{PointError, Program, Programs},
     symbols::Function,
 };
-use harness_workloads::systems::{Handles, System, dqlite, lxd};
 use regex::Regex;
 use serde_json::json;
 
@@ -16,7 +15,7 @@ use super::lab::{elevate_to_look, failure as lab_failure, state};
 use crate::{
     args::{PointChoice, PointsArgs, TraceArgs},
     failure::{Failure, chain},
-    options::parse_time,
+    options::{SystemOptions, default_system, parse_time},
     terminal,
 };
 
@@ -24,8 +23,6 @@ use crate::{
 const FORMAT_VERSION: u32 = 1;
 /// How long is watched if nothing is said.
 const USUAL_WINDOW: &str = "10s";
-/// Whose program is meant if nothing is said.
-const USUAL_SYSTEM: &str = "dqlite";
 
 /// Lists the functions of a program.
 pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
@@ -169,8 +166,13 @@ fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
     if let Some(binary) = &choice.binary {
         return Ok(binary.clone());
     }
-    let system = choice.system.as_deref().unwrap_or(USUAL_SYSTEM);
-    let handles = system_handles(system, &[])?;
+    let system = choice.system.as_deref().unwrap_or(default_system());
+    let handles = choice
+        .system_options
+        .configure(system)?
+        .configured
+        .on(&[])
+        .handles();
     let program = handles.program.map(|system| system.program());
     program.ok_or_else(|| {
         Failure::usage(format!(
@@ -180,16 +182,15 @@ fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
 }
 
 /// What a real system can do on these nodes, without any option of its own.
-pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Handles, Failure> {
-    match system {
-        "dqlite" => Ok(dqlite::Dqlite::new(nodes, dqlite::Options::default()).handles()),
-        "lxd" => Ok(lxd::Lxd::new(nodes, lxd::Options::default())
-            .map_err(|error| Failure::usage(error.to_string()))?
-            .handles()),
-        other => Err(Failure::usage(format!(
-            "system: no program of {other:?} is known; there are dqlite and lxd"
-        ))),
+pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Capabilities, Failure> {
+    let chosen = SystemOptions::default().configure(system)?;
+    if chosen.descriptor.simulated {
+        return Err(Failure::usage(format!(
+            "system: {system} is a simulation and runs on no nodes; use another, such as {}",
+            default_system()
+        )));
     }
+    Ok(chosen.configured.on(nodes).handles())
 }
 
 /// What was asked for is not there, or the node could not do it.

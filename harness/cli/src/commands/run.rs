@@ -7,7 +7,7 @@ use harness_core::{
     meta::{self, Meta, Plan},
     seed::Seed,
 };
-use harness_lab::{Node, lab::Lab, provider::LabSpec, state::State};
+use harness_lab::{Node, lab::Lab, provider::LabSpec, state::State, yaml::YamlError};
 use harness_nemesis::{
     exec::PrepareError,
     plan::{Kind, Lane, Timing},
@@ -18,32 +18,31 @@ use harness_run::{
     conduct::{self, Setting},
     heartbeat::Pace,
     live::Live,
-    signals,
     store::RunFolder,
 };
-use harness_workloads::{
-    sim::{self, Sim},
-    systems::{System, dqlite, lxd},
-};
-use serde_json::{Value, json};
+use harness_workloads::{options::Values, systems::sim};
+use serde_json::json;
 
 mod dry;
 mod end;
-mod inputs;
 mod offered;
 mod repeat;
 mod total;
 
-pub use inputs::relocated;
+pub use repeat::relocated;
 
 use end::RunEnd;
 
-use super::{faults_asked::FaultsAsked, lab, sources};
+use super::{
+    faults_asked::FaultsAsked,
+    lab::{self, Afterwards, LabRequest},
+    sources,
+};
 use crate::{
-    args::RunArgs,
+    args::{LabChoice, RunArgs},
     elevate,
     failure::{Failure, chain},
-    options::{Merged, RunConfig, files_not_read},
+    options::{RunConfig, file, files_not_read},
     progress::{Bars, watch_run},
     terminal,
 };
@@ -54,20 +53,23 @@ const SIMULATED_NODES: usize = 5;
 /// What all runs of one call share.
 struct Session {
     args: RunArgs,
-    merged: Merged,
+    /// Whether a configuration file was read.
+    had_file: bool,
     config: RunConfig,
     faults: FaultsAsked,
     spec: Option<LabSpec>,
-    cancel: Cancel,
 }
 
 /// Runs, once or several times.
 pub fn run(args: RunArgs) -> Result<Exit, Failure> {
-    let merged = Merged::new(&args.options, args.matches.as_ref(), args.config.as_deref())?;
-    // The same message tells of a flag, a variable and a line of a file; where it is from, the configuration knows.
-    let place = merged.clone();
-    let (session, seed, plan) =
-        Session::prepare(args, merged).map_err(|failure| place.placed(failure))?;
+    let usage = |error: YamlError| Failure::usage(error.to_string());
+    let mut values = args.options.0.clone();
+    let document = file::read(args.config.as_deref()).map_err(usage)?;
+    if let Some(document) = &document {
+        file::merge(&mut values, document).map_err(usage)?;
+    }
+    let (session, seed, plan) = Session::prepare(args, values.clone(), document.is_some())
+        .map_err(|failure| file::with_origin(&values, failure))?;
     if session.args.dry_run {
         session.tell_configuration();
         return Ok(session.dry_run(seed, &plan));
@@ -76,34 +78,36 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
         lab::elevate_for(spec)?;
     }
     session.tell_configuration();
-    super::runtime()?.block_on(session.all(seed))
+    session.all(seed)
+}
+
+fn on_signal(name: &str, level: Level) -> &'static str {
+    match level {
+        Level::Leave => "harness: leaving at once, after healing",
+        _ if name == "SIGINT" => {
+            "harness: interrupted; ending the load, healing, judging what there is (once more leaves at once)"
+        }
+        _ => "harness: told to end; ending the load, healing, judging what there is",
+    }
 }
 
 /// The lab that the run needs; none for a simulation.
 fn spec(config: &RunConfig, lanes: &[Lane]) -> Result<Option<LabSpec>, Failure> {
-    if config.system == "sim" {
+    if config.system.simulated {
         if let Some(lane) = lanes.first() {
             return Err(Failure::usage(format!(
                 "nemesis: {} needs real nodes, and the simulated system has none; use --nemesis none",
                 lane.kind.as_str()
             )));
         }
-        if let Some(name) = &config.plant {
-            let plant: sim::Plant = name
-                .parse()
-                .map_err(|error| Failure::usage(format!("plant: {error}")))?;
-            let workload = config.workload.name();
-            if !plant.workloads().contains(&workload) {
-                return Err(Failure::usage(format!(
-                    "plant: the workload {workload} cannot show {name}; add --workload {}",
-                    plant.workloads().join(" or --workload ")
-                )));
-            }
-        }
         return Ok(None);
     }
-    let spec = lab::spec_or_up(config.lab.as_deref(), config.nodes, config.suite.as_deref())?;
-    lab::with_system(spec, &config.system).map(Some)
+    let choice = LabChoice {
+        lab: config.lab.clone(),
+        nodes: config.nodes,
+        suite: config.values.text("suite").map(str::to_owned),
+    };
+    lab::spec_with(&choice, config.configured.software).map(Some)
 }
 
 fn fresh_seed() -> Seed {
@@ -114,10 +118,14 @@ fn fresh_seed() -> Seed {
 
 impl Session {
     /// Refuses what cannot be before anything is touched, and before anybody is asked for a password.
-    fn prepare(args: RunArgs, merged: Merged) -> Result<(Self, Seed, Plan), Failure> {
-        let config = RunConfig::from_options(&merged.options)?;
+    fn prepare(
+        args: RunArgs,
+        values: Values,
+        had_file: bool,
+    ) -> Result<(Self, Seed, Plan), Failure> {
+        let config = RunConfig::new(values)?;
         let faults = FaultsAsked::read(&config.nemesis)?;
-        faults.fit(&config.workload)?;
+        faults.fit(&*config.workload)?;
         let wipes = faults.lanes.iter().any(|lane| lane.kind == Kind::Wipe);
         if wipes && config.workload.membership().is_some() {
             return Err(Failure::usage(format!(
@@ -129,11 +137,10 @@ impl Session {
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let session = Self {
             args,
-            merged,
+            had_file,
             config,
             faults,
             spec,
-            cancel: Cancel::new(),
         };
         let names = session.node_names();
         session.config.check_nodes(&names, session.spec.as_ref())?;
@@ -148,7 +155,7 @@ impl Session {
                 terminal::say(&format!("warning: {ignored}"));
             }
         }
-        if let Some(applied) = self.merged.applied() {
+        if let Some(applied) = file::applied(&self.config.values) {
             terminal::say(&format!("configuration: {applied}"));
         }
     }
@@ -174,54 +181,41 @@ impl Session {
         self.faults.plan(seed, &names, timing)
     }
 
-    async fn all(&self, first: Seed) -> Result<Exit, Failure> {
-        let _signals = signals::listen(self.cancel.clone(), |name, level| {
-            terminal::say(match level {
-                Level::Leave => "harness: leaving at once, after healing",
-                _ if name == "SIGINT" => {
-                    "harness: interrupted; ending the load, healing, judging what there is (once more leaves at once)"
-                }
-                _ => "harness: told to end; ending the load, healing, judging what there is",
-            });
-        })
-        .map_err(|error| Failure::because("signals cannot be caught", &error))?;
+    fn all(&self, first: Seed) -> Result<Exit, Failure> {
         let Some(spec) = &self.spec else {
-            return self.repeated(first, None).await;
+            return lab::interruptible(on_signal, async |cancel| {
+                self.repeated(first, None, cancel).await
+            });
         };
-        let state = lab::state()?;
-        let lock = lab::lock(&state, "run")?;
-        let open = lab::open_faults(&state);
-        if let Some(fault) = open.iter().find(|fault| fault.blocks_a_run()) {
-            return Err(Failure::usage(format!(
-                "an earlier run left a fault that is not healed ({}); harness lab heal",
-                fault.label
-            )));
-        }
-        let options = lab::on_demand(self.config.lab.as_deref());
-        let up = tokio::select! {
-            up = lab::bring_up(&state, &lock, spec, &options) => up?,
-            () = self.cancel.reached(Level::Stop) => return Ok(Exit::Interrupted),
+        let request = LabRequest {
+            command: "run",
+            spec,
+            inventory: self.config.lab.as_deref(),
+            afterwards: match (self.args.down, self.args.leave_running) {
+                (true, _) => Afterwards::Down,
+                (_, true) => Afterwards::Keep,
+                _ => Afterwards::Reuse,
+            },
+            on_signal,
         };
-        if self.args.leave_running {
-            // Somebody means to look at what runs on it.
-            harness_lab::lab::keep(&state, &lock).map_err(|error| lab::failure(&error))?;
-        }
-        let exit = self.repeated(first, Some((&state, &up))).await;
-        up.close().await;
-        if self.args.down {
-            lab::down_after_run(&state, &lock, spec).await?;
-        }
-        exit
+        lab::with_lab(&request, async |state, up, cancel| {
+            self.repeated(first, Some((state, up)), cancel).await
+        })
     }
 
-    async fn repeated(&self, first: Seed, lab: Option<(&State, &Lab)>) -> Result<Exit, Failure> {
+    async fn repeated(
+        &self,
+        first: Seed,
+        lab: Option<(&State, &Lab)>,
+        cancel: &Cancel,
+    ) -> Result<Exit, Failure> {
         let mut worst = Exit::Valid;
         let mut ends: Vec<RunEnd> = Vec::new();
         let mut failure = None;
         for number in 0..self.args.repeat {
             // Each seed follows from the first, and the first stays what was asked for.
             let seed = Seed(first.0.wrapping_add(u64::from(number)));
-            match self.once(seed, lab).await {
+            match self.once(seed, lab, cancel).await {
                 Ok(end) => {
                     worst = worst.worst(end.exit);
                     ends.push(end);
@@ -229,7 +223,7 @@ impl Session {
                 Err(failed) => failure = Some(failed),
             }
             let is_over = matches!(worst, Exit::LabDirty | Exit::HarnessFailure);
-            if failure.is_some() || is_over || self.cancel.is_raised() {
+            if failure.is_some() || is_over || cancel.is_raised() {
                 break;
             }
         }
@@ -243,17 +237,22 @@ impl Session {
         failure.map_or(Ok(worst), Err)
     }
 
-    async fn once(&self, seed: Seed, lab: Option<(&State, &Lab)>) -> Result<RunEnd, Failure> {
+    async fn once(
+        &self,
+        seed: Seed,
+        lab: Option<(&State, &Lab)>,
+        cancel: &Cancel,
+    ) -> Result<RunEnd, Failure> {
         let nodes = match lab {
             Some((_, lab)) => lab.nodes.clone(),
             None => sim::nodes(self.node_names().len()),
         };
         let plan = self.plan(seed, &self.node_names())?;
-        let system = self.system(seed, &nodes)?;
+        let system = (self.config.configured.make)(&nodes, seed);
         let nemesis = self.faults.kinds();
         let kind = format!(
             "{}-{}-{}",
-            self.config.system,
+            self.config.system.name,
             self.config.workload.name(),
             nemesis.join("+")
         );
@@ -293,7 +292,7 @@ impl Session {
             point: None,
             functions: None,
         };
-        let conducted = conduct::conduct(setting, &live, &self.cancel).await;
+        let conducted = conduct::conduct(setting, &live, cancel).await;
         watching.abort();
         let clean = conducted.as_ref().is_ok_and(|done| done.heal.is_clean());
         if let (Some((state, _)), true) = (lab, clean) {
@@ -311,30 +310,6 @@ impl Session {
             terminal::say(&format!("harness: {}", chain(&error)));
         }
         ended
-    }
-
-    fn system(&self, seed: Seed, nodes: &[Node]) -> Result<Arc<dyn System>, Failure> {
-        if self.config.system == "sim" {
-            let plant = self.config.plant.as_deref().map(str::parse).transpose();
-            let plant = plant.map_err(|error| Failure::usage(format!("plant: {error}")))?;
-            return Ok(Arc::new(Sim::new(seed, plant)));
-        }
-        match self.config.system.as_str() {
-            "lxd" => {
-                let system = lxd::Lxd::new(nodes, self.config.lxd.clone());
-                Ok(Arc::new(
-                    system.map_err(|error| Failure::usage(error.to_string()))?,
-                ))
-            }
-            _ => {
-                let options = dqlite::Options {
-                    trace: self.config.trace,
-                    data_size_bytes: self.config.data_size_bytes,
-                    data_layer: self.config.data_layer,
-                };
-                Ok(Arc::new(dqlite::Dqlite::new(nodes, options)))
-            }
-        }
     }
 
     fn meta(
@@ -361,8 +336,9 @@ impl Session {
             id: folder.id().to_owned(),
             harness_version: env!("CARGO_PKG_VERSION").to_owned(),
             git_commit: option_env!("HARNESS_GIT_COMMIT").map(ToOwned::to_owned),
-            system: self.config.system.clone(),
-            simulated: self.config.system == "sim",
+            system: self.config.system.name.to_owned(),
+            known_behaviour: Some((self.config.system.known_behaviour)()),
+            simulated: self.config.system.simulated,
             workload: self.config.workload.name().to_owned(),
             nemesis,
             provider: record
@@ -378,24 +354,10 @@ impl Session {
             settings: self.settings(seed),
             workload_options: options,
             command_line: std::env::args().collect(),
-            repeat: repeat::arguments(
-                self.with_copies(folder),
-                &self.config,
-                self.spec.as_ref(),
-                seed,
-                self.merged.had_file,
-            ),
+            repeat: self.repeat_arguments(folder, seed),
             environment: environment(),
             ..Meta::default()
         }
-    }
-}
-
-/// A value without quotes.
-fn plain(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
     }
 }
 

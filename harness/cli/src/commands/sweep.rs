@@ -15,19 +15,17 @@ use harness_core::{
     sweep::{self, Head, SweepOp},
     verdict::Verdict,
 };
-use harness_lab::{Node, lab::Lab, provider::LabSpec, state::State};
+use harness_lab::{lab::Lab, state::State};
 use harness_nemesis::points::Programs;
 use harness_report::sweep as shown;
 use harness_run::{
     cancel::Cancel,
     clock,
     files::{self, Owner},
-    signals,
     store::RunStore,
     sweep::{Ask, Cell, Journal, Points, SweepError, Swept, Told, Works},
     utc,
 };
-use harness_workloads::systems::{System, lxd};
 
 use asked::{Asked, cells_of, understood};
 pub(super) use asked::{fail_by, members, op, points};
@@ -37,7 +35,7 @@ use crate::{
     args::SweepArgs,
     failure::{Failure, chain, make_writable},
     heal,
-    options::parse_time,
+    options::{ChosenSystem, parse_time},
     progress::Bars,
     terminal,
 };
@@ -51,33 +49,23 @@ pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Sweeps.
 pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
     let asked = understood(args)?;
-    let choice = &asked.args.choice;
-    let spec = lab::spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
-    let spec = lab::with_system(spec, &asked.args.system)?;
+    let choice = asked.args.choice.clone();
+    let spec = lab::spec_with(&choice, asked.system.configured.software)?;
     let cells = cells_of(&asked, spec.node_names().len())?;
     lab::elevate_for(&spec)?;
-    super::runtime()?.block_on(session(asked, &spec, cells))
-}
-
-async fn session(asked: Asked, spec: &LabSpec, cells: usize) -> Result<Exit, Failure> {
-    let cancel = Cancel::new();
-    let _signals = signals::listen(cancel.clone(), |_, _| {
-        terminal::say(
-            "harness: interrupted; healing, and leaving the sweep so that --resume goes on with it",
-        );
-    })
-    .map_err(|error| Failure::because("signals cannot be caught", &error))?;
-    let state = lab::state()?;
-    let lock = lab::lock(&state, "sweep")?;
-    let options = lab::on_demand(asked.args.choice.lab.as_deref());
-    let up = lab::bring_up(&state, &lock, spec, &options).await?;
-    let healed = heal::before_sweep(&state, &up).await;
-    let swept = match healed {
-        Ok(()) => on_lab(asked, &state, &up, cells, &cancel).await,
-        Err(error) => Err(error),
+    const INTERRUPTED: &str =
+        "harness: interrupted; healing, and leaving the sweep so that --resume goes on with it";
+    let request = lab::LabRequest {
+        command: "sweep",
+        spec: &spec,
+        inventory: choice.lab.as_deref(),
+        afterwards: lab::Afterwards::Reuse,
+        on_signal: |_, _| INTERRUPTED,
     };
-    up.close().await;
-    swept
+    lab::with_lab(&request, async |state, up, cancel| {
+        heal::before_sweep(state, up).await?;
+        on_lab(asked, state, up, cells, cancel).await
+    })
 }
 
 async fn on_lab(
@@ -87,14 +75,14 @@ async fn on_lab(
     cells: usize,
     cancel: &Cancel,
 ) -> Result<Exit, Failure> {
-    let probe = lxd_on(&up.nodes[..0])?;
+    let probe = asked.system.configured.on(&[]);
     let heartbeat = probe
         .timing()
         .map_or(Duration::from_secs(5), |timing| timing.heartbeat);
     let unchanged = heartbeat * UNCHANGED_HEARTBEATS + UNCHANGED_MARGIN;
     let (folder, journal) = match asked.resumed {
         Some((folder, journal)) => {
-            same_system(journal.head(), &versions(up).await?)?;
+            same_system(journal.head(), &versions(&asked.system, up).await?)?;
             (folder, journal)
         }
         None => begin(&asked, up, unchanged).await?,
@@ -107,7 +95,7 @@ async fn on_lab(
     let mut made = Vec::new();
     for (number, nodes) in up.nodes.chunks_exact(size).take(cells).enumerate() {
         made.push(Cell {
-            system: lxd_on(nodes)?,
+            system: asked.system.configured.on(nodes),
             nodes: nodes.to_vec(),
             active_ledger: Some(state.root().join(heal::cell_ledger(number))),
             described: Vec::new(),
@@ -126,7 +114,7 @@ async fn on_lab(
         first: asked.args.first,
         recovery_timeout: RECOVERY_TIMEOUT,
         mends: !asked.args.no_mends,
-        meta: meta(&head, up),
+        meta: meta(&asked.system, &head, up),
         head,
     };
     let bars = Arc::new(Bars::new());
@@ -162,7 +150,7 @@ async fn begin(
     up: &Lab,
     unchanged: Duration,
 ) -> Result<(PathBuf, Journal), Failure> {
-    let system_versions = versions(up).await?;
+    let system_versions = versions(&asked.system, up).await?;
     let started_wall_ns = clock::wall_ns();
     let (pattern, named) = match &asked.points {
         Points::Own => (None, Vec::new()),
@@ -171,7 +159,7 @@ async fn begin(
     };
     let head = Head {
         format_version: sweep::FORMAT_VERSION,
-        system: asked.args.system.clone(),
+        system: asked.system.descriptor.name.to_owned(),
         system_versions,
         suite: up
             .record
@@ -210,8 +198,11 @@ async fn begin(
     Ok((folder, journal))
 }
 
-pub(super) async fn versions(up: &Lab) -> Result<BTreeMap<String, String>, Failure> {
-    let system = lxd_on(&up.nodes[..1])?;
+pub(super) async fn versions(
+    system: &ChosenSystem,
+    up: &Lab,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let system = system.configured.on(&up.nodes[..1]);
     let versions = system.versions(&up.nodes[0]).await;
     versions.map_err(|error| Failure::usage(chain(&error)))
 }
@@ -235,20 +226,14 @@ fn same_system(head: &Head, versions: &BTreeMap<String, String>) -> Result<(), F
     )))
 }
 
-pub(super) fn lxd_on(nodes: &[Node]) -> Result<Arc<dyn System>, Failure> {
-    let system = lxd::Lxd::new(nodes, lxd::Options::default());
-    Ok(Arc::new(
-        system.map_err(|error| Failure::usage(error.to_string()))?,
-    ))
-}
-
 /// What is known of each point's run before it begins.
-pub(super) fn meta(head: &Head, up: &Lab) -> Meta {
+pub(super) fn meta(system: &ChosenSystem, head: &Head, up: &Lab) -> Meta {
     Meta {
         format_version: meta::FORMAT_VERSION,
         harness_version: env!("CARGO_PKG_VERSION").to_owned(),
         git_commit: option_env!("HARNESS_GIT_COMMIT").map(ToOwned::to_owned),
         system: head.system.clone(),
+        known_behaviour: Some((system.descriptor.known_behaviour)()),
         provider: up.record.spec.kind().name().to_owned(),
         suite: head.suite.clone(),
         image_hash: up.record.image.clone().unwrap_or_default(),

@@ -7,13 +7,12 @@ use harness_core::{
     exit::Exit,
     sweep::{self, Head, OpEnd, Strike, SweepOp, Victim},
 };
-use harness_lab::{UpOptions, lab::Lab, provider::LabSpec};
+use harness_lab::lab::Lab;
 use harness_nemesis::points::Programs;
 use harness_run::{
     cancel::Cancel,
     clock,
     files::Owner,
-    signals,
     store::RunStore,
     sweep::{Ask, Cell, Points, SweepError, Told, Traced, Works, nodes_needed, traced as watch},
 };
@@ -22,23 +21,21 @@ use serde_json::json;
 use super::{
     lab,
     sweep::{
-        RECOVERY_TIMEOUT, UNCHANGED_HEARTBEATS, UNCHANGED_MARGIN, fail_by, lxd_on, members, meta,
-        op, points, versions,
+        RECOVERY_TIMEOUT, UNCHANGED_HEARTBEATS, UNCHANGED_MARGIN, fail_by, members, meta, op,
+        points, versions,
     },
 };
 use crate::{
     args::TraceArgs,
     failure::{Failure, chain},
     heal,
-    options::parse_time,
+    options::{ChosenSystem, default_restorable_system, parse_time},
     progress::Bars,
     terminal,
 };
 
 /// Version of the JSON lines.
 const FORMAT_VERSION: u32 = 1;
-/// The system whose clusters can be put back as they were.
-const SYSTEM: &str = "lxd";
 /// How long the operation may take if nothing is said.
 const USUAL_OP_TIMEOUT: &str = "45s";
 /// How long the sources are waited for to be unchanged once it ended.
@@ -48,6 +45,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What was asked for, understood.
 struct Asked {
+    system: ChosenSystem,
     head: Head,
     points: Points,
     op_timeout: Duration,
@@ -59,11 +57,8 @@ struct Asked {
 pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
     let asked = understood(&args)?;
     let choice = &args.lab;
-    let spec = lab::spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
-    let spec = match choice.lab {
-        None => lab::with_system(spec, SYSTEM)?,
-        Some(_) => spec,
-    };
+    let software = asked.system.configured.software;
+    let spec = lab::spec_with(choice, software)?;
     let (needed, has) = (nodes_needed(&asked.head), spec.node_names().len());
     if has < needed {
         return Err(Failure::usage(format!(
@@ -72,17 +67,30 @@ pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
         )));
     }
     lab::elevate_for(&spec)?;
-    let options = lab::on_demand(choice.lab.as_deref());
-    super::runtime()?.block_on(session(asked, &spec, &options))
+    let request = lab::LabRequest {
+        command: "trace",
+        spec: &spec,
+        inventory: choice.lab.as_deref(),
+        afterwards: lab::Afterwards::Reuse,
+        on_signal: |_, _| "harness: interrupted; leaving the trace",
+    };
+    lab::with_lab(&request, async |state, up, cancel| {
+        heal::before_sweep(state, up).await?;
+        on_lab(asked, up, cancel).await
+    })
 }
 
 fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
-    let system = args.choice.system.as_deref().unwrap_or(SYSTEM);
-    if system != SYSTEM {
-        return Err(Failure::usage(format!(
-            "system: {system:?} cannot be put back as it was, which --op needs; there is {SYSTEM} (mend: --system {SYSTEM}, or --for in place of --op)"
-        )));
-    }
+    let name = args
+        .choice
+        .system
+        .as_deref()
+        .unwrap_or(default_restorable_system());
+    let system = args
+        .choice
+        .system_options
+        .configure(name)?
+        .restorable("--op")?;
     let op = op(args.op.as_deref())?;
     // Nobody is struck; a sweep's head names whom the operation is about.
     let victim = match op {
@@ -97,7 +105,7 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
         points,
         head: Head {
             format_version: sweep::FORMAT_VERSION,
-            system: SYSTEM.to_owned(),
+            system: system.descriptor.name.to_owned(),
             system_versions: std::collections::BTreeMap::new(),
             suite: String::new(),
             op,
@@ -113,35 +121,18 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
         op_timeout: parse_time("op-timeout", op_timeout)?,
         keep_idle: args.keep_idle,
         json: args.json,
+        system,
     })
-}
-
-async fn session(asked: Asked, spec: &LabSpec, options: &UpOptions) -> Result<Exit, Failure> {
-    let cancel = Cancel::new();
-    let _signals = signals::listen(cancel.clone(), |_, _| {
-        terminal::say("harness: interrupted; leaving the trace");
-    })
-    .map_err(|error| Failure::because("signals cannot be caught", &error))?;
-    let state = lab::state()?;
-    let lock = lab::lock(&state, "trace")?;
-    let up = lab::bring_up(&state, &lock, spec, options).await?;
-    let healed = heal::before_sweep(&state, &up).await;
-    let done = match healed {
-        Ok(()) => on_lab(asked, &up, &cancel).await,
-        Err(error) => Err(error),
-    };
-    up.close().await;
-    done
 }
 
 async fn on_lab(mut asked: Asked, up: &Lab, cancel: &Cancel) -> Result<Exit, Failure> {
     let needed = nodes_needed(&asked.head);
     let nodes = &up.nodes[..needed];
-    let system = lxd_on(nodes)?;
+    let system = asked.system.configured.on(nodes);
     let heartbeat = system
         .timing()
         .map_or(Duration::from_secs(5), |timing| timing.heartbeat);
-    asked.head.system_versions = versions(up).await?;
+    asked.head.system_versions = versions(&asked.system, up).await?;
     let folder = tempfile::tempdir()
         .map_err(|error| Failure::because("a temporary folder cannot be made", &error))?;
     let bars = Arc::new(Bars::new());
@@ -157,7 +148,7 @@ async fn on_lab(mut asked: Asked, up: &Lab, cancel: &Cancel) -> Result<Exit, Fai
             sample_interval: SAMPLE_INTERVAL,
             first: None,
             mends: false,
-            meta: meta(&asked.head, up),
+            meta: meta(&asked.system, &asked.head, up),
             head: asked.head.clone(),
         },
         runs: RunStore::new(folder.path(), Owner::from_sudo()),

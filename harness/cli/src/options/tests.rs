@@ -1,16 +1,25 @@
 //! Tests of [`super`].
 
+use harness_lab::yaml::Document;
+use harness_workloads::systems::lxd;
+
 use super::*;
+
+fn config(mut flags: Values, fields: &str) -> Result<RunConfig, String> {
+    let document = Document::from_text("harness.yaml", &format!("{{{fields}}}")).unwrap();
+    file::merge(&mut flags, &document).map_err(|error| error.to_string())?;
+    RunConfig::new(flags).map_err(|failure| failure.message)
+}
+
+fn refusal(fields: &str) -> String {
+    config(Values::default(), fields).err().expect(fields)
+}
 
 #[test]
 fn flags_win_over_the_file() {
-    let file: RunOptions =
-        serde_yaml::from_str("workload: set\ntime-limit: 30\nnodes: 3\n").unwrap();
-    let flags = RunOptions {
-        workload: Some("bank".to_owned()),
-        ..RunOptions::default()
-    };
-    let config = RunConfig::from_options(&flags.or(file)).unwrap();
+    let mut flags = Values::default();
+    flags.set("workload", "bank");
+    let config = config(flags, "workload: set, time-limit: 30, nodes: 3").unwrap();
     assert_eq!(config.workload.name(), "bank");
     assert_eq!(config.time_limit, Duration::from_secs(30));
     assert_eq!(config.nodes, Some(3));
@@ -18,109 +27,72 @@ fn flags_win_over_the_file() {
 
 #[test]
 fn what_makes_no_sense_is_refused_with_its_field() {
-    let with = |change: fn(&mut RunOptions)| {
-        let mut options = RunOptions::default();
-        change(&mut options);
-        match RunConfig::from_options(&options) {
-            Ok(_) => panic!("accepted {options:?}"),
-            Err(failure) => failure.to_string(),
-        }
-    };
-    for (message, field) in [
-        (with(|o| o.time_limit = Some("soon".into())), "time-limit"),
-        (with(|o| o.time_limit = Some("0".into())), "time-limit"),
-        (with(|o| o.time_limit = Some("-3".into())), "time-limit"),
-        (with(|o| o.workload = Some("banc".into())), "workload"),
-        (with(|o| o.system = Some("etcd".into())), "system"),
-        (with(|o| o.nodes = Some(0)), "nodes"),
-        (with(|o| o.concurrency = Some("n2".into())), "concurrency"),
-        (with(|o| o.seed = Some("x".into())), "seed"),
-        (with(|o| o.rate = Some(-1.0)), "rate"),
-        (with(|o| o.interval = Some("1/".into())), "interval"),
-        (with(|o| o.plant = Some("stale-read".into())), "plant"),
-        (with(|o| o.reads = Some("log".into())), "reads"),
-        (with(|o| o.allow_negative = Some(true)), "allow-negative"),
-        (with(|o| o.check_memory = Some(0)), "check-memory"),
-        (with(|o| o.seed = Some("-1".into())), "seed"),
-        (
-            with(|o| {
-                o.system = Some("sim".into());
-                o.suite = Some("trixie".into());
-            }),
-            "suite",
-        ),
-        (
-            with(|o| {
-                o.system = Some("sim".into());
-                o.lab = Some("lab.yaml".into());
-            }),
-            "lab",
-        ),
-        (with(|o| o.changes = Some("forec".into())), "changes"),
-        (
-            with(|o| o.changes = Some("none,rejoin".into())),
-            "changes: none stands alone",
-        ),
-        (with(|o| o.floor = Some(0)), "floor"),
-        (with(|o| o.initial = Some(0)), "initial"),
-        (with(|o| o.parallel_join = Some(0)), "parallel-join"),
-        (
-            with(|o| o.change_timeout = Some("0".into())),
-            "change-timeout",
-        ),
-        (
-            with(|o| o.agent_heals_after = Some("4s".into())),
-            "agent-heals-after",
-        ),
-        (
-            with(|o| o.sample_interval = Some("1ms".into())),
-            "sample-interval",
-        ),
-        (with(|o| o.max_voters = Some(3)), "max-voters"),
-        (
-            with(|o| {
-                o.system = Some("lxd".into());
-                o.max_voters = Some(4);
-            }),
-            "lxd.max_voters",
-        ),
-        (
-            with(|o| {
-                o.system = Some("lxd".into());
-                o.offline_threshold = Some("10s".into());
-            }),
-            "lxd.offline_threshold_s",
-        ),
-        (
-            with(|o| {
-                o.system = Some("lxd".into());
-                o.max_standby = Some(6);
-            }),
-            "lxd.max_standby",
-        ),
-        (
-            with(|o| {
-                o.system = Some("lxd".into());
-                o.data_layer = Some(true);
-            }),
-            "data-layer",
-        ),
-        (
-            with(|o| {
-                o.data_layer = Some(true);
-                o.data_size = Some("64MiB".into());
-            }),
-            "data-layer",
-        ),
-        (
-            with(|o| {
-                o.workload = Some("set".into());
-                o.initial = Some(3);
-            }),
-            "initial",
-        ),
+    // The first field is the one at fault.
+    for fields in [
+        "time-limit: soon",
+        "time-limit: 0",
+        "time-limit: -3",
+        "workload: banc",
+        "system: no-such",
+        "nodes: 0",
+        "concurrency: n2",
+        "seed: x",
+        "rate: -1",
+        "rate: .inf",
+        "interval: 1/",
+        "plant: stale-read",
+        "reads: log",
+        "allow-negative: true",
+        "check-memory: 0",
+        "seed: -1",
+        "suite: trixie, system: sim",
+        "lab: lab.yaml, system: sim",
+        "changes: forec",
+        "floor: 0",
+        "initial: 0",
+        "parallel-join: 0",
+        "change-timeout: 0",
+        "agent-heals-after: 4s",
+        "sample-interval: 1ms",
+        "max-voters: 3",
+        "max-voters: 4, system: lxd",
+        "offline-threshold: 10s, system: lxd",
+        "max-standby: 6, system: lxd",
+        "data-layer: true, system: lxd",
+        "data-layer: true, data-size: 64MiB",
+        "data-size: 64MB",
+        "initial: 3, workload: set",
     ] {
-        assert!(message.starts_with(field), "{message}");
+        let message = refusal(fields);
+        assert_eq!(
+            message.split(':').next(),
+            fields.split(':').next(),
+            "{message}"
+        );
+    }
+    assert!(refusal("changes: [none, rejoin]").starts_with("changes: none stands alone"));
+}
+
+#[test]
+fn a_switch_of_another_system_may_be_off() {
+    assert!(config(Values::default(), "system: lxd, data-layer: false").is_ok());
+}
+
+#[test]
+fn options_of_one_name_have_one_type_and_defaults_fit_it() {
+    for option in declared::all() {
+        let mut namesakes = declared::all().filter(|other| other.name == option.name);
+        assert!(
+            namesakes.all(|other| other.value == option.value),
+            "{option:?}"
+        );
+        let mut values = Values::default();
+        values.set_defaults(&[*option]);
+        assert_eq!(
+            values.get(option.name).is_some(),
+            option.default.is_some(),
+            "{option:?}"
+        );
     }
 }
 
@@ -138,8 +110,8 @@ fn times_are_read_with_their_units() {
 
 #[test]
 fn unknown_fields_of_the_file_are_named() {
-    let error = serde_yaml::from_str::<RunOptions>("wrokload: set\n").unwrap_err();
-    assert!(error.to_string().contains("wrokload"), "{error}");
+    let error = refusal("wrokload: set");
+    assert!(error.contains("wrokload"), "{error}");
 }
 
 /// Help refers to it.

@@ -8,8 +8,9 @@ use clap::{
     error::{ContextKind, ContextValue},
 };
 use harness_core::suggest::nearest;
+use harness_workloads::options::variable;
 
-use super::origin::{CONFIG_FILE, variable};
+use super::file::CONFIG_FILE;
 use crate::args::Cli;
 
 /// How all variables of the harness begin.

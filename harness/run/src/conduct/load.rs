@@ -10,7 +10,7 @@ use harness_nemesis::{
     exec::{Capabilities, Executor, GuardSetting, Setup},
     points::Programs,
 };
-use harness_workloads::{client::Clients, systems::Handles, workload::Load};
+use harness_workloads::{client::Clients, workload::Load};
 use tokio::sync::watch;
 
 use super::{ConductError, Run, membership::Changing};
@@ -39,7 +39,7 @@ pub(super) struct Part {
 
 /// What a system can do, as the nemesis asks for it.
 #[must_use]
-pub fn capabilities(handles: Handles) -> Capabilities {
+pub fn capabilities(handles: harness_lab::capability::Capabilities) -> Capabilities {
     Capabilities {
         start: handles.start,
         stop: handles.stop,

@@ -10,7 +10,6 @@ use harness_workloads::{
     membership::{Group, MembershipClients, client::Needs},
     systems::Timing,
     workload::{
-        Kind,
         membership::{Cast, Parameters, probes::Probes, roster::Roster},
         set,
     },
@@ -71,7 +70,7 @@ impl Changing {
         sources.sort_unstable();
         sources.dedup();
         let group = Arc::new(Group::new(&setting.nodes, cast.initial.len()));
-        let data = Kind::Set(set::Parameters::default());
+        let data = set::workload();
         let needs = Needs {
             membership: Arc::clone(&membership),
             leader: handles.leader,

@@ -31,7 +31,7 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     systems::{System, SystemError},
-    workload::Kind,
+    workload::Workload,
 };
 use thiserror::Error;
 
@@ -68,7 +68,7 @@ pub struct Setting {
     /// The nodes of the lab, or simulated ones.
     pub nodes: Vec<Node>,
     /// The workload.
-    pub workload: Kind,
+    pub workload: Arc<dyn Workload>,
     /// The faults.
     pub plan: Plan,
     /// The seed.

@@ -13,7 +13,7 @@ use harness_core::{
 };
 use harness_workloads::{
     judges,
-    workload::{Kind, membership::Parameters},
+    workload::{Workload, membership::Parameters},
 };
 use serde_json::json;
 
@@ -128,7 +128,7 @@ pub(super) async fn conduct(
 ) -> Result<Done, SweepError> {
     let ask = &works.ask;
     let folder = works.runs.create(name, clock::wall_ns())?;
-    let kind = Kind::Membership(Parameters {
+    let kind = Arc::new(Parameters {
         initial: Some(ask.head.members),
         change_timeout: ask.op_timeout,
         only: Some(operation(ask, cell).await?),

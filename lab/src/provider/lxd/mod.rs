@@ -167,15 +167,13 @@ impl LxdProvider {
         &self,
         client: &Client,
         spec: &LxdSpec,
+        lab: &LabRecord,
         progress: &ProgressFn,
     ) -> Result<Option<String>, LabError> {
         if spec.server_image.is_some() {
             return Ok(None);
         }
-        let found = ImageStore::new(&self.state).find(&spec.image)?;
-        let image = found.ok_or_else(|| image::ImageError::NotFound {
-            name: spec.image.name(),
-        })?;
+        let image = ImageStore::new(&self.state).get(lab.image.as_deref().unwrap_or_default())?;
         let sending = || {
             progress(&LabProgress::Image(image::Progress {
                 phase: image::Phase::Finish,
@@ -281,7 +279,7 @@ impl Provider for LxdProvider {
         settle::quiet(&client, &spec.instance_name("")).await?;
         let managed = Self::network_up(&client, &spec, &lab.id, &server).await?;
         Self::profile_up(&client, &spec, &lab.id, managed).await?;
-        let fingerprint = self.image_up(&client, &spec, progress).await?;
+        let fingerprint = self.image_up(&client, &spec, lab, progress).await?;
         self.start_all(client, &spec, fingerprint, lab, progress)
             .await?;
         identity::write_for_people(&self.state, &lab.nodes)?;

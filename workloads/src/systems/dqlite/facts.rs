@@ -7,5 +7,8 @@ const UNCOMMITTED: &str = "dqlite answers a list from the configuration that its
 
 #[must_use]
 pub fn known_behaviour() -> KnownBehaviour {
- KnownBehaviour { crashes: Vec::new(), list_anomaly: Some(UNCOMMITTED.to_owned()) }
+    KnownBehaviour {
+        crashes: Vec::new(),
+        list_anomaly: Some(UNCOMMITTED.to_owned()),
+    }
 }

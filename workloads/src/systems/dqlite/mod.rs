@@ -17,16 +17,17 @@ use async_trait::async_trait;
 use harness_core::meta::ProcessExit;
 use harness_lab::{
     Exec, Node,
-    capability::{CapabilityError, Leader, LogFiles, Start},
+    capability::{Capabilities, CapabilityError, Leader, LogFiles, Start},
     doctor::SystemNeeds,
 };
+use serde::{Deserialize, Serialize};
 
 use self::origin::Origin;
-use super::{
-    CoreDump, Handles, System, SystemError, Timing, data_layer, data_mount, packages, raft_disk,
-};
-use crate::{client::Clients, workload::Kind};
+use super::{CoreDump, System, SystemError, Timing, data_layer, data_mount, packages, raft_disk};
+use crate::{client::Clients, sql, workload::Workload};
 
+mod descriptor;
+mod facts;
 pub mod http;
 mod membership;
 pub mod origin;
@@ -37,8 +38,8 @@ mod query;
 mod roles;
 pub mod session;
 mod sources;
-pub(super) mod sql;
-mod statements;
+
+pub use descriptor::DESCRIPTOR;
 
 /// How long a cluster may take to form and its roles to settle.
 pub const FORM_TIMEOUT: Duration = Duration::from_secs(60);
@@ -55,7 +56,8 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
 
 /// What can be chosen about it.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Options {
     /// `LIBRAFT_TRACE` and `LIBDQLITE_TRACE`: large logs with terms and states.
     pub trace: bool,
@@ -151,11 +153,11 @@ impl Dqlite {
 #[async_trait]
 impl System for Dqlite {
     fn name(&self) -> &'static str {
-        "dqlite"
+        DESCRIPTOR.name
     }
 
-    fn handles(&self) -> Handles {
-        Handles::all(&Arc::new(self.clone()), paths::DB_PORT)
+    fn handles(&self) -> Capabilities {
+        Capabilities::all(&Arc::new(self.clone()), paths::DB_PORT)
     }
 
     fn timing(&self) -> Option<Timing> {
@@ -242,15 +244,19 @@ impl System for Dqlite {
         })
     }
 
-    async fn prepare(&self, nodes: &[Node], workload: &Kind) -> Result<(), SystemError> {
-        sql::prepare(&sql::OverTcp, nodes, workload)
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
+        sql::prepare(&session::OverTcp, nodes, workload)
             .await
             .map_err(|detail| SystemError::NotPrepared { detail })
     }
 
-    fn clients(&self, nodes: &[Node], workload: &Kind) -> Arc<dyn Clients> {
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
         Arc::new(sql::SqlClients::new(
-            Arc::new(sql::OverTcp),
+            Arc::new(session::OverTcp),
             nodes,
             workload.clone(),
         ))

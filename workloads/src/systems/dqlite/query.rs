@@ -10,8 +10,11 @@ use harness_lab::{
 };
 use serde_json::{Value, json};
 
-use super::{Dqlite, paths, session, sql::DATABASE};
-use crate::systems::asking::{get, query_failed};
+use super::{Dqlite, paths, session};
+use crate::{
+    sql::DATABASE,
+    systems::asking::{get, query_failed},
+};
 
 #[async_trait]
 impl Query for Dqlite {

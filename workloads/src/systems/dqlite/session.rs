@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, io, time::Duration};
 
+use async_trait::async_trait;
 use dqlite_wire::{
     Role,
     client::{
@@ -15,10 +16,13 @@ use dqlite_wire::{
     outcome::Sent,
     wire::response::Server,
 };
-use harness_lab::{Address, Node, NodeStream, TransportError, capability::ChangeError};
+use harness_lab::{Address, Node, TransportError, capability::ChangeError};
 
 use super::{outcome, paths, sources};
-use crate::systems::asking::{most_say, socket_address};
+use crate::{
+    sql::{Stream, Way},
+    systems::asking::{most_say, socket_address},
+};
 
 /// How long one node is asked when many are.
 const ASK_TIMEOUT: Duration = Duration::from_millis(800);
@@ -28,8 +32,20 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause between two looks for a leader.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-/// A stream from a node.
-pub type Stream = Box<dyn NodeStream>;
+/// dqlite's own port, over TCP from the client's node.
+pub(super) struct OverTcp;
+
+#[async_trait]
+impl Way for OverTcp {
+    async fn to_leader(
+        &self,
+        node: &Node,
+        nodes: &[Node],
+        timeout: Duration,
+    ) -> Result<LeaderConnection<Stream>, DiscoverError> {
+        to_leader(node, nodes, timeout).await
+    }
+}
 
 /// Connects from one node.
 pub struct FromNode<'a> {

@@ -2,7 +2,10 @@
 
 use harness_core::membership::{
     ChangeKind::{Join, Remove},
-    known::{KnownBehaviour, KnownCrash, Listing::{Absent, All, Any}},
+    known::{
+        KnownBehaviour, KnownCrash,
+        Listing::{Absent, All, Any},
+    },
 };
 
 const PENDING: Option<bool> = Some(true);
@@ -19,7 +22,10 @@ pub fn known_behaviour() -> KnownBehaviour {
         KnownCrash::new("LJ6", Join, [All, Any, All], PENDING, "the joiner, after client.Add and before its row stops being pending"),
         KnownCrash::new("LR1", Remove, [All, Any, Absent], Some(false), "the leader, between cluster.Leave and cluster.Purge"),
     ];
-    KnownBehaviour { crashes, list_anomaly: None }
+    KnownBehaviour {
+        crashes,
+        list_anomaly: None,
+    }
 }
 
 #[cfg(test)]
@@ -28,7 +34,9 @@ mod tests {
 
     #[test]
     fn remains_name_their_crash_points() {
-        let said = known_behaviour().explain_leftovers(Some(Join), [All, All, Absent], true).unwrap();
+        let said = known_behaviour()
+            .explain_leftovers(Some(Join), [All, All, Absent], true)
+            .unwrap();
         for id in ["LJ2", "LJ3", "LJ4", "LJ5"] {
             assert!(said.contains(&format!("{id} (")), "{said}");
         }

@@ -31,20 +31,23 @@ use async_trait::async_trait;
 use harness_core::meta::ProcessExit;
 use harness_lab::{
     Exec, Node,
-    capability::{CapabilityError, Leader, LogFiles},
+    capability::{Capabilities, CapabilityError, Leader, LogFiles},
     doctor::SystemNeeds,
 };
 
 use super::{
-    CoreDump, Handles, System, SystemError, Timing,
-    dqlite::sql::{self, SqlClients},
-    fresh::Fresh,
-    packages, raft_disk,
+    CoreDump, System, SystemError, Timing, fresh::Fresh, packages, raft_disk,
     supervised::Supervised,
 };
-use crate::{client::Clients, workload::Kind};
+use crate::{
+    client::Clients,
+    sql::{self, SqlClients},
+    workload::Workload,
+};
 
 pub mod commands;
+mod descriptor;
+mod facts;
 mod form;
 mod fresh;
 pub mod membership;
@@ -61,8 +64,9 @@ pub mod token;
 mod transfer;
 mod wire;
 
+pub use descriptor::DESCRIPTOR;
 pub use form::FORM_TIMEOUT;
-pub use options::{OptionError, Options};
+pub use options::{FieldError, Options};
 
 /// The folder of everything that we put on a node for this system.
 pub const BASE: &str = "/srv/harness/lxd";
@@ -89,13 +93,17 @@ impl Lxd {
     ///
     /// # Errors
     /// If the options are not what LXD takes.
-    pub fn new(nodes: &[Node], options: Options) -> Result<Self, OptionError> {
+    pub fn new(nodes: &[Node], options: Options) -> Result<Self, FieldError> {
         options.check()?;
-        Ok(Self {
+        Ok(Self::with_checked(nodes, options))
+    }
+
+    fn with_checked(nodes: &[Node], options: Options) -> Self {
+        Self {
             options: Arc::new(options),
             nodes: nodes.into(),
             disk: Arc::default(),
-        })
+        }
     }
 
     /// What was chosen.
@@ -127,11 +135,11 @@ impl Lxd {
 #[async_trait]
 impl System for Lxd {
     fn name(&self) -> &'static str {
-        "lxd"
+        DESCRIPTOR.name
     }
 
-    fn handles(&self) -> Handles {
-        Handles::all(&Arc::new(self.clone()), self.options.port)
+    fn handles(&self) -> Capabilities {
+        Capabilities::all(&Arc::new(self.clone()), self.options.port)
     }
 
     fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
@@ -192,13 +200,17 @@ impl System for Lxd {
         self.form_cluster(nodes).await
     }
 
-    async fn prepare(&self, nodes: &[Node], workload: &Kind) -> Result<(), SystemError> {
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
         sql::prepare(self, nodes, workload)
             .await
             .map_err(|detail| SystemError::NotPrepared { detail })
     }
 
-    fn clients(&self, nodes: &[Node], workload: &Kind) -> Arc<dyn Clients> {
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
         Arc::new(SqlClients::new(
             Arc::new(self.clone()),
             nodes,

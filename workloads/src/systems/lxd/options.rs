@@ -94,15 +94,15 @@ impl Default for Options {
 /// What is wrong with options.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("lxd.{field}: {message}")]
-pub struct OptionError {
+pub struct FieldError {
     /// The field.
     pub field: &'static str,
     /// What is wrong, with the mend.
     pub message: String,
 }
 
-fn wrong(field: &'static str, message: impl Into<String>) -> OptionError {
-    OptionError {
+fn wrong(field: &'static str, message: impl Into<String>) -> FieldError {
+    FieldError {
         field,
         message: message.into(),
     }
@@ -113,7 +113,7 @@ impl Options {
     ///
     /// # Errors
     /// The first field that it would not.
-    pub fn check(&self) -> Result<(), OptionError> {
+    pub fn check(&self) -> Result<(), FieldError> {
         let threshold = MIN_OFFLINE_THRESHOLD_S..=MAX_OFFLINE_THRESHOLD_S;
         if !threshold.contains(&self.offline_threshold_s) {
             return Err(wrong(
@@ -208,7 +208,7 @@ impl Options {
     ///
     /// # Errors
     /// If the fragment is no YAML, or sets what we set.
-    pub fn bootstrap_preseed(&self, name: &str, address: &str) -> Result<String, OptionError> {
+    pub fn bootstrap_preseed(&self, name: &str, address: &str) -> Result<String, FieldError> {
         let ours = map([
             ("config", map([("core.https_address", text(address))])),
             (
@@ -229,7 +229,7 @@ impl Options {
         name: &str,
         address: &str,
         token: &str,
-    ) -> Result<String, OptionError> {
+    ) -> Result<String, FieldError> {
         let cluster = map([
             ("server_name", text(name)),
             ("enabled", Value::Bool(true)),
@@ -240,7 +240,7 @@ impl Options {
     }
 }
 
-fn check_state_folder(folder: &Path) -> Result<(), OptionError> {
+fn check_state_folder(folder: &Path) -> Result<(), FieldError> {
     let plain = folder
         .components()
         .all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
@@ -275,7 +275,7 @@ fn preseed(
     field: &'static str,
     mut ours: Value,
     fragment: Option<&str>,
-) -> Result<String, OptionError> {
+) -> Result<String, FieldError> {
     if let Some(fragment) = fragment {
         if fragment.len() > FRAGMENT_LIMIT_BYTES {
             return Err(wrong(

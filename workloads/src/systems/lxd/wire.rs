@@ -29,9 +29,9 @@ use tokio::{
 use tokio_openssl::SslStream;
 
 use super::Lxd;
-use crate::systems::{
-    asking::{most_say, socket_address},
-    dqlite::{session::Stream, sql::Way},
+use crate::{
+    sql::{Stream, Way},
+    systems::asking::{most_say, socket_address},
 };
 
 /// How long one node is asked who leads, when many are.

@@ -11,18 +11,107 @@
 
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc, time::Duration};
 
+use async_trait::async_trait;
+use harness_checkers::membership::INVARIANTS;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
-    membership,
+    length,
+    membership::{DATA_WRITE, JOIN, LIST, REMOVE},
 };
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
-use super::{Load, set};
+use super::{
+    Checkers, Descriptor, Load, Workload,
+    set::{self, Set},
+};
+use crate::{
+    client::Invocation,
+    options::{OptionError, OptionSpec, Type, Values},
+    sql::session::{Session, SqlError},
+};
 
 pub mod changes;
 pub mod probes;
 pub mod roster;
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "membership",
+    description: "joins and removes of members, beside a light set workload",
+    options: OPTIONS,
+    operations: &[JOIN, REMOVE, LIST, DATA_WRITE, "read"],
+    // Enough to see what is lost, and too little to be the load.
+    rate: 10.0,
+    configure,
+    checkers: |meta, stale_reads| {
+        [invariants(), (set::DESCRIPTOR.checkers)(meta, stale_reads)].concat()
+    },
+};
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "initial",
+        Type::Count("N"),
+        "Members at first; other nodes stand by to join, and the last one is the canary, kept for the end [default: 3]",
+    ),
+    OptionSpec::new(
+        "parallel-join",
+        Type::Count("N"),
+        "Joins that begin at once: tokens first, then all together [default: 1]",
+    ),
+    OptionSpec::new(
+        "floor",
+        Type::Count("N"),
+        "Members that removes never go below [default: those at first, at most 3]",
+    ),
+    OptionSpec::new(
+        "changes",
+        Type::List,
+        "What may be done besides joining nodes and removing members: a comma list of remove-leader, remove-dead (by force, \
+         once refused), retry-failed, rejoin, join-while-down, force (also members that run), concurrent (several at once), or none \
+         [default: all but force]",
+    ),
+    OptionSpec::new(
+        "change-timeout",
+        Type::Text("TIME"),
+        "Deadline of each join and remove [default: 60s]",
+    ),
+    OptionSpec::new(
+        "change-interval",
+        Type::Text("TIME"),
+        "How long after the start of a join or remove the next one starts, on average [default: 2s]",
+    ),
+    OptionSpec::new(
+        "sample-interval",
+        Type::Text("TIME"),
+        "How often the sources of membership are read; costly ones every tenth time [default: 1s, or what the system needs for so many nodes]",
+    ),
+];
+
+fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
+    let usual_changes = Change::USUAL.map(|change| change.to_string());
+    values.set_default("changes", usual_changes.join(","));
+    values.set_default("parallel-join", 1);
+    values.set_default("change-timeout", length::write(CHANGE_TIMEOUT));
+    values.set_default("change-interval", length::write(CHANGE_INTERVAL));
+    Ok(Arc::new(Parameters {
+        initial: values.positive_count("initial")?,
+        floor: values.positive_count("floor")?,
+        parallel_join: values.positive_count("parallel-join")?.unwrap_or_default(),
+        changes: Change::parse_list(values.text("changes").unwrap_or_default())
+            .map_err(|error| OptionError::new("changes", error))?,
+        change_timeout: values.time("change-timeout")?.unwrap_or_default(),
+        change_interval: values.time("change-interval")?.unwrap_or_default(),
+        only: None,
+    }))
+}
+
+fn invariants() -> Checkers {
+    INVARIANTS
+        .iter()
+        .map(|invariant| (invariant.name, Value::Null))
+        .collect()
+}
 
 /// Members at first, if the lab has enough nodes.
 pub const INITIAL: usize = 3;
@@ -243,25 +332,36 @@ impl Parameters {
     pub fn allows(&self, change: Change) -> bool {
         self.changes.contains(&change)
     }
+}
 
-    pub(super) fn options(&self) -> Value {
+#[async_trait]
+impl Workload for Parameters {
+    fn descriptor(&self) -> &'static Descriptor {
+        &DESCRIPTOR
+    }
+
+    fn parameters(&self) -> Value {
+        json!(self)
+    }
+
+    fn options(&self) -> Value {
         json!({
             "parallel_join": self.parallel_join,
             "changes": self.changes,
         })
     }
 
-    pub(super) fn load(&self, load: &Load) -> BoxGenerator {
+    fn load(&self, load: &Load) -> BoxGenerator {
         if let Some(only) = &self.only {
             return only.clone().once().boxed();
         }
-        let data = set::Parameters::default().load(load);
+        let data = Set.load(load);
         let Ok(cast) = self.cast(&load.names) else {
             // Whoever began the run has refused this already.
             return data;
         };
-        let list = repeat(OpSpec::new(membership::LIST, ()))
-            .stagger(LIST_INTERVAL, load.seed.stream("workload/list"));
+        let list =
+            repeat(OpSpec::new(LIST, ())).stagger(LIST_INTERVAL, load.seed.stream("workload/list"));
         let changes = changes::Changes::new(self, &cast, load.seed);
         reserve(
             [(self.parallel_join + 1, changes.boxed()), (1, list.boxed())],
@@ -271,8 +371,24 @@ impl Parameters {
         .boxed()
     }
 
-    pub(super) fn final_reads(&self, load: &Load) -> BoxGenerator {
-        set::Parameters::default().final_reads(load)
+    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
+        Set.final_reads(load)
+    }
+
+    fn membership(&self) -> Option<&Self> {
+        Some(self)
+    }
+
+    fn schema(&self) -> Vec<String> {
+        Set.schema()
+    }
+
+    async fn execute(
+        &self,
+        session: Session<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError> {
+        Set.execute(session, invocation).await
     }
 }
 

@@ -3,23 +3,28 @@
 use std::path::Path;
 
 use harness_lab::{
-    image::{ImageSystem, Recipe, Suite},
+    image::{Recipe, Software, Suite},
     inventory,
-    provider::{LabPhase, LabRecord, LabSpec},
+    provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec},
     state::State,
 };
+use harness_workloads::systems::catalog;
 
-use crate::failure::{Failure, chain};
+use crate::{
+    args::LabChoice,
+    failure::{Failure, chain},
+};
 
 /// The lab that was asked for; if nothing was, or no more than a number of nodes and a suite that the one that is up has, that one;
 /// else the built-in one.
-pub fn spec_or_up(
+fn spec_or_up(
     lab: Option<&Path>,
     nodes: Option<usize>,
     suite: Option<&str>,
 ) -> Result<LabSpec, Failure> {
     if let Some(file) = lab {
-        let file = inventory::read(file).map_err(|error| Failure::usage(chain(&error)))?;
+        let file =
+            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
         return spec(file, nodes, suite);
     }
     let record = State::look_from_environment().map(|state| state.read_lab());
@@ -40,9 +45,8 @@ pub fn spec_or_up(
 pub fn spec_to_look_at(lab: Option<&Path>) -> Result<LabSpec, Failure> {
     match lab {
         None => spec_or_up(None, None, None),
-        Some(file) => {
-            inventory::read_without_files(file).map_err(|error| Failure::usage(chain(&error)))
-        }
+        Some(file) => inventory::read_without_files(file, catalog())
+            .map_err(|error| Failure::usage(chain(&error))),
     }
 }
 
@@ -69,31 +73,57 @@ fn serves(up: &LabSpec, asked: &LabSpec) -> bool {
     }
 }
 
-/// The lab with a system in the image that we build for it, beside what else it has; nodes that we build no image for as they are.
-pub fn with_system(mut spec: LabSpec, system: &str) -> Result<LabSpec, Failure> {
-    if spec.recipe().is_some()
-        && let Ok(system) = system.parse::<ImageSystem>()
-        && let Some((_, image)) = spec.made_mut()
-    {
-        *image = image
-            .with_system(system)
-            .map_err(|error| Failure::usage(chain(&error)))?;
+/// The chosen lab, with this software added to the image if the harness builds one.
+pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
+    let mut spec = spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
+        if let Some(suite) = other_suite(choice, image, software) {
+            // That suite may lack the other systems of the lab that is up.
+            *image = image
+                .on_suite(suite)
+                .with_systems([DEFAULT_SYSTEM.to_owned()]);
+        }
+        *image = resolved(&image.with_system(software.name))?;
     }
     Ok(spec)
 }
 
-/// The lab with these systems, and no others, in the image that we build for it.
-pub fn with_systems(mut spec: LabSpec, names: &[String]) -> Result<LabSpec, Failure> {
-    let makes_image = spec.recipe().is_some();
-    let Some((_, image)) = spec.made_mut().filter(|_| makes_image) else {
+/// The chosen lab with the systems of `--with`, and no others, in its image.
+pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
+    let mut spec = spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    if with.is_empty() {
+        return Ok(spec);
+    }
+    let Some(image) = built_image(&mut spec) else {
         return Err(Failure::usage(
             "with: the nodes of this lab have what is installed on them; leave it out",
         ));
     };
-    *image = image
-        .with_systems(systems(names)?)
-        .map_err(|error| Failure::usage(chain(&error)))?;
+    let suite = with
+        .iter()
+        .find_map(|name| other_suite(choice, image, Software::named(name, catalog()).ok()?));
+    let suite = suite.unwrap_or(image.suite());
+    *image = resolved(&image.on_suite(suite).with_systems(systems(with)))?;
     Ok(spec)
+}
+
+/// The software's default suite, if the image's suite lacks it and neither `--suite` nor a file chose that.
+fn other_suite(choice: &LabChoice, image: &Recipe, software: &Software) -> Option<Suite> {
+    let is_chosen = choice.lab.is_some() || choice.suite.is_some();
+    (!is_chosen && software.packages_in(image.suite()).is_none()).then(|| software.default_suite())
+}
+
+/// None if the nodes are not made from an image that the harness builds.
+fn built_image(spec: &mut LabSpec) -> Option<&mut Recipe> {
+    spec.recipe()?;
+    spec.made_mut().map(|(_, image)| image)
+}
+
+fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
+    match recipe.resolve(catalog()) {
+        Ok(contents) => Ok(contents.recipe),
+        Err(error) => Err(Failure::usage(chain(&error))),
+    }
 }
 
 /// An inventory's lab, or the built-in one, with the number of nodes and the suite that were asked for.
@@ -110,9 +140,7 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
                 let suite = suite
                     .parse::<Suite>()
                     .map_err(|error| Failure::usage(chain(&error)))?;
-                *image = image
-                    .on_suite(suite)
-                    .map_err(|error| Failure::usage(chain(&error)))?;
+                *image = resolved(&image.on_suite(suite))?;
             }
         }
         None => {
@@ -133,15 +161,11 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
 pub fn recipe(suite: &str, with: &[String]) -> Result<Recipe, Failure> {
     let usage = |error: &dyn std::error::Error| Failure::usage(chain(error));
     let suite = suite.parse().map_err(|error| usage(&error))?;
-    Recipe::new(suite, systems(with)?, []).map_err(|error| usage(&error))
+    resolved(&Recipe::new(suite, systems(with), []).map_err(|error| usage(&error))?)
 }
 
-fn systems(names: &[String]) -> Result<Vec<ImageSystem>, Failure> {
-    let named = names.iter().filter(|name| !name.is_empty());
-    named
-        .map(|name| name.parse())
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| Failure::usage(chain(&error)))
+fn systems(names: &[String]) -> impl Iterator<Item = String> {
+    names.iter().filter(|name| !name.is_empty()).cloned()
 }
 
 #[cfg(test)]

@@ -4,16 +4,17 @@ use std::{collections::BTreeMap, time::Duration};
 
 use harness_core::{
     exit::Exit,
+    length,
     meta::{Plan, Setting},
     seed::Seed,
 };
 use harness_lab::provider::LabSpec;
+use harness_workloads::options::{Origin, unquoted};
 use serde_json::{Value, json};
 
 use super::{
     Session,
     offered::{self, NotOffered},
-    plain,
 };
 use crate::terminal;
 
@@ -88,8 +89,27 @@ impl Session {
     /// Every option in force by the name that users write.
     pub(super) fn settings(&self, seed: Seed) -> BTreeMap<String, Setting> {
         let nodes = self.node_names().len();
-        self.config
-            .settings(&self.merged, self.spec.as_ref(), nodes, seed)
+        let mut values = self.config.values.clone();
+        // With --repeat each run has its own seed.
+        let origin = values
+            .origin("seed")
+            .cloned()
+            .unwrap_or(Origin::Implied("drawn".to_owned()));
+        values.remove("seed");
+        values.add("seed", seed.to_string(), origin);
+        match &self.spec {
+            None => values.set_default("nodes", nodes),
+            Some(LabSpec::Lxc(built_in)) if self.config.lab.is_none() => {
+                values.set_default("nodes", nodes);
+                values.set_default("suite", built_in.image.suite().name());
+            }
+            Some(_) => {}
+        }
+        if self.config.workload.membership().is_some() {
+            let interval = self.config.sample_interval(nodes);
+            values.set_default("sample-interval", length::write(interval));
+        }
+        values.settings()
     }
 
     /// The lab in a few words.
@@ -101,9 +121,11 @@ impl Session {
     /// The configuration under the names that programs read since the first release.
     pub(super) fn config_json(&self, seed: Seed) -> Value {
         let config = &self.config;
-        json!({
-            "system": config.system,
-            "workload": config.workload,
+        let mut workload = config.workload.parameters();
+        workload["name"] = json!(config.workload.name());
+        let mut all = json!({
+            "system": config.system.name,
+            "workload": workload,
             "nemesis": config.nemesis,
             "lab": self.lab_summary(),
             "time_limit_s": config.time_limit.as_secs_f64(),
@@ -116,14 +138,16 @@ impl Session {
             "fault_off_ms": config.fault_off.as_millis(),
             "agent_heals_after_ms": config.agent_heals_after.as_millis(),
             "sample_interval_ms": config.sample_interval(self.node_names().len()).as_millis(),
-            "lxd": (config.system == "lxd").then_some(&config.lxd),
-            "data_size_bytes": config.data_size_bytes,
-            "data_layer": config.data_layer,
-            "trace": config.trace,
-            "plant": config.plant,
+            "trace": config.values.switch("trace"),
             "check_timeout_ms": config.check_timeout.as_millis(),
             "check_memory_bytes": config.check_memory_bytes,
-        })
+            // Released keys that every run has, whatever its system is.
+            "lxd": null, "data_size_bytes": null, "data_layer": false, "plant": null,
+        });
+        for (key, value) in config.configured.stored.as_object().into_iter().flatten() {
+            all[key] = value.clone();
+        }
+        all
     }
 }
 
@@ -132,7 +156,7 @@ fn lines(settings: &BTreeMap<String, Setting>) -> Vec<String> {
     let written: Vec<(String, &str)> = settings
         .iter()
         .map(|(name, setting)| {
-            let written = format!("{name}: {}", plain(&setting.value));
+            let written = format!("{name}: {}", unquoted(&setting.value));
             (written, setting.from.as_str())
         })
         .collect();

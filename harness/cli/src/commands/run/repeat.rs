@@ -1,67 +1,136 @@
-//! The exact command that repeats a run.
+//! The command that repeats a run, and the copies of input files that it names.
 //!
-//! Law: it makes the same plan on a machine that has no lab, no `harness.yaml` and no environment of ours. So it tells every choice
-//! that is not the default, wherever it came from, and of a built-in lab that was up already what that lab is: how many nodes, and
-//! of which suite. A lab of a file is named by its copy in the run's folder, as other files are. Where there was a `harness.yaml`, none
-//! is read again: what it said is in the line, and it may say something else by now.
+//! The command makes the same plan on a machine without a lab, a `harness.yaml` or `HARNESS_*` variables. So it gives every value that
+//! is not a default, and the size and suite of a built-in lab. It names files by their copies in the run's folder:
+//!
+//! | file | copy of |
+//! | --- | --- |
+//! | `lanes.yaml` | the file of `--nemesis @FILE` |
+//! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
+//! | `lab.yaml` | the lab, unless it was the built-in one; keys and certificates are named by absolute paths, and not copied |
 
-use harness_core::seed::Seed;
-use harness_lab::provider::LabSpec;
-use serde_json::Value;
+use std::path::Path;
 
-use super::plain;
-use crate::options::{NO_FILE, RunConfig, RunOptions};
+use harness_core::{meta::Meta, seed::Seed};
+use harness_lab::{inventory, provider::LabSpec};
+use harness_run::store::{RunFolder, StoreError};
+use harness_workloads::options::Values;
 
-/// Arguments of `harness` that repeat a run: what was `chosen` for it (flags, environment, file) and what it then was; `had_file` if
-/// a configuration file was read.
-pub fn arguments(
-    chosen: RunOptions,
-    config: &RunConfig,
+use super::Session;
+use crate::options::file::NO_FILE;
+
+/// The copy of a file that an option names.
+struct Input {
+    option: &'static str,
+    /// What stands before the path in the option's value.
+    prefix: &'static str,
+    file: String,
+    text: String,
+}
+
+impl Session {
+    fn inputs(&self) -> Vec<Input> {
+        let input = |option, prefix, stem: &str, text: &str| Input {
+            option,
+            prefix,
+            file: format!("{stem}.yaml"),
+            text: text.to_owned(),
+        };
+        let mut inputs = Vec::new();
+        if let Some(lanes) = self.faults.file() {
+            inputs.push(input("nemesis", "@", "lanes", lanes.text()));
+        }
+        for (option, document) in self.config.values.documents() {
+            inputs.push(input(option, "", option, document.text()));
+        }
+        match &self.spec {
+            Some(LabSpec::Lxc(_)) if self.config.lab.is_none() => {}
+            Some(spec) => inputs.push(input("lab", "", "lab", &inventory::write(spec))),
+            None => {}
+        }
+        inputs
+    }
+
+    pub(super) fn store_inputs(&self, folder: &RunFolder) -> Result<(), StoreError> {
+        for input in self.inputs() {
+            folder.write(&input.file, input.text.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn repeat_arguments(&self, folder: &RunFolder, seed: Seed) -> Vec<String> {
+        let mut values = self.config.values.clone();
+        for input in self.inputs() {
+            // Absolute, so that the line works in any folder.
+            let path = folder.path(&input.file);
+            let path = std::path::absolute(&path).unwrap_or(path);
+            values.set(input.option, format!("{}{}", input.prefix, path.display()));
+        }
+        arguments(values, self.spec.as_ref(), seed, self.had_file)
+    }
+}
+
+fn arguments(
+    mut values: Values,
     spec: Option<&LabSpec>,
     seed: Seed,
     had_file: bool,
 ) -> Vec<String> {
-    let mut chosen = RunOptions {
-        seed: Some(seed.to_string()),
-        nemesis: chosen.nemesis.or_else(|| Some(config.nemesis.clone())),
-        workload: Some(config.workload.name().to_owned()),
-        results: None,
-        ..chosen
-    };
-    if let (None, Some(LabSpec::Lxc(containers))) = (&config.lab, spec) {
-        chosen.nodes = Some(containers.nodes);
-        chosen.suite = Some(containers.image.suite().to_string());
+    values.remove("results");
+    values.set("seed", seed.to_string());
+    // These two are given even if they are the defaults.
+    for name in ["nemesis", "workload"] {
+        values.set(name, values.get(name).cloned());
+    }
+    if let (None, Some(LabSpec::Lxc(containers))) = (values.get("lab"), spec) {
+        values.set("nodes", containers.nodes);
+        values.set("suite", containers.image.suite().name());
     }
     let mut arguments = vec!["run".to_owned()];
     if had_file {
+        // The file's values are in the line, and it may have changed since.
         arguments.extend(["--config".to_owned(), NO_FILE.to_owned()]);
     }
-    if let Ok(Value::Object(fields)) = serde_json::to_value(&chosen) {
-        for (name, value) in fields {
-            if !value.is_null() {
-                arguments.extend([format!("--{name}"), plain(&value)]);
-            }
-        }
-    }
+    arguments.extend(values.arguments());
     arguments
+}
+
+/// The arguments that repeat a run, with the copies where its folder is now. They name the folder of the run as it was when it began,
+/// which ends with the run's identity.
+pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
+    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    let relocate = |argument: &String| {
+        let (mark, path) = match argument.strip_prefix('@') {
+            Some(path) => ("@", path),
+            None => ("", argument.as_str()),
+        };
+        let copy = path
+            .rsplit_once('/')
+            .filter(|(old, _)| !meta.id.is_empty() && old.ends_with(&meta.id));
+        match copy {
+            Some((_, name)) => format!("{mark}{}", folder.join(name).display()),
+            None => argument.clone(),
+        }
+    };
+    meta.repeat.iter().map(relocate).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use harness_lab::{
-        image::{ImageSystem, Recipe, Suite},
+        image::{Recipe, Suite},
         provider::{LxcSpec, SshSpec},
     };
 
     use super::*;
 
-    fn line(chosen: &RunOptions, spec: Option<&LabSpec>) -> String {
-        let config = RunConfig::from_options(chosen).unwrap();
-        arguments(chosen.clone(), &config, spec, Seed(7), false).join(" ")
+    fn line(chosen: &Values, spec: Option<&LabSpec>) -> String {
+        let config = crate::options::RunConfig::new(chosen.clone()).unwrap();
+        arguments(config.values, spec, Seed(7), false).join(" ")
     }
 
     fn trixie() -> LabSpec {
-        let systems = [ImageSystem::Dqlite, ImageSystem::Lxd];
+        let systems = ["dqlite", "lxd"].map(str::to_owned);
         LabSpec::Lxc(LxcSpec {
             nodes: 7,
             image: Recipe::new(Suite::Trixie, systems, []).unwrap(),
@@ -71,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_built_in_lab_that_was_up_is_told_by_its_nodes_and_suite() {
-        let line = line(&RunOptions::default(), Some(&trixie()));
+        let line = line(&Values::default(), Some(&trixie()));
         for part in [
             "--seed 0x7",
             "--nodes 7",
@@ -86,10 +155,8 @@ mod tests {
 
     #[test]
     fn a_lab_of_a_file_is_told_by_its_file() {
-        let chosen = RunOptions {
-            lab: Some("lab.yaml".into()),
-            ..RunOptions::default()
-        };
+        let mut chosen = Values::default();
+        chosen.set("lab", "lab.yaml");
         let line = line(&chosen, Some(&trixie()));
         assert!(line.contains("--lab lab.yaml"), "{line}");
         assert!(
@@ -102,11 +169,40 @@ mod tests {
     fn machines_that_exist_and_simulations_have_no_suite() {
         let machines = LabSpec::Ssh(SshSpec { nodes: Vec::new() });
         for spec in [Some(&machines), None] {
-            let line = line(&RunOptions::default(), spec);
+            let line = line(&Values::default(), spec);
             assert!(
                 !line.contains("--nodes") && !line.contains("--suite"),
                 "{line}"
             );
         }
+    }
+
+    #[test]
+    fn copies_are_named_where_the_folder_is() {
+        let meta = Meta {
+            id: "20261218T020739Z-0263".to_owned(),
+            repeat: [
+                "run",
+                "--nemesis",
+                "@results/runs/sim/20261218T020739Z-0263/lanes.yaml",
+                "--lab",
+                "/r/20261218T020739Z-0263/lab.yaml",
+                "--lxd-options",
+                "elsewhere/lxd-options.yaml",
+            ]
+            .map(ToOwned::to_owned)
+            .into(),
+            ..Meta::default()
+        };
+        assert_eq!(
+            relocated(&meta, Path::new("/mail/run 1/"))[2..],
+            [
+                "@/mail/run 1/lanes.yaml",
+                "--lab",
+                "/mail/run 1/lab.yaml",
+                "--lxd-options",
+                "elsewhere/lxd-options.yaml",
+            ]
+        );
     }
 }

@@ -10,6 +10,7 @@ use regex::Regex;
 use crate::{
     args::SweepArgs,
     failure::{Failure, chain},
+    options::ChosenSystem,
 };
 
 /// Members at first where one joins.
@@ -27,6 +28,7 @@ const POINTS_FILE_LIMIT_BYTES: u64 = 8 * 1024 * 1024;
 /// What was asked for, understood.
 pub(super) struct Asked {
     pub args: SweepArgs,
+    pub system: ChosenSystem,
     pub op: SweepOp,
     pub fail_by: Option<FailBy>,
     pub victim: Victim,
@@ -56,12 +58,7 @@ fn words<T: Copy>(all: &[T], text: fn(T) -> &'static str) -> Vec<&'static str> {
 }
 
 pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
-    if args.system != "lxd" {
-        return Err(Failure::usage(format!(
-            "system: {:?} cannot be put back as it was, which a sweep needs; there is lxd",
-            args.system
-        )));
-    }
+    let system = |name: &str| args.system_options.configure(name)?.restorable("a sweep");
     if let Some(folder) = &args.resume {
         let folder = resumed(&args.results, folder)?;
         let journal = Journal::resume(&folder).map_err(|error| Failure::usage(chain(&error)))?;
@@ -72,6 +69,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
             None => points(head.pattern.as_deref(), &head.named)?,
         };
         return Ok(Asked {
+            system: system(&head.system)?,
             op: head.op,
             fail_by: head.fails_by(),
             victim: head.victim,
@@ -82,6 +80,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
             args,
         });
     }
+    let system = system(&args.system)?;
     let op = op(args.op.as_deref())?;
     let fail_by = fail_by(op, args.fail_by.as_deref())?;
     let victim = word(
@@ -119,6 +118,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
     };
     Ok(Asked {
         points: points(args.pattern.as_deref(), &named)?,
+        system,
         op,
         fail_by,
         victim,

@@ -8,6 +8,7 @@
 //! half of those without effect.
 
 use std::{
+    any::Any,
     collections::BTreeMap,
     str::FromStr,
     sync::{Arc, Mutex, PoisonError},
@@ -16,19 +17,21 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::{event::OpError, format::MISMATCH, meta::ProcessExit, seed::Seed};
-use harness_lab::Node;
+use harness_lab::{Node, capability::Capabilities};
 use rand::Rng;
 use serde_json::{Value, json};
 
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    systems::{CoreDump, Handles, System, SystemError, Timing},
-    workload::Kind,
+    systems::{CoreDump, System, SystemError, Timing},
+    workload::{Workload, append::Append, bank, register},
 };
 
 mod cluster;
+mod descriptor;
 mod nodes;
 
+pub use descriptor::DESCRIPTOR;
 pub use nodes::nodes;
 
 /// One operation in so many is a lie, where a bug is planted.
@@ -112,6 +115,27 @@ impl FromStr for Plant {
     }
 }
 
+/// The data type that a workload operates on.
+#[derive(Clone)]
+enum Model {
+    Register,
+    Set,
+    Bank(bank::Parameters),
+    Append,
+}
+
+impl Model {
+    fn of(workload: &dyn Workload) -> Self {
+        let workload: &dyn Any = workload;
+        match workload.downcast_ref::<bank::Parameters>() {
+            Some(bank) => Self::Bank(bank.clone()),
+            None if workload.is::<register::Parameters>() => Self::Register,
+            None if workload.is::<Append>() => Self::Append,
+            None => Self::Set,
+        }
+    }
+}
+
 #[derive(Default)]
 struct State {
     registers: BTreeMap<i64, (Option<i64>, Option<i64>)>,
@@ -145,18 +169,18 @@ impl Sim {
 #[async_trait]
 impl System for Sim {
     fn name(&self) -> &'static str {
-        "sim"
+        DESCRIPTOR.name
     }
 
     fn simulated(&self) -> bool {
         true
     }
 
-    fn handles(&self) -> Handles {
-        Handles {
+    fn handles(&self) -> Capabilities {
+        Capabilities {
             membership: Some(self.cluster.clone()),
             sources: Some(self.cluster.clone()),
-            ..Handles::default()
+            ..Capabilities::default()
         }
     }
 
@@ -181,20 +205,24 @@ impl System for Sim {
         Ok(())
     }
 
-    async fn prepare(&self, _nodes: &[Node], workload: &Kind) -> Result<(), SystemError> {
+    async fn prepare(
+        &self,
+        _nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         *state = State::default();
-        if let Kind::Bank(parameters) = workload {
+        if let Model::Bank(parameters) = Model::of(&**workload) {
             state.accounts = parameters.initial().collect();
         }
         Ok(())
     }
 
-    fn clients(&self, nodes: &[Node], workload: &Kind) -> Arc<dyn Clients> {
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
         Arc::new(SimClients {
             sim: self.clone(),
             nodes: nodes.iter().map(|node| node.name.as_str().into()).collect(),
-            workload: Some(workload.clone()),
+            workload: Some(Model::of(&**workload)),
         })
     }
 
@@ -218,7 +246,7 @@ impl System for Sim {
 struct SimClients {
     sim: Sim,
     nodes: Vec<Arc<str>>,
-    workload: Option<Kind>,
+    workload: Option<Model>,
 }
 
 #[async_trait]
@@ -239,7 +267,7 @@ impl Clients for SimClients {
 
 struct SimClient {
     sim: Sim,
-    workload: Option<Kind>,
+    workload: Option<Model>,
     process: u64,
     done: u64,
 }
@@ -296,15 +324,15 @@ fn fail(kind: &str, message: &str) -> Completion {
 
 fn apply(
     state: &mut State,
-    workload: Option<&Kind>,
+    workload: Option<&Model>,
     invocation: &Invocation<'_>,
     plant: Option<Plant>,
 ) -> Completion {
     let value = invocation.value;
     match (workload, invocation.f) {
         (None, _) => Completion::Ok(json!("sim")),
-        (Some(Kind::Register(_)), f) => register(state, f, value, plant),
-        (Some(Kind::Set(_) | Kind::Membership(_)), "add") => {
+        (Some(Model::Register), f) => register(state, f, value, plant),
+        (Some(Model::Set), "add") => {
             if let Some(element) = value.as_i64()
                 && plant != Some(Plant::LostWrite)
             {
@@ -315,15 +343,15 @@ fn apply(
             }
             Completion::Ok(value.clone())
         }
-        (Some(Kind::Set(_) | Kind::Membership(_)), _) => {
+        (Some(Model::Set), _) => {
             let stale = usize::from(plant == Some(Plant::StaleRead));
             let seen = state.elements.len().saturating_sub(stale);
             Completion::Ok(json!(state.elements[..seen]))
         }
-        (Some(Kind::Bank(parameters)), f) => {
+        (Some(Model::Bank(parameters)), f) => {
             bank(state, f, value, parameters.allow_negative, plant)
         }
-        (Some(Kind::Append(_)), _) => append(state, value, plant),
+        (Some(Model::Append), _) => append(state, value, plant),
     }
 }
 

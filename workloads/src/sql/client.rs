@@ -1,4 +1,4 @@
-//! The workloads as SQL over dqlite's wire protocol.
+//! The client that runs a workload's SQL on the leader, and what its errors prove.
 //!
 //! | error | outcome | why |
 //! | --- | --- | --- |
@@ -7,7 +7,7 @@
 //! | rejected write or COMMIT | as [`dqlite_wire::outcome::RULES`] says for the code, row by row with its reason | |
 //! | cas that changed no row | fail | SQLite says that no row matched; judged as having seen another value |
 //! | transfer without cover | fail | rolled back by us before any change |
-//! | sent, no answer (time-out, closed, garbage) | info | it may take effect now or later, also if it only reads: that is DESIGN's rule |
+//! | sent, no answer (time-out, closed, garbage) | info | it may take effect now or later, also if it only reads |
 //!
 //! `SQLITE_BUSY` is refused before it ran, so the whole transaction is tried again, [`BUSY_RETRIES`] times.
 
@@ -21,16 +21,13 @@ use dqlite_wire::{
 use harness_core::event::OpError;
 use harness_lab::Node;
 
-use super::{
-    session::{self, Stream},
-    statements::{self, Attempt},
-};
+use super::session::{Session, SqlError, Stream};
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    workload::Kind,
+    workload::Workload,
 };
 
-/// The database that workloads use; `dqlite-demo` has one of its own, `demo`.
+/// The database that workloads use, apart from the system's own.
 pub const DATABASE: &str = "harness";
 /// How often a transaction that was refused as busy is tried again within one operation.
 pub const BUSY_RETRIES: u32 = 30;
@@ -41,7 +38,7 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How a client on a node comes to the leader's dqlite.
 #[async_trait]
-pub(in crate::systems) trait Way: Send + Sync {
+pub trait Way: Send + Sync {
     /// Connects to the leader for a client that belongs to `node`, within `timeout`.
     async fn to_leader(
         &self,
@@ -51,26 +48,11 @@ pub(in crate::systems) trait Way: Send + Sync {
     ) -> Result<LeaderConnection<Stream>, DiscoverError>;
 }
 
-/// dqlite's own port, over TCP from the client's node.
-pub(super) struct OverTcp;
-
-#[async_trait]
-impl Way for OverTcp {
-    async fn to_leader(
-        &self,
-        node: &Node,
-        nodes: &[Node],
-        timeout: Duration,
-    ) -> Result<LeaderConnection<Stream>, DiscoverError> {
-        session::to_leader(node, nodes, timeout).await
-    }
-}
-
 /// Makes the workload's tables and first rows.
-pub(in crate::systems) async fn prepare(
+pub async fn prepare(
     way: &dyn Way,
     nodes: &[Node],
-    workload: &Kind,
+    workload: &Arc<dyn Workload>,
 ) -> Result<(), String> {
     let node = nodes.first().ok_or("there is no node")?;
     let mut leader = way
@@ -81,30 +63,7 @@ pub(in crate::systems) async fn prepare(
     let connection = &mut leader.connection;
     let said = |error: ClientError| error.to_string();
     connection.open(DATABASE, deadline).await.map_err(said)?;
-    let mut statements = vec![
-        "CREATE TABLE IF NOT EXISTS ticks (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)".to_owned(),
-        "INSERT OR IGNORE INTO ticks (id, n) VALUES (0, 0)".to_owned(),
-    ];
-    match workload {
-        Kind::Register(_) => statements
-            .push("CREATE TABLE IF NOT EXISTS registers (k INTEGER PRIMARY KEY, v INTEGER)".into()),
-        // No unique index: an element that was added twice must be seen twice.
-        Kind::Set(_) | Kind::Membership(_) => {
-            statements.push("CREATE TABLE IF NOT EXISTS elements (v INTEGER NOT NULL)".into());
-        }
-        Kind::Bank(parameters) => {
-            statements.push("CREATE TABLE IF NOT EXISTS accounts (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)".into());
-            for (account, balance) in parameters.initial() {
-                statements.push(format!(
-                    "INSERT OR IGNORE INTO accounts (id, balance) VALUES ({account}, {balance})"
-                ));
-            }
-        }
-        Kind::Append(_) => statements.push(
-            "CREATE TABLE IF NOT EXISTS lists (k INTEGER PRIMARY KEY, v TEXT NOT NULL)".into(),
-        ),
-    }
-    for statement in statements {
+    for statement in workload.schema() {
         connection
             .exec_sql(&statement, &[], deadline)
             .await
@@ -117,13 +76,13 @@ pub(in crate::systems) async fn prepare(
 pub struct SqlClients {
     way: Arc<dyn Way>,
     nodes: Arc<[Node]>,
-    workload: Kind,
+    workload: Arc<dyn Workload>,
 }
 
 impl SqlClients {
     /// Clients for this workload.
     #[must_use]
-    pub(in crate::systems) fn new(way: Arc<dyn Way>, nodes: &[Node], workload: Kind) -> Self {
+    pub fn new(way: Arc<dyn Way>, nodes: &[Node], workload: Arc<dyn Workload>) -> Self {
         Self {
             way,
             nodes: nodes.into(),
@@ -170,7 +129,7 @@ struct SqlClient {
     way: Arc<dyn Way>,
     node: Node,
     nodes: Arc<[Node]>,
-    workload: Kind,
+    workload: Arc<dyn Workload>,
     process: u64,
     connection: Option<Connection<Stream>>,
 }
@@ -243,27 +202,22 @@ impl SqlClient {
         Ok(())
     }
 
-    async fn attempt(&mut self, invocation: &Invocation<'_>, deadline: Deadline) -> Attempt {
-        let workload = self.workload.clone();
+    async fn attempt(
+        &mut self,
+        invocation: &Invocation<'_>,
+        deadline: Deadline,
+    ) -> Result<serde_json::Value, SqlError> {
         let Some(connection) = &mut self.connection else {
-            return Attempt::Declined("not-sent", "there is no connection".to_owned());
+            return Err(SqlError::Declined(
+                "not-sent",
+                "there is no connection".to_owned(),
+            ));
         };
-        let tried = match &workload {
-            Kind::Register(parameters) => {
-                statements::register(connection, invocation, parameters.reads, deadline).await
-            }
-            Kind::Set(_) | Kind::Membership(_) => {
-                statements::set(connection, invocation, deadline).await
-            }
-            Kind::Bank(parameters) => {
-                statements::bank(connection, invocation, parameters.allow_negative, deadline).await
-            }
-            Kind::Append(_) => statements::append(connection, invocation, deadline).await,
+        let session = Session {
+            connection,
+            deadline,
         };
-        match tried {
-            Ok(value) => Attempt::Done(value),
-            Err(attempt) => attempt,
-        }
+        self.workload.execute(session, invocation).await
     }
 }
 
@@ -279,12 +233,12 @@ impl Client for SqlClient {
                 return Completion::Fail(error);
             }
             let (error, sent) = match self.attempt(&invocation, deadline).await {
-                Attempt::Done(value) => return Completion::Ok(value),
-                Attempt::Declined(kind, message) => {
+                Ok(value) => return Completion::Ok(value),
+                Err(SqlError::Declined(kind, message)) => {
                     let kind = kind.to_owned();
                     return Completion::Fail(OpError { kind, message });
                 }
-                Attempt::Error(error, sent) => (error, sent),
+                Err(SqlError::Wire(error, sent)) => (error, sent),
             };
             let busy = word(&error) == "busy";
             let completion = completion(&error, sent);

@@ -1,0 +1,102 @@
+//! What `run`, `sweep` and `trace --op` do around their work: catch signals, lock the lab, bring it up, and close it.
+
+use std::path::Path;
+
+use harness_core::exit::Exit;
+use harness_lab::{
+    lab::{self, Lab, UpOptions},
+    provider::LabSpec,
+    state::{RunLock, State},
+};
+use harness_run::{
+    cancel::{Cancel, Level},
+    signals,
+};
+
+use super::{bring_up, failure, lock, open_faults, runtime_block, state, take_down, up_options};
+use crate::{failure::Failure, terminal};
+
+/// The message for a signal, by its name and the level that it raised.
+type OnSignal = fn(&str, Level) -> &'static str;
+
+pub struct LabRequest<'a> {
+    /// Shown to other commands that find the lab locked.
+    pub command: &'static str,
+    pub spec: &'a LabSpec,
+    /// The lab.yaml, if one was named.
+    pub inventory: Option<&'a Path>,
+    pub afterwards: Afterwards,
+    pub on_signal: OnSignal,
+}
+
+/// What becomes of the lab after the work.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Afterwards {
+    /// It stays up; if this command made it, the next may replace it.
+    Reuse,
+    /// It stays up until `lab down`.
+    Keep,
+    Down,
+}
+
+/// Runs work that signals cancel.
+pub fn interruptible(
+    on_signal: OnSignal,
+    work: impl AsyncFnOnce(&Cancel) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
+    runtime_block(async {
+        let cancel = Cancel::new();
+        let report = move |name, level| terminal::say(on_signal(name, level));
+        let _signals = signals::listen(cancel.clone(), report)
+            .map_err(|error| Failure::because("signals cannot be caught", &error))?;
+        work(&cancel).await
+    })
+}
+
+/// Runs work on a locked lab that is up and has no fault of an earlier run. Call [`super::elevate_for`] first.
+pub fn with_lab(
+    request: &LabRequest<'_>,
+    work: impl AsyncFnOnce(&State, &Lab, &Cancel) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
+    interruptible(request.on_signal, async |cancel| {
+        let state = state()?;
+        let lock = lock(&state, request.command)?;
+        let open = open_faults(&state);
+        if let Some(fault) = open.iter().find(|fault| fault.blocks_a_run()) {
+            return Err(Failure::usage(format!(
+                "an earlier run left a fault that is not healed ({}); harness lab heal",
+                fault.label
+            )));
+        }
+        let options = UpOptions {
+            on_demand: true,
+            ..up_options(request.inventory)
+        };
+        let up = tokio::select! {
+            up = bring_up(&state, &lock, request.spec, &options) => up?,
+            () = cancel.reached(Level::Stop) => return Ok(Exit::Interrupted),
+        };
+        if request.afterwards == Afterwards::Keep {
+            lab::keep(&state, &lock).map_err(|error| failure(&error))?;
+        }
+        let exit = work(&state, &up, cancel).await;
+        up.close().await;
+        if request.afterwards == Afterwards::Down {
+            down_after_run(&state, &lock, request.spec).await?;
+        }
+        exit
+    })
+}
+
+/// Takes the lab down that a run was on. Machines that stay keep it for as long as a fault is left on them.
+async fn down_after_run(state: &State, lock: &RunLock, spec: &LabSpec) -> Result<(), Failure> {
+    if matches!(spec, LabSpec::Ssh(_))
+        && let Some(fault) = crate::heal::left_on_lab(state)?
+    {
+        terminal::say(&format!(
+            "harness: the lab stays up, because a fault is left on its machines ({fault}); harness lab heal, then harness lab down"
+        ));
+        return Ok(());
+    }
+    take_down(state, lock, false).await.map(drop)
+}

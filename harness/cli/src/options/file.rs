@@ -1,0 +1,248 @@
+//! `harness.yaml`: reading it, merging it below flags and variables, and naming the origin of a bad value.
+//!
+//! Values are read in the forms that people write: `60` as well as `60s`, and a list where flags take commas. The visitors are written
+//! by hand rather than as untagged enums, so that an error has the position of the value.
+
+use std::{fmt, path::Path, sync::LazyLock};
+
+use harness_lab::yaml::{Document, YamlError};
+use harness_workloads::options::{OptionSpec, Origin, Type, Values, variable};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor},
+};
+use serde_json::Value;
+
+use super::declared;
+use crate::failure::Failure;
+
+/// The configuration file that is read if no other is named.
+pub const CONFIG_FILE: &str = "harness.yaml";
+/// The `--config` that keeps [`CONFIG_FILE`] from being read.
+pub const NO_FILE: &str = "none";
+
+/// Reads the file of `--config`, or [`CONFIG_FILE`] if it exists.
+pub fn read(config: Option<&Path>) -> Result<Option<Document>, YamlError> {
+    match config {
+        Some(path) if path == Path::new(NO_FILE) => Ok(None),
+        Some(path) => Document::read(path).map(Some),
+        None => Document::read_if_there(Path::new(CONFIG_FILE)),
+    }
+}
+
+/// Adds the file's values where flags and variables gave none.
+pub fn merge(values: &mut Values, file: &Document) -> Result<(), YamlError> {
+    let Entries(entries) = file.parse()?;
+    for (name, value) in entries {
+        let at = file
+            .position(&[name.into()])
+            .unwrap_or(harness_core::text::Position { line: 1, column: 1 });
+        values.add(name, value, Origin::File(file.file().to_owned(), at));
+    }
+    Ok(())
+}
+
+/// The file and the variables that applied: `harness.yaml (workload, time-limit), HARNESS_NODES`.
+pub fn applied(values: &Values) -> Option<String> {
+    let mut keys = Vec::new();
+    let mut parts = Vec::new();
+    for (name, origin) in values.origins() {
+        match origin {
+            Origin::File(file, at) => keys.push((at.line, name, file)),
+            Origin::Variable => parts.push(variable(name)),
+            Origin::Flag | Origin::Implied(_) => {}
+        }
+    }
+    keys.sort_unstable();
+    if let Some((_, _, file)) = keys.first() {
+        let names: Vec<&str> = keys.iter().map(|(_, name, _)| *name).collect();
+        parts.insert(0, format!("{} ({})", file.display(), names.join(", ")));
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// Puts the variable or the position in the file before a message that begins with an option's name.
+pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
+    let name = failure.message.split(':').next().unwrap_or_default();
+    let origin = match values.origin(name) {
+        Some(Origin::File(file, at)) => format!("{}:{}:{}", file.display(), at.line, at.column),
+        Some(Origin::Variable) => variable(name),
+        _ => return failure,
+    };
+    failure.message = format!("{origin}: {}", failure.message);
+    failure
+}
+
+/// The keys of the file that have a value.
+struct Entries(Vec<(&'static str, Value)>);
+
+impl<'de> Deserialize<'de> for Entries {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_map(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Entries {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(option) = map.next_key_seed(Key)? {
+            let value = map.next_value_seed(Typed(option.value))?;
+            self.0.extend(value.map(|value| (option.name, value)));
+        }
+        Ok(self)
+    }
+}
+
+/// Reads the name of a declared option.
+struct Key;
+
+impl<'de> DeserializeSeed<'de> for Key {
+    type Value = &'static OptionSpec;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
+        from.deserialize_identifier(self)
+    }
+}
+
+impl Visitor<'_> for Key {
+    type Value = &'static OptionSpec;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the name of an option")
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
+        static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+            let names: std::collections::BTreeSet<_> =
+                declared::all().map(|option| option.name).collect();
+            names.into_iter().collect()
+        });
+        declared::all()
+            .find(|option| option.name == name)
+            .ok_or_else(|| E::unknown_field(name, &NAMES))
+    }
+}
+
+/// Reads a value of that type; none for an empty one.
+struct Typed(Type);
+
+impl<'de> DeserializeSeed<'de> for Typed {
+    type Value = Option<Value>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
+        Ok(match self.0 {
+            Type::Text(_) => from.deserialize_any(Scalar)?.map(Value::from),
+            Type::List => from.deserialize_any(List)?.map(Value::from),
+            Type::Count(_) => Option::<usize>::deserialize(from)?.map(Value::from),
+            Type::Number(_) => Option::<f64>::deserialize(from)?.map(Value::from),
+            Type::Switch => Option::<bool>::deserialize(from)?.map(Value::from),
+            Type::Path(_) | Type::File => Option::<String>::deserialize(from)?.map(Value::from),
+        })
+    }
+}
+
+/// Reads text or a number as text.
+struct Scalar;
+
+impl Visitor<'_> for Scalar {
+    type Value = Option<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("text or a number")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Option<String>, E> {
+        Ok(Some(text.to_owned()))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Option<String>, E> {
+        Ok(Some(number.to_string()))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Option<String>, E> {
+        Ok(Some(number.to_string()))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Option<String>, E> {
+        Ok(Some(number.to_string()))
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Option<String>, E> {
+        Ok(None)
+    }
+}
+
+/// Reads a comma list or a sequence as a comma list; an empty sequence is `none`.
+struct List;
+
+impl<'de> Visitor<'de> for List {
+    type Value = Option<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list such as partition,kill:leader")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Option<String>, E> {
+        Ok(Some(text.to_owned()))
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Option<String>, E> {
+        Ok(None)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Option<String>, A::Error> {
+        let mut words = Vec::new();
+        while let Some(Word(word)) = items.next_element()? {
+            words.push(word);
+        }
+        Ok(Some(match words.is_empty() {
+            true => "none".to_owned(),
+            false => words.join(","),
+        }))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Option<String>, A::Error> {
+        Err(no_space(fields))
+    }
+}
+
+/// An item of a list.
+struct Word(String);
+
+impl<'de> serde::Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct Item;
+        impl<'de> Visitor<'de> for Item {
+            type Value = Word;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a word such as kill:leader")
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Word, E> {
+                Ok(Word(text.to_owned()))
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Word, A::Error> {
+                Err(no_space(fields))
+            }
+        }
+        from.deserialize_any(Item)
+    }
+}
+
+/// `kill: leader` is a mapping in YAML, and was meant as `kill:leader`.
+fn no_space<'de, A: MapAccess<'de>>(mut fields: A) -> A::Error {
+    match fields.next_entry::<String, String>() {
+        Ok(Some((name, value))) => A::Error::custom(format_args!(
+            "write {name}:{value}, without a space behind the colon"
+        )),
+        Ok(None) => A::Error::custom("{} names nothing; write none"),
+        Err(error) => error,
+    }
+}

@@ -1,0 +1,114 @@
+//! Choosing the system of a command, and refusing options that belong to another.
+
+use harness_workloads::{
+    options::{OptionError, OptionSpec, Origin, Values},
+    systems::{self, Configured, Descriptor},
+};
+use serde_json::Value;
+
+use super::{
+    declared::{self, Owned},
+    file,
+    flags::SystemOptions,
+};
+use crate::failure::Failure;
+
+/// The system of a command other than `run`.
+#[derive(Clone)]
+pub struct ChosenSystem {
+    pub descriptor: &'static Descriptor,
+    pub configured: Configured,
+}
+
+impl SystemOptions {
+    /// The system of that name with these options. Variables of other systems are ignored: they are meant for other commands.
+    pub fn configure(&self, name: &str) -> Result<ChosenSystem, Failure> {
+        let descriptor = systems::named(name)?;
+        let mut values = self.0.clone();
+        values.set("system", name);
+        for (option, origin) in self.0.origins() {
+            if *origin == Origin::Variable && !declares(descriptor.options, option) {
+                values.remove(option);
+            }
+        }
+        let configured = configure(descriptor, &mut values)
+            .map_err(|error| file::with_origin(&values, error.into()))?;
+        Ok(ChosenSystem {
+            descriptor,
+            configured,
+        })
+    }
+}
+
+impl ChosenSystem {
+    /// Whether its clusters can be saved and restored, as `sweep` and `trace --op` need.
+    fn can_restore(&self) -> bool {
+        self.configured.on(&[]).fresh().is_some()
+    }
+
+    /// Refuses a system whose clusters cannot be restored; `command` is what needs that.
+    pub fn restorable(self, command: &str) -> Result<Self, Failure> {
+        if self.can_restore() {
+            return Ok(self);
+        }
+        let others: Vec<&str> = restorable_systems().collect();
+        Err(Failure::usage(format!(
+            "system: a cluster of {} cannot be saved and restored, which {command} needs; use --system {}",
+            self.descriptor.name,
+            others.join(" or --system ")
+        )))
+    }
+}
+
+fn restorable_systems() -> impl Iterator<Item = &'static str> {
+    let names = systems::ALL.iter().map(|system| system.name);
+    names.filter(|name| {
+        SystemOptions::default()
+            .configure(name)
+            .is_ok_and(|system| system.can_restore())
+    })
+}
+
+pub fn default_system() -> &'static str {
+    systems::ALL[0].name
+}
+
+/// The default of `sweep` and `trace --op`.
+pub fn default_restorable_system() -> &'static str {
+    restorable_systems().next().unwrap_or(default_system())
+}
+
+/// Reads a system's options, and refuses those of other systems.
+pub(super) fn configure(
+    system: &Descriptor,
+    values: &mut Values,
+) -> Result<Configured, OptionError> {
+    // A switch that is off asks nothing of this system.
+    let asked = declared::of_systems()
+        .filter(|(_, option)| values.get(option.name) != Some(&Value::Bool(false)));
+    refuse_foreign(values, "system", system.name, system.options, asked)?;
+    system.with_options(values)
+}
+
+/// Refuses a value for any of `all` that is not among the `own` options of the chosen system or workload.
+pub(super) fn refuse_foreign(
+    values: &Values,
+    flag: &str,
+    chosen: &str,
+    own: &[OptionSpec],
+    mut all: impl Iterator<Item = Owned>,
+) -> Result<(), OptionError> {
+    match all.find(|(_, option)| values.get(option.name).is_some() && !declares(own, option.name)) {
+        Some((owner, option)) => Err(OptionError::new(
+            option.name,
+            format!(
+                "the {flag} {chosen} has no such option; leave it out, or use --{flag} {owner}"
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn declares(options: &[OptionSpec], name: &str) -> bool {
+    options.iter().any(|option| option.name == name)
+}

@@ -1,0 +1,9 @@
+//! SQL over dqlite's wire protocol, for every system that embeds dqlite.
+//!
+//! A system supplies a [`Way`] to its leader, a workload its statements, and [`SqlClients`] turns errors into outcomes.
+
+mod client;
+pub mod session;
+
+pub use client::{DATABASE, SqlClients, Way, prepare};
+pub use session::Stream;

@@ -1,0 +1,105 @@
+//! Statements and transactions of one attempt at an operation. Each error records what had been sent, which decides between `fail`
+//! and `info`.
+//!
+//! After an error inside a transaction COMMIT is never sent, so that nothing of it can take effect.
+
+pub use dqlite_wire::{Value as Sql, client::BeginMode};
+use dqlite_wire::{
+    client::{self, ClientError, Connection, Deadline},
+    outcome::Sent,
+};
+use harness_lab::NodeStream;
+
+use crate::client::Invocation;
+
+/// A connection that leaves from a node.
+pub type Stream = Box<dyn NodeStream>;
+
+pub type Row = Vec<Sql>;
+
+/// Why an attempt did not succeed.
+pub enum SqlError {
+    /// The data did not allow it, as with a cas that did not match: the error's kind and message. It had no effect.
+    Declined(&'static str, String),
+    /// An error, and what had been sent.
+    Wire(ClientError, Sent),
+}
+
+impl SqlError {
+    /// An operation that the workload does not have.
+    #[must_use]
+    pub fn malformed(invocation: &Invocation<'_>) -> Self {
+        let Invocation { f, value, .. } = invocation;
+        Self::Declined("malformed", format!("{f} of {value} makes no sense here"))
+    }
+}
+
+fn after(sent: Sent) -> impl Fn(ClientError) -> SqlError {
+    move |error| SqlError::Wire(error, sent)
+}
+
+/// The integer in a column; none for NULL.
+#[must_use]
+pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
+    row.get(column)?.as_i64()
+}
+
+/// An open database on the leader, with the operation's deadline.
+pub struct Session<'a> {
+    pub(super) connection: &'a mut Connection<Stream>,
+    pub(super) deadline: Deadline,
+}
+
+impl Session<'_> {
+    pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
+        let answer = self.connection.query_sql(sql, arguments, self.deadline);
+        Ok(answer.await.map_err(after(Sent::ReadOnly))?.rows)
+    }
+
+    /// Returns whether a row changed.
+    pub async fn write(&mut self, sql: &str, arguments: &[Sql]) -> Result<bool, SqlError> {
+        let answer = self.connection.exec_sql(sql, arguments, self.deadline);
+        Ok(answer.await.map_err(after(Sent::Write))?.rows_affected != 0)
+    }
+
+    pub async fn begin(&mut self, mode: BeginMode) -> Result<Transaction<'_>, SqlError> {
+        let deadline = self.deadline;
+        let open = self.connection.begin(mode, deadline).await;
+        Ok(Transaction {
+            open: open.map_err(after(Sent::ReadOnly))?,
+            deadline,
+        })
+    }
+}
+
+#[must_use = "end it with `finish`"]
+pub struct Transaction<'a> {
+    open: client::Transaction<'a, Stream>,
+    deadline: Deadline,
+}
+
+impl Transaction<'_> {
+    pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
+        let answer = self.open.query_sql(sql, arguments, self.deadline);
+        Ok(answer.await.map_err(after(Sent::InTransaction))?.rows)
+    }
+
+    pub async fn write(&mut self, sql: &str, arguments: &[Sql]) -> Result<(), SqlError> {
+        let answer = self.open.exec_sql(sql, arguments, self.deadline);
+        answer.await.map(drop).map_err(after(Sent::InTransaction))
+    }
+
+    /// Commits if its statements succeeded, else rolls back.
+    pub async fn finish<T>(self, result: Result<T, SqlError>) -> Result<T, SqlError> {
+        if result.is_ok() {
+            self.open
+                .commit(self.deadline)
+                .await
+                .map_err(after(Sent::Commit))?;
+        } else {
+            // Without COMMIT there is no effect, and a failed ROLLBACK poisons the connection.
+            let _ = self.open.rollback(self.deadline).await;
+        }
+        result
+    }
+}

@@ -1,0 +1,102 @@
+//! What the rest of the harness knows of a system before it runs on nodes.
+
+use std::{sync::Arc, time::Duration};
+
+use harness_core::{membership::known::KnownBehaviour, meta::Meta, seed::Seed};
+use harness_lab::{Node, image::Software};
+use serde_json::Value;
+
+use super::{System, sampling};
+use crate::{
+    options::{OptionError, OptionSpec, Values},
+    workload,
+};
+
+/// A system under test. What depends on its options or its nodes is in [`System`]: capabilities, timing, the crash-point filter,
+/// and what `doctor` looks for.
+pub struct Descriptor {
+    /// As in `--system`, and the name of its folder.
+    pub name: &'static str,
+    /// A few words for `--help`.
+    pub description: &'static str,
+    /// A simulation needs no lab and takes no faults, and every output says that it is one.
+    pub simulated: bool,
+    pub options: &'static [OptionSpec],
+    /// What an image can hold of it: one entry for each version, the default first.
+    pub software: &'static [Software],
+    /// The workloads that it offers; the first is the default.
+    pub workloads: &'static [&'static workload::Descriptor],
+    /// The share of each node in the default `--sample-interval`; zero if its sources are cheap to read.
+    pub sample_interval_per_node: Duration,
+    /// Reads and checks its options, whose declared defaults are set. In a run, the common options are there too.
+    pub configure: fn(&mut Values) -> Result<Configured, OptionError>,
+    /// The inverse of [`Configured::stored`], for `lab heal`. It must read what released versions stored.
+    pub restore: fn(&Value) -> Option<Configured>,
+    /// Stored in `meta.json` for the membership checkers.
+    pub known_behaviour: fn() -> KnownBehaviour,
+    /// A known cause of a symptom in this run, shown beside the witness.
+    pub explain: fn(&Meta, Symptom) -> Option<&'static str>,
+}
+
+/// A finding of a checker that a system may be able to explain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    StaleRead,
+    /// A node accepts no write after healing.
+    NoRecovery,
+    Segfault,
+}
+
+type Make = dyn Fn(&[Node], Seed) -> Arc<dyn System> + Send + Sync;
+
+/// A system with valid options.
+#[derive(Clone)]
+pub struct Configured {
+    /// What the image must hold for these options.
+    pub software: Option<&'static Software>,
+    /// An object whose keys are added to `config` in `meta.json` and in the ledger. Use the system's name as the key.
+    pub stored: Value,
+    /// Makes the system on these nodes without touching them. There may be no nodes.
+    pub make: Arc<Make>,
+}
+
+impl Configured {
+    /// The system on these nodes, outside a seeded run.
+    #[must_use]
+    pub fn on(&self, nodes: &[Node]) -> Arc<dyn System> {
+        (self.make)(nodes, Seed(0))
+    }
+}
+
+impl Descriptor {
+    /// The values of `--system` that mean it: its name, then `NAME@VERSION` for each version.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        let versions = self.software.iter().map(|software| software.name);
+        std::iter::once(self.name).chain(versions.filter(|name| *name != self.name))
+    }
+
+    /// The version that `--system` names, else the default one.
+    #[must_use]
+    pub fn software_for(&self, values: &Values) -> Option<&'static Software> {
+        let named = self
+            .software
+            .iter()
+            .find(|software| Some(software.name) == values.text("system"));
+        named.or(self.software.first())
+    }
+
+    /// Sets the defaults of its options and reads them.
+    pub fn with_options(&self, values: &mut Values) -> Result<Configured, OptionError> {
+        values.set_defaults(self.options);
+        (self.configure)(values)
+    }
+
+    /// The default time between two rounds of the sampler on so many nodes.
+    #[must_use]
+    pub fn sample_interval(&self, nodes: usize) -> Duration {
+        let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
+        self.sample_interval_per_node
+            .saturating_mul(nodes)
+            .max(sampling::INTERVAL)
+    }
+}

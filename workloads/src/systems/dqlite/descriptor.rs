@@ -1,0 +1,117 @@
+//! dqlite's options, packages and known symptoms.
+
+use std::{sync::Arc, time::Duration};
+
+use harness_core::meta::Meta;
+use harness_lab::image::{Software, Suite};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Dqlite, Options, facts};
+use crate::{
+    options::{OptionError, OptionSpec, Type, Values},
+    systems::{Configured, Descriptor, Symptom, data_mount},
+    workload,
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "dqlite",
+    description: "Debian's dqlite-demo, on go-dqlite",
+    simulated: false,
+    options: OPTIONS,
+    software: &[Software {
+        name: "dqlite",
+        packages: &[
+            (Suite::Bookworm, PACKAGES),
+            (Suite::Trixie, PACKAGES),
+            (Suite::Forky, PACKAGES),
+        ],
+    }],
+    workloads: workload::ALL,
+    sample_interval_per_node: Duration::ZERO,
+    configure,
+    restore: |config| Options::deserialize(config).ok().map(configured),
+    known_behaviour: facts::known_behaviour,
+    explain,
+};
+
+/// Holds `dqlite-demo` and the `dqlite` shell.
+const PACKAGES: &[&str] = &["go-dqlite"];
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "data-size",
+        Type::Text("BYTES"),
+        "Give each node's data folder a file system of its own of this size, such as 64MiB, so that it can be full \
+         [default: a folder like any other]",
+    ),
+    OptionSpec::new(
+        "data-layer",
+        Type::Switch,
+        "Put a layer over each node's data folder, which can fail its reads and writes and lose what was not synced, for the \
+         faults io-error and lose-writes; not with --data-size",
+    )
+    .default("false"),
+];
+
+fn configure(values: &mut Values) -> Result<Configured, OptionError> {
+    let size = values
+        .text("data-size")
+        .map(data_mount::parse_size)
+        .transpose();
+    let options = Options {
+        trace: values.switch("trace"),
+        data_size_bytes: size.map_err(|error| OptionError::new("data-size", error))?,
+        data_layer: values.switch("data-layer"),
+    };
+    if options.data_layer && options.data_size_bytes.is_some() {
+        return Err(OptionError::new(
+            "data-layer",
+            "a data folder with a layer cannot have a size as well; leave out data-size, and let writes fail with io-error/errno=ENOSPC/ops=write",
+        ));
+    }
+    Ok(configured(options))
+}
+
+fn configured(options: Options) -> Configured {
+    Configured {
+        software: DESCRIPTOR.software.first(),
+        // Released runs have these keys at the top of `config`.
+        stored: json!(options),
+        make: Arc::new(move |nodes, _| Arc::new(Dqlite::new(nodes, options))),
+    }
+}
+
+fn explain(meta: &Meta, symptom: Symptom) -> Option<&'static str> {
+    match symptom {
+        Symptom::StaleRead => Some(STALE_READS),
+        Symptom::NoRecovery => Some(LONELY_RESTART),
+        Symptom::Segfault => sends_missing_snapshots(meta).then_some(RAFT_MISSING_SNAPSHOT),
+    }
+}
+
+/// dqlite's gateway answers a query if the node believes that it leads; no round of heartbeats confirms that.
+const STALE_READS: &str = "A dqlite leader answers reads from its own state without asking \
+a quorum, so a leader that was cut off goes on answering, with old values, until it notices (about an election timeout, 3 s by default).";
+
+/// Observed on go-dqlite 1.11.5.
+const LONELY_RESTART: &str = "A go-dqlite node keeps the addresses of the others in cluster.yaml, which it refreshes every 30 s. \
+One that is stopped before the first refresh and has handed over its role asks only the nodes that it knew when it was made: the first node asks \
+nobody but itself, and finds no leader (its log says: no known leader).";
+
+/// In raft 0.15, loading a snapshot succeeds without reading anything if there is none yet.
+const RAFT_MISSING_SNAPSHOT: &str = "A raft 0.15 leader whose own write failed drops the entry from its log, finds that a follower needs what it no longer has, and \
+sends a snapshot instead. Where it has none yet it sends memory that nobody has filled, and dies of SIGSEGV (libraft, sendSnapshotGetCb).";
+
+/// The package and version of raft with that defect.
+const RAFT_WITHOUT_CHECK: (&str, &str) = ("libraft2", "0.15.");
+
+/// Whether the run has that raft and makes writes fail.
+fn sends_missing_snapshots(meta: &Meta) -> bool {
+    let (library, version) = RAFT_WITHOUT_CHECK;
+    let has_it = meta.nodes.iter().any(|node| {
+        let found = node.versions.get(library);
+        found.is_some_and(|found| found.starts_with(version))
+    });
+    has_it && meta.nemesis.iter().any(|fault| fault == "io-error")
+}

@@ -1,0 +1,56 @@
+//! The simulation's options and workloads.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::json;
+
+use super::{Plant, Sim};
+use crate::{
+    options::{OptionError, OptionSpec, Type, Values},
+    systems::{Configured, Descriptor},
+    workload::{append, bank, membership, register, set},
+};
+
+pub static DESCRIPTOR: Descriptor = Descriptor {
+    name: "sim",
+    description: "a SIMULATION that needs no lab, for testing the harness",
+    simulated: true,
+    options: OPTIONS,
+    software: &[],
+    workloads: &[
+        &membership::DESCRIPTOR,
+        &register::DESCRIPTOR,
+        &set::DESCRIPTOR,
+        &bank::DESCRIPTOR,
+        &append::DESCRIPTOR,
+    ],
+    sample_interval_per_node: Duration::ZERO,
+    configure,
+    restore: |_| None,
+    known_behaviour: Default::default,
+    explain: |_, _| None,
+};
+
+const OPTIONS: &[OptionSpec] = &[OptionSpec::new(
+    "plant",
+    Type::Text("BUG"),
+    "A bug to plant: lost-write, stale-read, vanished-element, broken-total; half-join, lost-member, resurrection, ghost-after-remove",
+)];
+
+fn configure(values: &mut Values) -> Result<Configured, OptionError> {
+    let name = values.text("plant");
+    let plant: Option<Plant> = values.parse("plant")?;
+    if let (Some(name), Some(plant), Some(workload)) = (name, plant, values.text("workload"))
+        && !plant.workloads().contains(&workload)
+    {
+        let others = plant.workloads().join(" or --workload ");
+        let message =
+            format!("the workload {workload} cannot show {name}; add --workload {others}");
+        return Err(OptionError::new("plant", message));
+    }
+    Ok(Configured {
+        software: None,
+        stored: json!({ "plant": name }),
+        make: Arc::new(move |_, seed| Arc::new(Sim::new(seed, plant))),
+    })
+}
