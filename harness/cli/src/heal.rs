@@ -26,7 +26,6 @@ use harness_workloads::systems::{self, System};
 use serde_json::Value;
 
 use crate::{
-    commands::lab_failure,
     failure::{Failure, chain},
     terminal,
 };
@@ -38,10 +37,10 @@ const CELL_LEDGER: &str = "ledger-cell-";
 pub async fn heal(
     state: &State,
     _lock: &RunLock,
+    lab: Lab,
     run: Option<&Path>,
     with_agent: bool,
 ) -> Result<Exit, Failure> {
-    let lab = Lab::load(state).map_err(|error| lab_failure(&error))?;
     let active = state
         .active_ledger()
         .map_err(|error| Failure::harness(chain(&error)))?;

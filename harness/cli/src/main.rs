@@ -8,6 +8,7 @@ mod heal;
 mod options;
 mod progress;
 mod terminal;
+mod variables;
 
 use std::{io::Write, process::ExitCode};
 
@@ -26,7 +27,7 @@ fn main() -> ExitCode {
     terminal::init(cli.color, cli.verbose);
     // A shell reads completions each time it starts; what sudo started was told of already.
     if !(matches!(cli.command, Command::Completions(_)) || elevate::was_elevated()) {
-        for ignored in options::unknown_variables() {
+        for ignored in variables::unknown_variables() {
             terminal::say(&format!("warning: {ignored}"));
         }
     }
@@ -54,7 +55,7 @@ fn usage(error: &clap::Error) -> ExitCode {
     } else {
         let _ = error.print();
     }
-    if let Some(variable) = options::variable_at_fault(error) {
+    if let Some(variable) = variables::variable_at_fault(error) {
         terminal::say(&format!("The value is from the environment: {variable}."));
     }
     match error.kind() {

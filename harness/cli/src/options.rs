@@ -20,11 +20,9 @@ mod declared;
 pub mod file;
 mod flags;
 mod system;
-mod variables;
 
 pub use flags::{RunOptions, SystemOptions, choices_help, hide_foreign};
 pub use system::{ChosenSystem, default_restorable_system, default_system};
-pub use variables::{files_not_read, unknown_variables, variable_at_fault};
 
 /// The longest load that is accepted.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(7 * 24 * 3600);

@@ -9,18 +9,13 @@ use std::{path::PathBuf, time::Duration};
 
 use harness_lab::{Node, agent_image, capability::CapabilityError};
 
-use super::{scripts::quote, supervised::script};
+use super::{
+    scripts::{MOUNT_LAYER, quote},
+    supervised::script,
+};
 
 /// How long making one may take.
 const MAKE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// `mount_layer`: makes a layer over `$base/data` if there is to be one and none that answers.
-pub(super) const MOUNT: &str = r#"mount_layer() {
-  [ -e "$base/data.layer/agent" ] || return 0
-  [ -e /dev/fuse ] || mknod -m 600 /dev/fuse c 10 229 || return 1
-  "$base/data.layer/agent" layer-mount "$base/data"
-}
-"#;
 
 /// Removes it, dead or alive: for before the folder is removed. The layer ends by itself.
 #[must_use]
@@ -40,7 +35,7 @@ pub(super) async fn put(node: &Node, base: &str) -> Result<(), CapabilityError> 
         .await?;
     let what = "make a layer over the data folder (FUSE)";
     let make = format!(
-        "base={base}\n{MOUNT}mkdir -p \"$base/data\" && chmod 700 \"$base/data.layer\" && mount_layer",
+        "base={base}\n{MOUNT_LAYER}mkdir -p \"$base/data\" && chmod 700 \"$base/data.layer\" && mount_layer",
         base = quote(base)
     );
     script(node, what, make, MAKE_TIMEOUT).await.map(drop)

@@ -8,12 +8,37 @@
 //! What the scripts print, a word first, is read by [`super::supervised`]:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
-use super::{data_layer as layer, data_mount as mount};
-
 /// How long a killed process may take to vanish.
 pub const KILL_WAIT_S: u32 = 10;
 /// How long SIGSTOP and SIGCONT may take to show.
 pub const PAUSE_WAIT_S: u32 = 5;
+
+/// `mount_data`: mounts `$base/data.img` on `$base/data` if it is there and is not mounted. Nodes that share a kernel draw loop
+/// devices from one pool and may want the same one, so that it is tried again.
+pub(super) const MOUNT_DATA: &str = r#"mount_data() {
+  [ -e "$base/data.img" ] || return 0
+  PATH="$PATH:/usr/sbin:/sbin"
+  [ "$(stat -c %m "$base/data")" = "$base/data" ] && return 0
+  [ -e /dev/loop-control ] || mknod /dev/loop-control c 10 237
+  tries=0
+  while [ $tries -lt 40 ]; do
+    tries=$((tries+1))
+    dev=$(losetup -f) || return 1
+    [ -e "$dev" ] || mknod "$dev" b 7 "${dev#/dev/loop}"
+    mount -o loop="$dev" "$base/data.img" "$base/data" 2>/dev/null && return 0
+    sleep 0.05
+  done
+  mount -o loop "$base/data.img" "$base/data"
+}
+"#;
+
+/// `mount_layer`: makes a layer over `$base/data` if there is to be one and none that answers.
+pub(super) const MOUNT_LAYER: &str = r#"mount_layer() {
+  [ -e "$base/data.layer/agent" ] || return 0
+  [ -e /dev/fuse ] || mknod -m 600 /dev/fuse c 10 229 || return 1
+  "$base/data.layer/agent" layer-mount "$base/data"
+}
+"#;
 
 /// Sets `$pid` to the process that runs now, or to nothing. A zombie does not run.
 fn find(base: &str) -> String {
@@ -145,8 +170,8 @@ if [ -s "$base/exit.json" ]; then cat "$base/exit.json" >>"$base/exits.jsonl"; e
 echo absent
 "#,
         find = find(base),
-        mount = mount::MOUNT,
-        layer = layer::MOUNT,
+        mount = MOUNT_DATA,
+        layer = MOUNT_LAYER,
         turns = stop_wait_s * 50
     )
 }

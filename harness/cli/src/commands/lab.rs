@@ -456,7 +456,10 @@ fn heal(run: Option<PathBuf>, purge: bool) -> Result<Exit, Failure> {
     elevate_to_change()?;
     let state = state()?;
     let lock = lock(&state, "lab heal")?;
-    runtime_block(async { crate::heal::heal(&state, &lock, run.as_deref(), purge).await })
+    runtime_block(async {
+        let lab = Lab::load(&state).map_err(|error| failure(&error))?;
+        crate::heal::heal(&state, &lock, lab, run.as_deref(), purge).await
+    })
 }
 
 fn runtime_block<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

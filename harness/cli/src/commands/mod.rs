@@ -18,8 +18,6 @@ mod sources;
 mod sweep;
 mod traced;
 
-pub use lab::failure as lab_failure;
-
 use clap::CommandFactory;
 use harness_core::exit::Exit;
 

@@ -42,9 +42,10 @@ use crate::{
     args::{LabChoice, RunArgs},
     elevate,
     failure::{Failure, chain},
-    options::{RunConfig, file, files_not_read},
+    options::{RunConfig, file},
     progress::{Bars, watch_run},
     terminal,
+    variables::files_not_read,
 };
 
 /// Nodes that a simulation has if nobody says how many.

@@ -12,7 +12,7 @@ use harness_core::{
 use harness_workloads::client::Clients;
 use tokio::task::JoinSet;
 
-use super::{ConductError, Run, load::Part};
+use super::{ConductError, Part, Run};
 use crate::{cancel::Cancel, collect, heartbeat::Heartbeat, recorder::Recorder};
 
 /// How long a recovery probe may take, and how long the next one waits on average.
@@ -64,7 +64,7 @@ impl Run<'_> {
     pub(super) async fn recover(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let limit = self.setting.recovery_timeout;
         self.begin_phase("recover", Some(limit))?;
-        let members = self.certain_members(recorder);
+        let members = self.certain_members(recorder)?;
         if members.is_empty() {
             tracing::warn!("nobody is certainly a member, so nobody is asked for a write");
             return Ok(());
@@ -113,7 +113,7 @@ impl Run<'_> {
     }
 
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(generator) = self.setting.workload.final_reads(&self.told()) else {
+        let Some(generator) = self.setting.workload.final_reads(&self.load_parameters()) else {
             return Ok(());
         };
         self.begin_phase("final-reads", None)?;

@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use harness_core::generator::BoxGenerator;
 use harness_nemesis::{
     exec::{Capabilities, Executor, GuardSetting, Setup},
     points::Programs,
@@ -13,29 +12,11 @@ use harness_nemesis::{
 use harness_workloads::{client::Clients, workload::Load};
 use tokio::sync::watch;
 
-use super::{ConductError, Run, membership::Changing};
-use crate::{
-    cancel::Cancel,
-    clock::RunClock,
-    deadlines::Deadlines,
-    interpreter::{Interpreter, RunSpec},
-    recorder::Recorder,
-    stats::Stats,
-};
+use super::{ConductError, Part, Run, membership::Changing};
+use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 /// How often the leader is asked for, for the live display.
 const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
-
-/// One call of the interpreter.
-pub(super) struct Part {
-    pub(super) generator: BoxGenerator,
-    pub(super) clients: Arc<dyn Clients>,
-    pub(super) concurrency: usize,
-    pub(super) deadlines: Deadlines,
-    pub(super) recorder: Recorder,
-    /// Recovery and last reads are not cut short by the first signal: there would be nothing to judge.
-    pub(super) cancel: Cancel,
-}
 
 /// What a system can do, as the nemesis asks for it.
 #[must_use]
@@ -99,7 +80,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    pub(super) fn told(&self) -> Load {
+    pub(super) fn load_parameters(&self) -> Load {
         let names = self.setting.nodes.iter();
         Load {
             seed: self.setting.seed,
@@ -143,7 +124,7 @@ impl Run<'_> {
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let loaded = self
             .interpret(Part {
-                generator: self.setting.workload.load(&self.told()),
+                generator: self.setting.workload.load(&self.load_parameters()),
                 clients,
                 concurrency: self.setting.concurrency,
                 deadlines,
@@ -168,23 +149,6 @@ impl Run<'_> {
         }
         watching.abort();
         loaded
-    }
-
-    pub(super) async fn interpret(&mut self, part: Part) -> Result<(), ConductError> {
-        let stats = Arc::new(Stats::default());
-        self.live.show_stats(&stats);
-        let summary = Interpreter::run(RunSpec {
-            generator: part.generator,
-            clients: part.clients,
-            concurrency: part.concurrency,
-            deadlines: part.deadlines,
-            recorder: part.recorder,
-            cancel: part.cancel,
-            stats,
-        })
-        .await?;
-        self.meta.harness_failures.extend(summary.harness_failures);
-        Ok(())
     }
 
     fn watch_leader(&self) -> tokio::task::AbortHandle {

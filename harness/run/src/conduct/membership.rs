@@ -10,14 +10,14 @@ use harness_workloads::{
     membership::{Group, MembershipClients, client::Needs},
     systems::Timing,
     workload::{
-        membership::{Cast, Parameters, probes::Probes, roster::Roster},
+        membership::{Cast, Parameters, probes::Probes, roster::Aftermath},
         set,
     },
 };
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{ConductError, Run, Setting, load::Part};
+use super::{ConductError, Part, Run, Setting};
 use crate::{
     cancel::Cancel,
     clock::RunClock,
@@ -35,7 +35,7 @@ const LOOK_INTERVALS: u32 = 3;
 /// Complete rounds after settling: what two in a row say alike was so in between, in all places at once.
 const COMPLETE_ROUNDS: usize = 2;
 
-/// What changes the membership, and what knows about it.
+/// State of a run with joins and removes.
 pub(super) struct Changing {
     cast: Cast,
     parameters: Parameters,
@@ -92,8 +92,8 @@ impl Changing {
         }))
     }
 
-    /// Tells the checkers what they must know: fields of `workload_options`.
-    pub(super) fn tell(&self, setting: &Setting, options: &mut Value) {
+    /// Adds what the checkers need to `workload_options`.
+    pub(super) fn record_facts(&self, setting: &Setting, options: &mut Value) {
         let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
         options["initial_members"] = json!(self.cast.initial);
         options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
@@ -144,9 +144,10 @@ impl Changing {
         Ok(())
     }
 
-    fn roster(&self, recorder: &Recorder) -> Roster {
-        let initial = self.cast.initial.iter().map(|name| &**name);
-        Roster::new(initial).after(&recorder.changes())
+    fn aftermath(&self, recorder: &Recorder) -> Result<Aftermath, ConductError> {
+        let initial: Vec<String> = self.cast.initial.iter().map(ToString::to_string).collect();
+        Aftermath::of(&initial, recorder.changes())
+            .map_err(|error| ConductError::Membership(error.to_string()))
     }
 }
 
@@ -197,17 +198,14 @@ impl Run<'_> {
     }
 
     /// Nodes that are certainly members: all, if nobody changes that.
-    pub(super) fn certain_members(&self, recorder: &Recorder) -> Vec<Node> {
+    pub(super) fn certain_members(&self, recorder: &Recorder) -> Result<Vec<Node>, ConductError> {
         let Some(changing) = &self.changing else {
-            return self.setting.nodes.clone();
+            return Ok(self.setting.nodes.clone());
         };
-        let roster = changing.roster(recorder);
-        let certain = roster.certain();
-        let nodes = self.setting.nodes.iter();
-        nodes
-            .filter(|node| certain.contains(&node.name.as_str()))
-            .cloned()
-            .collect()
+        let certain = changing.aftermath(recorder)?.certain;
+        let mut nodes = self.setting.nodes.clone();
+        nodes.retain(|node| certain.contains(&node.name.to_string()));
+        Ok(nodes)
     }
 
     /// Waits until the sources may no longer differ, and reads all of them.
@@ -239,18 +237,16 @@ impl Run<'_> {
         let Some(changing) = &self.changing else {
             return Ok(());
         };
-        let roster = changing.roster(recorder);
-        // Of a node that is lost nobody learns anything.
+        let after = changing.aftermath(recorder)?;
+        // A lost node cannot be probed.
         let heartbeat = self.heartbeat.as_ref();
         let is_there = |node: &&str| !heartbeat.is_some_and(|heart| heart.is_lost(node));
-        let mut joins = match changing.membership.joins_unwiped() {
-            true => roster.joins_in_doubt(),
-            false => Vec::new(),
-        };
-        joins.retain(is_there);
-        let (mut in_doubt, mut removed) = (roster.in_doubt(), roster.removed());
-        in_doubt.retain(is_there);
-        removed.retain(is_there);
+        let [mut joins, in_doubt, removed]: [Vec<&str>; 3] =
+            [&after.joins_in_doubt, &after.in_doubt, &after.removed]
+                .map(|names| names.iter().map(String::as_str).filter(is_there).collect());
+        if !changing.membership.joins_unwiped() {
+            joins.clear();
+        }
         let probes = Probes::new(&changing.cast.canary, in_doubt, removed)
             .asking_unwiped(&joins, self.setting.sample_interval * LOOK_INTERVALS);
         self.begin_phase("probes", None)?;

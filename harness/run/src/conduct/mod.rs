@@ -21,6 +21,7 @@ use std::{
 
 use harness_core::{
     event::Event,
+    generator::BoxGenerator,
     meta::{Meta, Phase, Plan},
     seed::Seed,
 };
@@ -30,6 +31,7 @@ use harness_nemesis::{
     points::Functions,
 };
 use harness_workloads::{
+    client::Clients,
     systems::{System, SystemError},
     workload::Workload,
 };
@@ -40,12 +42,14 @@ use self::membership::Changing;
 use crate::{
     cancel::{Cancel, Level},
     clock::{self, RunClock},
+    deadlines::Deadlines,
     heartbeat::{Heartbeat, Pace},
-    interpreter::InterpreterError,
+    interpreter::{Interpreter, InterpreterError, RunSpec},
     ledger::LedgerOpenError,
     live::Live,
     recorder::{RecordError, Recorder},
     sampler::{SampleError, Sampler},
+    stats::Stats,
     store::{RunFolder, StoreError},
 };
 
@@ -213,6 +217,17 @@ pub(crate) fn told(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// One call of the interpreter.
+struct Part {
+    generator: BoxGenerator,
+    clients: Arc<dyn Clients>,
+    concurrency: usize,
+    deadlines: Deadlines,
+    recorder: Recorder,
+    /// Recovery and last reads are not cut short by the first signal: there would be nothing to judge.
+    cancel: Cancel,
+}
+
 /// A run under way.
 struct Run<'a> {
     setting: Setting,
@@ -313,11 +328,28 @@ impl<'a> Run<'a> {
         }
     }
 
+    async fn interpret(&mut self, part: Part) -> Result<(), ConductError> {
+        let stats = Arc::new(Stats::default());
+        self.live.show_stats(&stats);
+        let summary = Interpreter::run(RunSpec {
+            generator: part.generator,
+            clients: part.clients,
+            concurrency: part.concurrency,
+            deadlines: part.deadlines,
+            recorder: part.recorder,
+            cancel: part.cancel,
+            stats,
+        })
+        .await?;
+        self.meta.harness_failures.extend(summary.harness_failures);
+        Ok(())
+    }
+
     async fn course(&mut self) -> Result<HealReport, ConductError> {
         self.begin_phase("form", None)?;
         self.changing = Changing::new(&self.setting)?;
         if let Some(changing) = &self.changing {
-            changing.tell(&self.setting, &mut self.meta.workload_options);
+            changing.record_facts(&self.setting, &mut self.meta.workload_options);
         }
         match self.setting.point.clone() {
             Some(point) => self.point(point).await,

@@ -1,175 +1,91 @@
-//! Who is a member, from recorded joins and removes: a pure fold over their events.
+//! Which nodes the final phases check and probe, from the recorded joins and removes.
 //!
-//! Laws, the same as those of [`harness_core::membership::standing`], which checkers and report go by:
-//! - the last ok operation says whether a node is in or out; a `fail` changes nothing;
-//! - an `info` may take effect at any later time, until an operation that began after it is ok. So a member is **certain**
-//!   only if no remove of it has been indeterminate since its last ok operation began;
-//! - whose last operation but for refused ones was `info` is **in doubt**.
-
-use std::collections::{BTreeMap, HashMap};
+//! Who is a member is decided by [`harness_core::membership::standing`], as for checkers and report.
 
 use harness_core::{
-    event::{Event, EventType, Process},
-    membership::{ChangeKind, Purpose, change},
+    event::Event,
+    history::{self, HistoryError, Outcome},
+    membership::{
+        ChangeKind, Purpose, member_of,
+        roster::Roster,
+        standing::{Changes, Status},
+    },
 };
-use serde_json::Value;
 
+/// Names of nodes, each list sorted.
 #[derive(Clone, Debug, Default)]
-struct Entry {
-    inside: bool,
-    open: usize,
-    /// When removes were given up that may still take effect, by the number of the event.
-    removes_in_doubt: Vec<usize>,
-    last: Option<(ChangeKind, EventType)>,
-    /// How the last one that the load did and that was not refused ended.
-    last_of_load: Option<(ChangeKind, EventType)>,
+pub struct Aftermath {
+    /// Certainly members.
+    pub certain: Vec<String>,
+    /// The load's last change of them that did not fail is `info`, or a change has not ended.
+    pub in_doubt: Vec<String>,
+    /// Those in doubt after a join that ended.
+    pub joins_in_doubt: Vec<String>,
+    /// Their last change is an `ok` remove.
+    pub removed: Vec<String>,
 }
 
-/// Who is in, out and in doubt.
-#[derive(Clone, Debug, Default)]
-pub struct Roster {
-    entries: BTreeMap<String, Entry>,
-    open: HashMap<Process, Open>,
-    /// Events so far.
-    count: usize,
-}
-
-/// An operation that is under way.
-#[derive(Clone, Debug)]
-struct Open {
-    member: String,
-    kind: ChangeKind,
-    purpose: Purpose,
-    /// The number of its event.
-    began: usize,
-}
-
-impl Roster {
-    /// These are members at first, nobody else is.
-    pub fn new<'a>(initial: impl IntoIterator<Item = &'a str>) -> Self {
-        let entry = |name: &str| {
-            let entry = Entry {
-                inside: true,
-                ..Entry::default()
-            };
-            (name.to_owned(), entry)
-        };
-        Self {
-            entries: initial.into_iter().map(entry).collect(),
-            open: HashMap::new(),
-            count: 0,
-        }
-    }
-
-    /// The same after these events.
-    #[must_use]
-    pub fn after<'a>(mut self, events: impl IntoIterator<Item = &'a Event>) -> Self {
-        events.into_iter().for_each(|event| self.tell(event));
-        self
-    }
-
-    fn tell(&mut self, event: &Event) {
-        let Some((kind, purpose)) = change(&event.f) else {
-            return;
-        };
-        self.count += 1;
-        if event.event_type == EventType::Invoke {
-            let Some(member) = event.value.get("member").and_then(Value::as_str) else {
-                return;
-            };
-            self.entries.entry(member.to_owned()).or_default().open += 1;
-            let open = Open {
-                member: member.to_owned(),
-                kind,
-                purpose,
-                began: self.count,
-            };
-            self.open.insert(event.process, open);
-            return;
-        }
-        let Some(Open {
-            member,
-            kind,
-            purpose,
-            began,
-        }) = self.open.remove(&event.process)
-        else {
-            return;
-        };
-        let entry = self.entries.entry(member).or_default();
-        entry.open = entry.open.saturating_sub(1);
-        match event.event_type {
-            EventType::Ok => {
-                entry.inside = kind == ChangeKind::Join;
-                entry.removes_in_doubt.retain(|given_up| *given_up > began);
+impl Aftermath {
+    /// # Errors
+    /// If the events do not pair up to operations.
+    pub fn of(initial: &[String], events: Vec<Event>) -> Result<Self, HistoryError> {
+        let operations = history::pair(events)?.operations;
+        let mut names: Vec<&str> = operations.iter().filter_map(member_of).collect();
+        names.extend(initial.iter().map(String::as_str));
+        names.sort_unstable();
+        let roster = Roster::new([], names, &[]);
+        let changes = Changes::new(&operations, Some(initial), &roster, &[]);
+        let mut all = Self::default();
+        for id in roster.ids() {
+            let name = || roster.name(id).to_owned();
+            if changes
+                .of(id)
+                .any(|change| change.operation.completed_index.is_none())
+            {
+                all.in_doubt.push(name());
+                continue;
             }
-            EventType::Info if kind == ChangeKind::Remove => {
-                entry.removes_in_doubt.push(self.count);
+            if changes.standing(id, u64::MAX).status == Status::In {
+                all.certain.push(name());
             }
-            EventType::Info | EventType::Fail | EventType::Invoke => {}
+            // Changes of one member do not overlap, so the last invoked is the last completed.
+            if changes
+                .of(id)
+                .next_back()
+                .is_some_and(|last| last.is(ChangeKind::Remove, Outcome::Ok))
+            {
+                all.removed.push(name());
+            }
+            let last_of_load = changes.of(id).rfind(|change| {
+                change.purpose == Purpose::Load && change.operation.outcome != Outcome::Fail
+            });
+            if let Some(last) = last_of_load
+                && last.operation.outcome == Outcome::Info
+            {
+                all.in_doubt.push(name());
+                if last.kind == ChangeKind::Join {
+                    all.joins_in_doubt.push(name());
+                }
+            }
         }
-        entry.last = Some((kind, event.event_type));
-        // What was refused did nothing, so it settles nothing.
-        if purpose == Purpose::Load && event.event_type != EventType::Fail {
-            entry.last_of_load = Some((kind, event.event_type));
-        }
-    }
-
-    fn named(&self, wanted: impl Fn(&Entry) -> bool) -> Vec<&str> {
-        self.entries
-            .iter()
-            .filter(|(_, entry)| wanted(entry))
-            .map(|(name, _)| name.as_str())
-            .collect()
-    }
-
-    /// Who is certainly a member, in order of name.
-    #[must_use]
-    pub fn certain(&self) -> Vec<&str> {
-        self.named(|entry| entry.inside && entry.open == 0 && entry.removes_in_doubt.is_empty())
-    }
-
-    /// Whose last operation of the load that was not refused was `info`.
-    #[must_use]
-    pub fn in_doubt(&self) -> Vec<&str> {
-        self.named(|entry| {
-            entry.open > 0
-                || entry
-                    .last_of_load
-                    .is_some_and(|(_, end)| end == EventType::Info)
-        })
-    }
-
-    /// Those of them whose last operation of that sort was a join that ended.
-    #[must_use]
-    pub fn joins_in_doubt(&self) -> Vec<&str> {
-        self.named(|entry| {
-            entry.open == 0 && entry.last_of_load == Some((ChangeKind::Join, EventType::Info))
-        })
-    }
-
-    /// Whose last operation was a remove that was ok.
-    #[must_use]
-    pub fn removed(&self) -> Vec<&str> {
-        self.named(|entry| {
-            entry.open == 0 && entry.last == Some((ChangeKind::Remove, EventType::Ok))
-        })
+        Ok(all)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use EventType::{Fail, Info, Ok};
-    use serde_json::json;
+    use harness_core::event::{EventType, Process};
+    use serde_json::{Value, json};
 
     use super::*;
 
-    /// Operations one after the other: kind, member, how it ended; none if it never did.
-    fn roster(initial: &[&str], operations: &[(&str, &str, Option<EventType>)]) -> Roster {
+    /// Operations in sequence on a cluster of n1: kind, member, how it ended; none if it never did.
+    fn roster(operations: &[(&str, &str, Option<EventType>)]) -> Aftermath {
         let mut events = Vec::new();
         for (process, (f, member, end)) in operations.iter().enumerate() {
             let event = |event_type, value| Event {
-                index: 0,
+                index: 2 * process as u64 + u64::from(event_type != EventType::Invoke),
                 time_ns: 0,
                 process: Process::Client(process as u64),
                 node: None,
@@ -181,7 +97,7 @@ mod tests {
             events.push(event(EventType::Invoke, json!({ "member": member })));
             events.extend(end.map(|end| event(end, Value::Null)));
         }
-        Roster::new(initial.iter().copied()).after(&events)
+        Aftermath::of(&["n1".to_owned()], events).unwrap()
     }
 
     #[test]
@@ -250,10 +166,10 @@ mod tests {
             ),
             (vec![("add", "n4", Some(Ok))], vec!["n1"], none, none),
         ] {
-            let roster = roster(&["n1"], &operations);
-            assert_eq!(roster.certain(), certain, "{operations:?}");
-            assert_eq!(roster.in_doubt(), in_doubt, "{operations:?}");
-            assert_eq!(roster.removed(), removed, "{operations:?}");
+            let roster = roster(&operations);
+            assert_eq!(roster.certain, certain, "{operations:?}");
+            assert_eq!(roster.in_doubt, in_doubt, "{operations:?}");
+            assert_eq!(roster.removed, removed, "{operations:?}");
         }
     }
 
@@ -277,8 +193,8 @@ mod tests {
             (vec![("join", "n4", None)], &[]),
             (vec![("join", "n4", Some(Ok))], &[]),
         ] {
-            let roster = roster(&["n1"], &operations);
-            assert_eq!(roster.joins_in_doubt(), joins, "{operations:?}");
+            let roster = roster(&operations);
+            assert_eq!(roster.joins_in_doubt, joins, "{operations:?}");
         }
     }
 }

@@ -10,8 +10,7 @@ use clap::{
 use harness_core::suggest::nearest;
 use harness_workloads::options::variable;
 
-use super::file::CONFIG_FILE;
-use crate::args::Cli;
+use crate::{args::Cli, options::file::CONFIG_FILE};
 
 /// How all variables of the harness begin.
 const PREFIX: &str = "HARNESS_";

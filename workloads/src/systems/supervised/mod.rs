@@ -1,4 +1,4 @@
-//! The process of a system on a node, under the agent's supervisor: start, stop, kill, pause, and how it ended.
+//! The process of a system on a node, under the agent's supervisor: start, stop, kill, pause and wipe.
 //!
 //! Laws: see [`harness_lab::capability`]. Every answer is something that was seen on the node by a
 //! script of [`super::scripts`], never something that was merely asked for.
@@ -8,14 +8,15 @@ use std::{
     time::Duration,
 };
 
-use harness_core::meta::ProcessExit;
 use harness_lab::{
     Daemon, Exec, Node, TransportError,
     capability::{CapabilityError, Seen},
 };
-use serde::Deserialize;
 
-use super::{CoreDump, scripts};
+use self::exits::{ExitFile, exits_in};
+use super::scripts;
+
+mod exits;
 
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,30 +26,6 @@ const START_WATCH: Duration = Duration::from_millis(100);
 const LAST_WORDS_LINES: usize = 5;
 /// Bytes read of a file that holds a line or two.
 const SMALL_FILE_BYTES: usize = 4096;
-
-/// `exit.json`, as the agent's supervisor writes it.
-#[derive(Debug, Deserialize)]
-struct ExitFile {
-    pid: u32,
-    #[serde(default)]
-    code: Option<i32>,
-    #[serde(default)]
-    signal: Option<i32>,
-    #[serde(default)]
-    core: bool,
-    #[serde(default)]
-    wall_ns: u64,
-}
-
-impl ExitFile {
-    fn words(&self) -> String {
-        match (self.code, self.signal) {
-            (_, Some(signal)) => format!("ended by signal {signal}"),
-            (Some(code), _) => format!("exited with code {code}"),
-            _ => "ended in an unknown way".to_owned(),
-        }
-    }
-}
 
 /// What a script printed first.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,12 +52,6 @@ fn parse(text: &str) -> Option<Said> {
             _ => None,
         }
     })
-}
-
-fn exits_in(text: &str) -> Vec<ExitFile> {
-    text.lines()
-        .filter_map(|line| serde_json::from_str(line.trim()).ok())
-        .collect()
 }
 
 /// Runs a script and returns what it printed, whatever its exit code says elsewhere.
@@ -389,66 +360,6 @@ impl Supervised {
             Err(error) => format!("its log could not be read: {error}"),
         }
     }
-
-    /// How processes on a node ended so far, the oldest first.
-    pub(super) async fn read_exits(
-        &self,
-        node: &Node,
-    ) -> Result<Vec<ProcessExit>, CapabilityError> {
-        let text = script(
-            node,
-            &format!("read how {} ended", self.program),
-            format!(
-                "cat {} {} 2>/dev/null || true",
-                self.exits_file().display(),
-                self.exit_file().display()
-            ),
-            SCRIPT_TIMEOUT,
-        )
-        .await?;
-        Ok(exits_in(&text)
-            .into_iter()
-            .map(|exit| ProcessExit {
-                pid: exit.pid,
-                code: exit.code,
-                signal: exit.signal,
-                core: exit.core,
-                wall_ns: exit.wall_ns,
-                expected: false,
-            })
-            .collect())
-    }
-
-    /// Core dumps of processes that lie on the node, by path.
-    pub(super) async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, CapabilityError> {
-        // The supervisor starts the program in `/`; a relative `core_pattern` puts dumps there.
-        let found = script(
-            node,
-            "look for core dumps",
-            format!(
-                "find / {} /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f \\( -name core -o -name 'core.*' -o -name '*.core' \\) -printf '%T@ %p\\n' 2>/dev/null || true",
-                self.base
-            ),
-            SCRIPT_TIMEOUT * 2,
-        )
-        .await?;
-        Ok(found.lines().filter_map(core_dump).collect())
-    }
-}
-
-/// A line of `find`: seconds since 1970 with a fraction, and a path.
-fn core_dump(line: &str) -> Option<CoreDump> {
-    let (seconds, path) = line.split_once(' ')?;
-    let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
-    let nanoseconds: String = fraction
-        .chars()
-        .chain("000000000".chars())
-        .take(9)
-        .collect();
-    Some(CoreDump {
-        path: path.into(),
-        wall_ns: format!("{whole}{nanoseconds}").parse().ok()?,
-    })
 }
 
 /// A small file as text; none if it is not there.
@@ -484,28 +395,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_core_dump_is_a_time_and_a_path() {
-        for (line, expected) in [
-            (
-                "1795346672.0189410650 /core",
-                Some((1_795_346_672_018_941_065, "/core")),
-            ),
-            (
-                "1795346672 /a core",
-                Some((1_795_346_672_000_000_000, "/a core")),
-            ),
-            ("/core", None),
-        ] {
-            let dump = core_dump(line);
-            let expected = expected.map(|(wall_ns, path)| CoreDump {
-                path: path.into(),
-                wall_ns,
-            });
-            assert_eq!(dump, expected, "{line}");
-        }
-    }
-
-    #[test]
     fn what_scripts_print_is_understood() {
         for (text, expected) in [
             ("running 12 S\n", Some(Said::Running(12))),
@@ -521,15 +410,6 @@ mod tests {
         ] {
             assert_eq!(parse(text), expected, "{text:?}");
         }
-    }
-
-    #[test]
-    fn exits_are_read_one_a_line_and_noise_is_passed_over() {
-        let text = "gone 7\n{\"pid\":7,\"signal\":9,\"core\":false,\"wall_ns\":5}\n\n{\"pid\":8,\"code\":2}\n";
-        let exits = exits_in(text);
-        assert_eq!(exits.len(), 2);
-        assert_eq!(exits[0].words(), "ended by signal 9");
-        assert_eq!(exits[1].words(), "exited with code 2");
     }
 
     /// The scripts are run by a real shell against a real process.

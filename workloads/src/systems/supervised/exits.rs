@@ -1,0 +1,139 @@
+//! How supervised processes ended: the exit records and core dumps on a node.
+
+use harness_core::meta::ProcessExit;
+use harness_lab::{Node, capability::CapabilityError};
+use serde::Deserialize;
+
+use super::{SCRIPT_TIMEOUT, Supervised, script};
+use crate::systems::CoreDump;
+
+/// `exit.json`, as the agent's supervisor writes it.
+#[derive(Debug, Deserialize)]
+pub(super) struct ExitFile {
+    pub(super) pid: u32,
+    #[serde(default)]
+    code: Option<i32>,
+    #[serde(default)]
+    signal: Option<i32>,
+    #[serde(default)]
+    core: bool,
+    #[serde(default)]
+    wall_ns: u64,
+}
+
+impl ExitFile {
+    pub(super) fn words(&self) -> String {
+        match (self.code, self.signal) {
+            (_, Some(signal)) => format!("ended by signal {signal}"),
+            (Some(code), _) => format!("exited with code {code}"),
+            _ => "ended in an unknown way".to_owned(),
+        }
+    }
+}
+
+pub(super) fn exits_in(text: &str) -> Vec<ExitFile> {
+    text.lines()
+        .filter_map(|line| serde_json::from_str(line.trim()).ok())
+        .collect()
+}
+
+impl Supervised {
+    /// How processes on a node ended so far, the oldest first.
+    pub(in crate::systems) async fn read_exits(
+        &self,
+        node: &Node,
+    ) -> Result<Vec<ProcessExit>, CapabilityError> {
+        let text = script(
+            node,
+            &format!("read how {} ended", self.program),
+            format!(
+                "cat {} {} 2>/dev/null || true",
+                self.exits_file().display(),
+                self.exit_file().display()
+            ),
+            SCRIPT_TIMEOUT,
+        )
+        .await?;
+        Ok(exits_in(&text)
+            .into_iter()
+            .map(|exit| ProcessExit {
+                pid: exit.pid,
+                code: exit.code,
+                signal: exit.signal,
+                core: exit.core,
+                wall_ns: exit.wall_ns,
+                expected: false,
+            })
+            .collect())
+    }
+
+    /// Core dumps of processes that lie on the node, by path.
+    pub(in crate::systems) async fn core_dumps(
+        &self,
+        node: &Node,
+    ) -> Result<Vec<CoreDump>, CapabilityError> {
+        // The supervisor starts the program in `/`; a relative `core_pattern` puts dumps there.
+        let found = script(
+            node,
+            "look for core dumps",
+            format!(
+                "find / {} /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f \\( -name core -o -name 'core.*' -o -name '*.core' \\) -printf '%T@ %p\\n' 2>/dev/null || true",
+                self.base
+            ),
+            SCRIPT_TIMEOUT * 2,
+        )
+        .await?;
+        Ok(found.lines().filter_map(core_dump).collect())
+    }
+}
+
+/// A line of `find`: seconds since 1970 with a fraction, and a path.
+fn core_dump(line: &str) -> Option<CoreDump> {
+    let (seconds, path) = line.split_once(' ')?;
+    let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
+    let nanoseconds: String = fraction
+        .chars()
+        .chain("000000000".chars())
+        .take(9)
+        .collect();
+    Some(CoreDump {
+        path: path.into(),
+        wall_ns: format!("{whole}{nanoseconds}").parse().ok()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_core_dump_is_a_time_and_a_path() {
+        for (line, expected) in [
+            (
+                "1795346672.0189410650 /core",
+                Some((1_795_346_672_018_941_065, "/core")),
+            ),
+            (
+                "1795346672 /a core",
+                Some((1_795_346_672_000_000_000, "/a core")),
+            ),
+            ("/core", None),
+        ] {
+            let dump = core_dump(line);
+            let expected = expected.map(|(wall_ns, path)| CoreDump {
+                path: path.into(),
+                wall_ns,
+            });
+            assert_eq!(dump, expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn exits_are_read_one_a_line_and_noise_is_passed_over() {
+        let text = "gone 7\n{\"pid\":7,\"signal\":9,\"core\":false,\"wall_ns\":5}\n\n{\"pid\":8,\"code\":2}\n";
+        let exits = exits_in(text);
+        assert_eq!(exits.len(), 2);
+        assert_eq!(exits[0].words(), "ended by signal 9");
+        assert_eq!(exits[1].words(), "exited with code 2");
+    }
+}
