@@ -14,7 +14,7 @@ use super::{
     ReportInput,
     check::Check,
     membership::standing::Change,
-    operation::{label, place_of},
+    operation::place_of,
     tally::latency_ns,
 };
 use crate::{number, text};

@@ -2,6 +2,8 @@
 
 use harness_core::verdict::Verdict;
 
+use crate::text::full_stop;
+
 /// One sentence, with a headline before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence {

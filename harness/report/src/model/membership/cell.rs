@@ -14,6 +14,8 @@ use crate::{number, text};
 const PRINT_CHARS: usize = 8;
 /// Characters of an address that are shown.
 const ADDRESS_CHARS: usize = 60;
+/// Characters of a place's label that are shown.
+const LABEL_CHARS: usize = 24;
 /// Characters that are shown of why a place could not be read.
 pub(super) const MESSAGE_CHARS: usize = 200;
 

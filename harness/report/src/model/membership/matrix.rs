@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Outcome,
     membership::{
-        places::{Observations, Place, Said, SaidFrom, spares},
+        places::{Observations, Said, spares},
         roster::Roster as Who,
         standing::Changes,
     },
@@ -37,8 +37,6 @@ pub const ROW_LIMIT: usize = 60;
 const FOLD_FROM: usize = 36;
 /// Nodes that are named at the head of a column.
 const HEAD_LIMIT: usize = 3;
-/// Characters of a place's label that are shown.
-const LABEL_CHARS: usize = 24;
 
 /// Columns, at most.
 pub const COLUMN_LIMIT: usize = 144;
