@@ -6,7 +6,7 @@
 //! - a lab that never came up stands in nobody's way, and a way to reach nodes that was corrected counts at once;
 //! - a node is handed out only after its marker was read through its own transport.
 
-use std::{path::PathBuf, sync::Arc};
+use std::path::PathBuf;
 
 use serde::Serialize;
 use tokio::task::JoinSet;

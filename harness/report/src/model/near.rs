@@ -11,11 +11,7 @@ use harness_core::{
 };
 
 use super::{
-    ReportInput,
-    check::Check,
-    membership::standing::Change,
-    operation::place_of,
-    tally::latency_ns,
+    ReportInput, check::Check, membership::standing::Change, operation::place_of, tally::latency_ns,
 };
 use crate::{number, text};
 

@@ -209,7 +209,7 @@ fn one_fact_has_one_time() {
     runs.extend((0..6).map(|seed| of_model(selftest::killed_joiner(seed))));
     for mutation in selftest::TABLE {
         let broken = (0..200).filter_map(|seed| {
-            let mut run = selftest::run(seed, mutation.system, mutation.profile);
+            let mut run = selftest::run(seed, mutation.layout, mutation.profile);
             (mutation.breaks)(&mut run).then_some(run)
         });
         runs.extend(broken.take(2).map(of_model));
