@@ -8,7 +8,7 @@ use std::{net::SocketAddr, path::PathBuf};
 use harness_lab::Node;
 
 use super::origin::Origin;
-use crate::systems::{data_layer, scripts, supervised::Supervised};
+use crate::systems::{scripts, supervised::Supervised};
 
 /// The folder of everything that we put on a node for this system.
 pub const BASE: &str = "/srv/harness/dqlite";
@@ -89,7 +89,7 @@ pub fn clear_script() -> String {
          base={BASE}\n{layer}mount_layer || exit 1\n\
          rm -rf {BASE}/data/* {BASE}/data/.[!.]* {BASE}/origin {BASE}/stopping\nrmdir {BASE}/data 2>/dev/null || true\n",
         kill = scripts::kill(BASE),
-        layer = data_layer::MOUNT,
+        layer = scripts::MOUNT_LAYER,
     )
 }
 
