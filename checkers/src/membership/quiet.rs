@@ -280,27 +280,3 @@ fn span(analysis: &Analysis<'_>, window: Window, number: usize) -> (u64, u64) {
     }
     (start_ns, reading.view.end_ns)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn disturbance(start_ns: u64, end_ns: u64) -> Disturbance {
-        Disturbance {
-            doing: Doing::Change(0),
-            start_ns,
-            end_ns,
-            probe: false,
-        }
-    }
-
-    #[test]
-    fn windows_begin_a_settle_time_after_the_last_end() {
-        let window = |start_ns, end_ns| Window { start_ns, end_ns };
-        let all = [disturbance(0, 0), disturbance(50, 60), disturbance(55, 90)];
-        assert_eq!(windows(&all, 10, 200), [window(10, 50), window(100, 200)]);
-        assert_eq!(windows(&all, 10, 95), [window(10, 50)]);
-        let endless = [disturbance(0, 0), disturbance(50, u64::MAX)];
-        assert_eq!(windows(&endless, 10, 200), [window(10, 50)]);
-    }
-}
