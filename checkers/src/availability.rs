@@ -19,8 +19,21 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    reach,
+    descriptor::{CheckerInfo, option_names, parse_options},
+    reach, selftest,
+    verify::{self, Verifier},
     words::{self, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "availability",
+    about: "every live node serves again soon after healing",
+    aliases: Vec::new,
+    options: option_names::<Options>,
+    models: Vec::new,
+    make: |_, options| Ok(Box::new(Availability::new(parse_options(options)?))),
+    verifier: Verifier::Each(verify::nodes::availability),
+    planted: || vec![selftest::runs::availability()],
 };
 
 /// Kind of the operations that try a node.
@@ -42,7 +55,6 @@ pub struct Options {
     pub explanation: Option<String>,
 }
 
-/// The checker.
 #[derive(Clone, Debug, Default)]
 pub struct Availability {
     options: Options,
@@ -72,7 +84,7 @@ enum State {
 
 impl Checker for Availability {
     fn name(&self) -> &'static str {
-        "availability"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {

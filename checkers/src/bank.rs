@@ -21,7 +21,27 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::words::{self, Clock, end_ns};
+use crate::{
+    descriptor::{CheckerInfo, option_names, parse_options},
+    generate::{Plant, Workload},
+    selftest::{
+        family::{Bug, Family, Judge},
+        generated,
+    },
+    verify::{self, Verifier},
+    words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "bank",
+    about: "transfers keep the total of all accounts",
+    aliases: Vec::new,
+    options: option_names::<Options>,
+    models: Vec::new,
+    make: |_, options| Ok(Box::new(Bank::new(parse_options(options)?))),
+    verifier: Verifier::Each(verify::collections::bank),
+    planted: || vec![planted_bugs()],
+};
 
 /// Witnesses of one kind.
 const WITNESSES_PER_KIND: usize = 3;
@@ -42,7 +62,6 @@ pub struct Options {
     pub allow_negative: Option<bool>,
 }
 
-/// The checker.
 #[derive(Clone, Debug, Default)]
 pub struct Bank {
     options: Options,
@@ -79,7 +98,7 @@ fn account_name(account: &Value) -> String {
 
 impl Checker for Bank {
     fn name(&self) -> &'static str {
-        "bank"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
@@ -399,4 +418,15 @@ fn witness(fault: &Fault<'_>, title: &str, operations: &[Operation]) -> Witness 
     beside.drain(..from);
     beside.push(read);
     words::witness(fault.kind, title, story, &beside, &[read.index])
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![Bug::new("broken-total").found_by("bank", &["wrong-total"])];
+    Family::of_operations(
+        "bank",
+        judges,
+        bugs,
+        generated::histories(Workload::Bank, &[Plant::BrokenTotal]),
+    )
 }

@@ -16,11 +16,33 @@ use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::{
+    descriptor::CheckerInfo,
     keyed::{self, Role, Shape},
+    selftest::{
+        family::{Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
     words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "causal-reverse",
+    about: "a read that sees a write sees all writes that ended before that one began",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(CausalReverse)),
+    verifier: Verifier::PerKey {
+        has_keys: verify::keys::in_causal_reverse,
+        each: verify::classics::reverse,
+    },
+    planted: || vec![planted_bugs()],
 };
 
 /// Witnesses that are told.
@@ -28,13 +50,12 @@ const WITNESSES: usize = 3;
 /// What a write takes, roughly, in bytes.
 const WRITE_BYTES: usize = 96;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CausalReverse;
 
 impl Checker for CausalReverse {
     fn name(&self) -> &'static str {
-        "causal-reverse"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -178,5 +199,64 @@ impl CausalReverse {
             result.figures.insert(name.to_owned(), value);
         }
         words::finish(result)
+    }
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![Bug::new("reversed").found_by(CHECKER.name, &["causal-reverse"])];
+    Family::of_operations(
+        "causal-reverse",
+        judges,
+        bugs,
+        object::histories::<SimulatedWrites>(),
+    )
+}
+
+/// Bug: 0 a reader is not shown a write that had ended before a later one began.
+#[derive(Default)]
+struct SimulatedWrites {
+    written: Vec<u64>,
+    next: u64,
+}
+
+impl SimulatedObject for SimulatedWrites {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+        if rng.random() {
+            return Some(Request::reliable("read", Value::Null));
+        }
+        self.next += 1;
+        Some(Request::unreliable("write", json!(self.next)))
+    }
+
+    fn apply(
+        &mut self,
+        _rng: &mut ChaCha8Rng,
+        _process: usize,
+        request: &Request,
+        _bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        if request.f == "write" {
+            self.written.extend(request.input.as_u64());
+            return Ok(request.input.clone());
+        }
+        Ok(json!(self.written))
+    }
+
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+        match number {
+            0 | 1 => {
+                self.next += 1;
+                Some(Request::unreliable("write", json!(self.next)))
+            }
+            2 => {
+                if bug.fires(0) {
+                    let earlier = self.next - 1;
+                    self.written.retain(|value| *value != earlier);
+                }
+                Some(Request::reliable("read", Value::Null))
+            }
+            _ => None,
+        }
     }
 }

@@ -15,14 +15,24 @@ use harness_core::{
 };
 use serde_json::json;
 
-use crate::{reach, words};
+use crate::{descriptor::CheckerInfo, reach, selftest, verify::Verifier, words};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: NAME,
+    about: "the run went to its end, and every node was read",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Completeness)),
+    verifier: Verifier::None,
+    planted: || vec![selftest::runs::gaps()],
+};
 
 /// The phase before there is a history.
 const FORM: &str = "form";
 /// The phase that is as long as was asked for.
 const LOAD: &str = "load";
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Completeness;
 

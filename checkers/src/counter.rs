@@ -16,17 +16,38 @@ use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::{
+    descriptor::CheckerInfo,
     keyed::{self, Role, Shape},
+    selftest::{
+        family::{Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
     words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "counter",
+    about: "each read lies within the bounds that the adds allow",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Counter)),
+    verifier: Verifier::PerKey {
+        has_keys: verify::keys::in_counter,
+        each: verify::classics::counter,
+    },
+    planted: || vec![planted_bugs()],
 };
 
 /// Witnesses that are told.
 const WITNESSES: usize = 3;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
@@ -63,7 +84,7 @@ fn amount(operation: &Operation) -> Option<Option<i64>> {
 
 impl Checker for Counter {
     fn name(&self) -> &'static str {
-        "counter"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -249,4 +270,68 @@ fn walk(steps: Vec<(u64, Step<'_>)>, reads: usize) -> (Vec<(&Operation, i64, Bou
         }
     }
     (faults, largest)
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![
+        Bug::new("forgotten-add").found_by(CHECKER.name, &["out-of-bounds"]),
+        Bug::new("double-add").found_by(CHECKER.name, &["out-of-bounds"]),
+    ];
+    Family::of_operations(
+        "counter",
+        judges,
+        bugs,
+        object::histories::<SimulatedCounter>(),
+    )
+}
+
+/// Reads at the end.
+const LAST_READS: usize = 2;
+/// An add so large that nothing else makes up for it.
+const LARGE: i64 = 1_000;
+
+/// Bugs: 0 an add is forgotten, 1 an add counts twice.
+#[derive(Default)]
+struct SimulatedCounter {
+    sum: i64,
+}
+
+impl SimulatedObject for SimulatedCounter {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+        if rng.random() {
+            return Some(Request::reliable("read", Value::Null));
+        }
+        let small = rng.random_range(-3..=5);
+        // Large ones are always answered: a lost one would make bounds wide.
+        if rng.random_range(0..4) == 0 {
+            return Some(Request::reliable("add", json!(LARGE)));
+        }
+        Some(Request::unreliable("add", json!(small)))
+    }
+
+    fn apply(
+        &mut self,
+        _rng: &mut ChaCha8Rng,
+        _process: usize,
+        request: &Request,
+        bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        let Some(amount) = request.input.as_i64() else {
+            return Ok(json!(self.sum));
+        };
+        let large = amount == LARGE;
+        if large && bug.fires(0) {
+            return Ok(request.input.clone());
+        }
+        self.sum += amount;
+        if large && bug.fires(1) {
+            self.sum += amount;
+        }
+        Ok(request.input.clone())
+    }
+
+    fn final_request(&mut self, number: usize, _bug: &mut BugSwitch) -> Option<Request> {
+        (number < LAST_READS).then(|| Request::reliable("read", Value::Null))
+    }
 }

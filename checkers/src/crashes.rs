@@ -22,7 +22,23 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::{reach, words};
+use crate::{
+    descriptor::{CheckerInfo, option_names, parse_options},
+    reach, selftest,
+    verify::{self, Verifier},
+    words,
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "crashes",
+    about: "no process died by itself or left a core dump",
+    aliases: Vec::new,
+    options: option_names::<Options>,
+    models: Vec::new,
+    make: |_, options| Ok(Box::new(Crashes::new(parse_options(options)?))),
+    verifier: Verifier::Each(verify::nodes::crash),
+    planted: || vec![selftest::runs::crashes()],
+};
 
 /// What the checker is told besides the run.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -32,7 +48,6 @@ pub struct Options {
     pub explanation_for_sigsegv: Option<String>,
 }
 
-/// The checker.
 #[derive(Clone, Debug, Default)]
 pub struct Crashes {
     options: Options,
@@ -156,7 +171,7 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
 
 impl Checker for Crashes {
     fn name(&self) -> &'static str {
-        "crashes"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {

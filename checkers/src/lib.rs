@@ -7,28 +7,8 @@
 //! - an `invalid` comes with a witness that names operations of the history and tells the story in plain words;
 //! - the same input gives the same result, to the byte.
 //!
-//! | checker | judges |
-//! | --- | --- |
-//! | [`linear`] | registers, compare-and-set registers, key-value maps: linearizable? |
-//! | [`set_full`] | every acknowledged element is read for ever after |
-//! | [`bank`] | transfers keep the total |
-//! | [`txn`] | transactions on lists and registers: which isolation holds |
-//! | [`txn::weak`] | weak isolation of plain reads and writes |
-//! | [`counter`] | each read lies between what adds allow |
-//! | [`unique_ids`] | identifiers handed out are all different |
-//! | [`total_queue`] | what goes into a queue comes out, once |
-//! | [`lock`] | one owner at a time |
-//! | [`long_fork`] | readers see writes in one order |
-//! | [`causal_reverse`] | who sees a write sees what had ended before it |
-//! | [`stats`] | every kind of operation succeeded at least once |
-//! | [`logs`] | assertions, panics, sanitizer reports in product logs |
-//! | [`crashes`] | processes that died by themselves, core dumps |
-//! | [`completeness`] | the run went to its end, and every node was there |
-//! | [`availability`] | every live node serves again soon after healing |
-//! | [`membership`] | the places where membership is kept agree, with each other and with joins and removes |
-//! | [`faults`] | every fault that was asked for took hold and was healed |
-//!
-//! [`verify`] looks at witnesses again, independently. [`registry`] finds checkers by name and runs them; [`generate`] makes histories to try them on.
+//! Each checker has one [descriptor] in [`CHECKERS`]. [`registry`] finds them by name, [`verify`] checks their witnesses
+//! independently, [`selftest`] tries them on planted bugs, and [`generate`] makes histories.
 
 pub mod availability;
 pub mod bank;
@@ -36,6 +16,7 @@ pub mod causal_reverse;
 pub mod completeness;
 pub mod counter;
 pub mod crashes;
+pub mod descriptor;
 pub mod faults;
 pub mod generate;
 mod keyed;
@@ -56,4 +37,26 @@ pub mod unique_ids;
 pub mod verify;
 mod words;
 
-pub use registry::{RegistryError, checker, names, run_checkers};
+/// All checkers, in the order of the help and of the selftest.
+pub static CHECKERS: &[descriptor::CheckerInfo] = &[
+    linear::descriptor::LINEARIZABLE,
+    set_full::CHECKER,
+    bank::CHECKER,
+    counter::CHECKER,
+    unique_ids::CHECKER,
+    total_queue::CHECKER,
+    linear::descriptor::FIFO_QUEUE,
+    lock::CHECKER,
+    long_fork::CHECKER,
+    causal_reverse::CHECKER,
+    txn::descriptor::LIST_APPEND,
+    txn::descriptor::RW_REGISTER,
+    txn::descriptor::WEAK_ISOLATION,
+    stats::CHECKER,
+    availability::CHECKER,
+    completeness::CHECKER,
+    crashes::CHECKER,
+    logs::CHECKER,
+    faults::CHECKER,
+    membership::descriptor::CHECKER,
+];

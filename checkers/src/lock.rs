@@ -21,16 +21,35 @@ use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use crate::words::{self, Clock, end_ns};
+use crate::{
+    descriptor::CheckerInfo,
+    selftest::{
+        family::{ANY_KIND, Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
+    words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "lock",
+    about: "a lock has one owner at a time",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Lock)),
+    verifier: Verifier::Each(verify::classics::lock),
+    planted: || vec![planted_bugs()],
+};
 
 /// Witnesses that are told.
 const WITNESSES: usize = 3;
 /// What a hold takes, roughly, in bytes.
 const HOLD_BYTES: usize = 64;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lock;
 
@@ -44,7 +63,7 @@ struct Hold<'a> {
 
 impl Checker for Lock {
     fn name(&self) -> &'static str {
-        "lock"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -218,5 +237,66 @@ fn tell(
             operations,
             &[culprit.index],
         ));
+    }
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![
+        Judge::new(CHECKER.name),
+        Judge::with_model("linearizable", "owned-mutex"),
+    ];
+    let bugs = vec![
+        Bug::new("two-owners")
+            .found_by(CHECKER.name, &["two-owners"])
+            .found_by("linearizable", ANY_KIND),
+    ];
+    Family::of_operations("lock", judges, bugs, object::histories::<SimulatedLock>())
+}
+
+/// Bug: 0 the lock is given to a second process.
+#[derive(Default)]
+struct SimulatedLock {
+    owner: Option<usize>,
+    /// Whether each process believes to have it, and has not begun to release it.
+    has: Vec<bool>,
+    /// Both owners, once the bug is planted: they keep the lock for ever.
+    robbed: Option<[usize; 2]>,
+}
+
+impl SimulatedObject for SimulatedLock {
+    fn next_request(&mut self, _rng: &mut ChaCha8Rng, process: usize) -> Option<Request> {
+        if self.has.len() <= process {
+            self.has.resize(process + 1, false);
+        }
+        if self.robbed.is_some_and(|both| both.contains(&process)) {
+            return None;
+        }
+        let holds = std::mem::take(&mut self.has[process]);
+        let f = if holds { "release" } else { "acquire" };
+        Some(Request::reliable(f, Value::Null))
+    }
+
+    fn apply(
+        &mut self,
+        _rng: &mut ChaCha8Rng,
+        process: usize,
+        request: &Request,
+        bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        if request.f == "release" {
+            if self.owner == Some(process) {
+                self.owner = None;
+            }
+            return Ok(Value::Null);
+        }
+        match self.owner {
+            None => self.owner = Some(process),
+            Some(owner) if self.has[owner] && bug.fires(0) => {
+                self.robbed = Some([owner, process]);
+            }
+            Some(_) => return Err("held"),
+        }
+        self.has[process] = true;
+        Ok(Value::Null)
     }
 }

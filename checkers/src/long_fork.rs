@@ -19,9 +19,30 @@ use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Severity, Verdict},
 };
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use crate::words::{self, Clock, end_ns};
+use crate::{
+    descriptor::CheckerInfo,
+    selftest::{
+        family::{Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
+    words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "long-fork",
+    about: "no two reads see two writes in opposite orders",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(LongFork)),
+    verifier: Verifier::Each(verify::classics::fork),
+    planted: || vec![planted_bugs()],
+};
 
 /// Witnesses that are told.
 const WITNESSES: usize = 3;
@@ -30,7 +51,6 @@ const MICRO_BYTES: usize = 48;
 /// What two keys that reads of several groups share take, roughly, in bytes.
 const PAIR_BYTES: usize = 128;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LongFork;
 
@@ -226,7 +246,7 @@ fn across<'a>(
 
 impl Checker for LongFork {
     fn name(&self) -> &'static str {
-        "long-fork"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -317,5 +337,88 @@ impl Checker for LongFork {
             .figures
             .insert("fork_count".to_owned(), json!(forks.len()));
         words::finish(result)
+    }
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![Bug::new("fork").found_by(CHECKER.name, &["long-fork"])];
+    Family::of_operations(
+        "long-fork",
+        judges,
+        bugs,
+        object::histories::<SimulatedKeys>(),
+    )
+}
+
+/// Keys that are read together. Bug: 0 a reader sees a key as it was, and a younger one as it is.
+#[derive(Default)]
+struct SimulatedKeys {
+    /// Keys written, in order.
+    written: Vec<u64>,
+    next: u64,
+}
+
+/// Keys of a group.
+const GROUP: u64 = 2;
+
+impl SimulatedKeys {
+    fn read(&self, first: u64, hidden: Option<u64>) -> Value {
+        let steps: Vec<Value> = (first..first + GROUP)
+            .map(|key| {
+                let there = self.written.contains(&key) && hidden != Some(key);
+                json!(["r", key, there.then_some(1)])
+            })
+            .collect();
+        steps.into()
+    }
+}
+
+impl SimulatedObject for SimulatedKeys {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+        if rng.random_range(0..3) == 0 {
+            self.next += 1;
+            return Some(Request::unreliable(
+                "write",
+                json!([["w", self.next - 1, 1]]),
+            ));
+        }
+        let group = self.next.saturating_sub(1) / GROUP * GROUP;
+        Some(Request::reliable(
+            "read",
+            json!([["r", group, null], ["r", group + 1, null]]),
+        ))
+    }
+
+    fn apply(
+        &mut self,
+        _rng: &mut ChaCha8Rng,
+        _process: usize,
+        request: &Request,
+        _bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        if request.f == "write" {
+            self.written.extend(request.input[0][1].as_u64());
+            return Ok(request.input.clone());
+        }
+        Ok(self.read(request.input[0][1].as_u64().unwrap_or(0), None))
+    }
+
+    /// A group of its own, written and read in turn: the second reader's answer is where the bug shows.
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+        let group = self.next.div_ceil(GROUP) * GROUP + GROUP;
+        let read = json!([["r", group, null], ["r", group + 1, null]]);
+        match number {
+            0 => Some(Request::unreliable("write", json!([["w", group, 1]]))),
+            1 | 3 => Some(Request::reliable("read", read)),
+            2 => {
+                if bug.fires(0) {
+                    // From now on reads miss the first key.
+                    self.written.retain(|key| *key != group);
+                }
+                Some(Request::unreliable("write", json!([["w", group + 1, 1]])))
+            }
+            _ => None,
+        }
     }
 }

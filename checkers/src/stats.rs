@@ -13,12 +13,23 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-use crate::words;
+use crate::{descriptor::CheckerInfo, verify::Verifier, words};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "stats",
+    about: "every kind of operation succeeded at least once",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Stats)),
+    verifier: Verifier::None,
+    // It judges every family of client operations.
+    planted: Vec::new,
+};
 
 /// Error kinds that figures keep; the rest are summed up as `other`.
 const ERROR_KINDS_LIMIT: usize = 40;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
@@ -74,7 +85,7 @@ fn latencies<'a>(operations: impl Iterator<Item = &'a Operation>) -> Value {
 
 impl Checker for Stats {
     fn name(&self) -> &'static str {
-        "stats"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {

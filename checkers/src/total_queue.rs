@@ -11,18 +11,40 @@
 //! then nothing is proven lost, and nothing valid, unless it gives null and nothing is missing. After Jepsen's total-queue, which lets
 //! duplicates pass. Enqueues of `[key, v]` with dequeues `[key, null]` of `[key, v]` are many queues, each judged by itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
+    descriptor::{CheckerInfo, option_names, parse_options},
     keyed::{self, Role, Shape},
+    selftest::{
+        family::{ANY_KIND, Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
     words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "total-queue",
+    about: "what is enqueued is dequeued once, in any order",
+    aliases: Vec::new,
+    options: option_names::<Options>,
+    models: Vec::new,
+    make: |_, options| Ok(Box::new(TotalQueue::new(parse_options(options)?))),
+    verifier: Verifier::PerKey {
+        has_keys: verify::keys::in_queue,
+        each: verify::collections::queue,
+    },
+    planted: || vec![planted_bugs()],
 };
 
 /// Error kind of a dequeue that found nothing.
@@ -40,7 +62,6 @@ pub struct Options {
     pub at_least_once: bool,
 }
 
-/// The checker.
 #[derive(Clone, Debug, Default)]
 pub struct TotalQueue {
     options: Options,
@@ -154,7 +175,7 @@ fn look(operations: &[Operation]) -> Looked<'_> {
 
 impl Checker for TotalQueue {
     fn name(&self) -> &'static str {
-        "total-queue"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -352,4 +373,95 @@ fn tell(
         &operations,
         &[culprit.index],
     ));
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name), Judge::new("fifo-queue")];
+    let bugs = vec![
+        Bug::new("lost-element")
+            .found_by(CHECKER.name, &["lost"])
+            .found_by("fifo-queue", ANY_KIND),
+        Bug::new("delivered-twice")
+            .found_by(CHECKER.name, &["duplicated"])
+            .found_by("fifo-queue", ANY_KIND),
+        Bug::new("from-nowhere")
+            .found_by(CHECKER.name, &["unexpected"])
+            .found_by("fifo-queue", ANY_KIND),
+        Bug::new("overtaken").found_by("fifo-queue", ANY_KIND),
+        Bug::new("unsaid-drain")
+            .found_by(CHECKER.name, &["unreadable"])
+            .found_by("fifo-queue", &["model"]),
+    ];
+    Family::of_operations("queue", judges, bugs, object::histories::<SimulatedQueue>())
+}
+
+/// Bugs: 0 an element is forgotten, 1 one is delivered twice, 2 one comes from nowhere, 3 the youngest overtakes the rest, 4 the queue is
+/// drained, and the answer omits the elements.
+#[derive(Default)]
+struct SimulatedQueue {
+    held: VecDeque<u64>,
+    next: u64,
+    emptied: bool,
+}
+
+/// Elements that must be there for one to overtake: the enqueues of the first and the last then cannot overlap.
+const OVERTAKES_FROM: usize = 8;
+
+impl SimulatedObject for SimulatedQueue {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+        if rng.random_range(0..5) < 2 {
+            return Some(Request::reliable("dequeue", Value::Null));
+        }
+        self.next += 1;
+        Some(Request::unreliable("enqueue", json!(self.next)))
+    }
+
+    fn apply(
+        &mut self,
+        _rng: &mut ChaCha8Rng,
+        _process: usize,
+        request: &Request,
+        bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        if let Some(element) = request.input.as_u64() {
+            if !bug.fires(0) {
+                self.held.push_back(element);
+            }
+            return Ok(request.input.clone());
+        }
+        if request.f == "drain" {
+            self.held.clear();
+            self.emptied = true;
+            return Ok(json!("exhausted"));
+        }
+        if bug.fires(2) {
+            return Ok(json!(1_000_000));
+        }
+        let enough = self.held.len() >= OVERTAKES_FROM;
+        if enough && bug.fires(3) {
+            return Ok(json!(self.held.pop_back()));
+        }
+        match self.held.pop_front() {
+            Some(element) => {
+                if bug.fires(1) {
+                    self.held.push_front(element);
+                }
+                Ok(json!(element))
+            }
+            None => {
+                self.emptied = true;
+                Err(EMPTY)
+            }
+        }
+    }
+
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+        if number == 0 {
+            self.emptied = false;
+            if bug.fires(4) {
+                return Some(Request::unreliable("drain", Value::Null));
+            }
+        }
+        (!self.emptied).then(|| Request::reliable("dequeue", Value::Null))
+    }
 }

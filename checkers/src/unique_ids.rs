@@ -9,22 +9,42 @@ use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use crate::words::{self, Clock, end_ns};
+use crate::{
+    descriptor::CheckerInfo,
+    selftest::{
+        family::{Bug, Family, Judge},
+        object::{self, BugSwitch, Request, SimulatedObject},
+    },
+    verify::{self, Verifier},
+    words::{self, Clock, end_ns},
+};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "unique-ids",
+    about: "no identifier is handed out twice",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(UniqueIds)),
+    verifier: Verifier::Each(verify::classics::ids),
+    planted: || vec![planted_bugs()],
+};
 
 /// Witnesses that are told.
 const WITNESSES: usize = 3;
 /// What an identifier takes in the table, roughly, in bytes.
 const ENTRY_BYTES: usize = 64;
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UniqueIds;
 
 impl Checker for UniqueIds {
     fn name(&self) -> &'static str {
-        "unique-ids"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -123,5 +143,42 @@ impl Checker for UniqueIds {
             result.figures.insert(name.to_owned(), value);
         }
         words::finish(result)
+    }
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![Bug::new("reused-id").found_by(CHECKER.name, &["duplicated"])];
+    Family::of_operations(
+        "unique-ids",
+        judges,
+        bugs,
+        object::histories::<SimulatedIds>(),
+    )
+}
+
+/// Bug: 0 an identifier is handed out again.
+#[derive(Default)]
+struct SimulatedIds {
+    next: u64,
+}
+
+impl SimulatedObject for SimulatedIds {
+    fn next_request(&mut self, _rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+        Some(Request::reliable("generate", Value::Null))
+    }
+
+    fn apply(
+        &mut self,
+        rng: &mut ChaCha8Rng,
+        _process: usize,
+        _request: &Request,
+        bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str> {
+        if self.next > 0 && bug.fires(0) {
+            return Ok(json!(rng.random_range(0..self.next)));
+        }
+        self.next += 1;
+        Ok(json!(self.next - 1))
     }
 }

@@ -8,19 +8,19 @@ use std::time::{Duration, Instant};
 
 use common::judge;
 use harness_checkers::{
-    registry::{self, Source},
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     format::{self, Format},
     meta::Meta,
-    verdict::{CheckInput, CheckResult, Unlimited, Verdict},
+    verdict::{CheckInput, CheckResult, HistoryBytes, Unlimited, Verdict},
 };
 use serde_json::{Value, json};
 
 /// From bytes and from a history, of a file by itself; witnesses are confirmed.
 fn check(name: &str, options: &Value, text: &str) -> CheckResult {
-    let source = Source {
+    let source = HistoryBytes {
         bytes: text.as_bytes(),
         format: Format::Edn,
         threads: 0,
@@ -28,7 +28,10 @@ fn check(name: &str, options: &Value, text: &str) -> CheckResult {
         run: None,
     };
     let result = of_run(name, options, text, &Meta::default());
-    if let Some((straight, _)) = registry::check_bytes(name, options, &source, &Unlimited) {
+    if let Some((straight, _)) = registry::checker(name, options)
+        .unwrap()
+        .check_bytes(&source, &Unlimited)
+    {
         assert_eq!(straight.summary, result.summary, "{name} {text}");
         assert_eq!(json!(straight.notes), json!(result.notes), "{name} {text}");
     }

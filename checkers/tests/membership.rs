@@ -316,7 +316,8 @@ fn the_checker_called_membership_says_it_all_in_one() {
     assert_eq!(whole.witnesses.len(), 5);
     assert_eq!(whole.figures["invariants"]["no-ghost"], "valid");
     for invariant in INVARIANTS {
-        let one = harness_checkers::checker(invariant.name, &serde_json::Value::Null).unwrap();
+        let one =
+            harness_checkers::registry::checker(invariant.name, &serde_json::Value::Null).unwrap();
         let result = one.check(&input, &Unlimited);
         assert_eq!(result.checker, invariant.name);
         assert_eq!(

@@ -5,11 +5,11 @@
 mod common;
 
 use common::judge;
-use harness_checkers::registry::{self, Source};
+use harness_checkers::registry;
 use harness_core::{
     format::{self, Format},
     meta::Meta,
-    verdict::{CheckResult, Severity, Unlimited, Verdict},
+    verdict::{CheckResult, HistoryBytes, Severity, Unlimited, Verdict},
 };
 use serde_json::{Value, json};
 
@@ -74,14 +74,17 @@ fn check(name: &str, options: &Value, text: &str) -> CheckResult {
     let history = format::read(text.as_bytes(), Format::Edn).unwrap();
     let checker = registry::checker(name, options).unwrap();
     let result = judge(&*checker, &history, &Meta::default());
-    let source = Source {
+    let source = HistoryBytes {
         bytes: text.as_bytes(),
         format: Format::Edn,
         threads: 0,
         release: &|_| {},
         run: None,
     };
-    if let Some((straight, _)) = registry::check_bytes(name, options, &source, &Unlimited) {
+    if let Some((straight, _)) = registry::checker(name, options)
+        .unwrap()
+        .check_bytes(&source, &Unlimited)
+    {
         assert_eq!(straight.verdict, result.verdict, "{name} {options} {text}");
     }
     result

@@ -6,8 +6,8 @@ mod common;
 
 use common::{any_succeeded, judge};
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, Process},

@@ -10,15 +10,15 @@ use std::{fs, path::PathBuf};
 use common::judge;
 use harness_checkers::{
     generate::{self, Parameters, Plant, Workload},
-    registry::{self, Source},
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     format::{self, Format},
     meta::Meta,
     seed::Seed,
-    verdict::{CheckInput, CheckResult, Unlimited, Verdict},
+    verdict::{CheckInput, CheckResult, HistoryBytes, Unlimited, Verdict},
 };
 use rand::Rng;
 use serde_json::{Value, json};
@@ -35,14 +35,17 @@ fn from_bytes(
     options: &Value,
     threads: usize,
 ) -> Option<CheckResult> {
-    let source = Source {
+    let source = HistoryBytes {
         bytes,
         format,
         threads,
         release: &|_| {},
         run: None,
     };
-    registry::check_bytes("linearizable", options, &source, &Unlimited).map(|(result, _)| result)
+    registry::checker("linearizable", options)
+        .unwrap()
+        .check_bytes(&source, &Unlimited)
+        .map(|(result, _)| result)
 }
 
 /// Both ways; whether the bytes were taken, and the verdict.

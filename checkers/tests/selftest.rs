@@ -1,6 +1,14 @@
-//! The selftest over a few seeds: every checker finds what it must and nothing else. `harness selftest` takes a thousand.
+//! The list of checkers, and the selftest over a few seeds: every checker finds what it must and nothing else. `harness selftest` takes a thousand.
 
-use harness_checkers::selftest::{families, run, untried};
+use std::collections::BTreeSet;
+
+use harness_checkers::{
+    CHECKERS,
+    descriptor::Alias,
+    registry,
+    selftest::{families, run, untried},
+};
+use serde_json::json;
 
 #[test]
 fn every_checker_is_tried() {
@@ -34,5 +42,40 @@ fn every_bug_is_found_and_nothing_else() {
             line.family,
             line.bug
         );
+    }
+}
+
+#[test]
+fn every_name_means_one_checker_which_refuses_unknown_options() {
+    let mut seen = BTreeSet::new();
+    for info in CHECKERS {
+        for alias in (info.aliases)()
+            .into_iter()
+            .chain([Alias::Variant(info.name)])
+        {
+            assert!(seen.insert(alias.name()), "{alias:?} is taken");
+        }
+    }
+    for typed in seen {
+        let (name, _) = registry::resolve(typed);
+        assert_eq!(registry::checker(name, &json!(null)).unwrap().name(), name);
+        for options in [json!({"no such option": 1}), json!([])] {
+            assert!(registry::checker(name, &options).is_err(), "{name}");
+        }
+    }
+    assert!(registry::checker("no such checker", &json!(null)).is_err());
+}
+
+#[test]
+fn aliases_resolve_to_a_checker_and_a_model() {
+    for (typed, name, model) in [
+        ("set", "set-full", None),
+        ("mutex", "linearizable", Some("mutex")),
+        ("counter", "counter", None),
+        ("append", "append", None),
+        ("list-append", "list-append", None),
+        ("no-ghost", "no-ghost", None),
+    ] {
+        assert_eq!(registry::resolve(typed), (name, model));
     }
 }

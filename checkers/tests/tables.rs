@@ -7,7 +7,7 @@ mod common;
 use std::sync::Arc;
 
 use common::judge;
-use harness_checkers::{checker, generate, names, run_checkers};
+use harness_checkers::{generate, registry::checker};
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     fault::FaultRecord,
@@ -819,35 +819,6 @@ fn faults() {
         let result = named("faults").check(&input, &Unlimited);
         assert_eq!(result.verdict, verdict, "{nemesis:?} {}", result.summary);
     }
-}
-
-#[test]
-fn registry_isolates_panics_and_refuses_what_it_does_not_know() {
-    struct Panics;
-    impl Checker for Panics {
-        fn name(&self) -> &'static str {
-            "panics"
-        }
-        fn check(&self, _input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
-            panic!("oh no")
-        }
-    }
-    let (history, meta) = (History::default(), Meta::default());
-    let input = CheckInput::of_history(&history, &meta);
-    let checkers: Vec<Box<dyn Checker>> = vec![Box::new(Panics), named("stats")];
-    let results = run_checkers(&checkers, &input, &|_| Box::new(Unlimited), |_| {});
-    assert_eq!(results.len(), 2);
-    assert_eq!(results[0].verdict, Verdict::Unknown);
-    assert!(results[0].summary.contains("oh no"));
-    for name in names() {
-        assert_eq!(named(name).name(), name);
-        assert!(
-            checker(name, &json!({"no such option": 1})).is_err()
-                || matches!(name, "bank" | "availability"),
-            "{name}"
-        );
-    }
-    assert!(checker("no such checker", &Value::Null).is_err());
 }
 
 #[test]

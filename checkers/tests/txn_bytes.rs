@@ -10,14 +10,14 @@ use std::{fs, path::PathBuf};
 use common::judge;
 use harness_checkers::{
     generate::{self, Parameters, Plant, Workload},
-    registry::{self, Source},
+    registry,
 };
 use harness_core::{
     event::{Event, EventType, Process},
     format::{self, Format},
     meta::Meta,
     seed::Seed,
-    verdict::{Unlimited, Verdict},
+    verdict::{HistoryBytes, Unlimited, Verdict},
 };
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -86,14 +86,16 @@ fn a_malformed_step_is_told_with_line_and_column() {
         (&*longer, Format::JepsenJson, "line 2, column 1"),
         (&*ours, Format::Ours, "line 3, column 77"),
     ] {
-        let source = Source {
+        let source = HistoryBytes {
             bytes: text.as_bytes(),
             format,
             threads: 0,
             release: &|_| {},
             run: None,
         };
-        let straight = registry::check_bytes("list-append", &json!(null), &source, &Unlimited);
+        let straight = registry::checker("list-append", &json!(null))
+            .unwrap()
+            .check_bytes(&source, &Unlimited);
         let (result, _) = straight.unwrap();
         assert_eq!(result.verdict, Verdict::Unknown);
         let told = format!("{place}: [\"push\"");
@@ -112,14 +114,16 @@ fn same(bytes: &[u8], format: Format, models: &[&str]) -> bool {
         let options = json!({"model": model});
         for name in ["list-append", "rw-register"] {
             let by = |threads| {
-                let source = Source {
+                let source = HistoryBytes {
                     bytes,
                     format,
                     threads,
                     release: &|_| {},
                     run: None,
                 };
-                registry::check_bytes(name, &options, &source, &Unlimited)
+                registry::checker(name, &options)
+                    .unwrap()
+                    .check_bytes(&source, &Unlimited)
                     .map(|(result, remarks)| (json!(result), remarks))
             };
             let straight = by(0);

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::judge;
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, Process},

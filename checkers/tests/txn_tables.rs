@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use common::judge;
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, Process},

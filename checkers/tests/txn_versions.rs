@@ -14,8 +14,8 @@ use std::{
 
 use common::judge;
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, Process},

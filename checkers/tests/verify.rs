@@ -9,8 +9,8 @@ use std::{fs, path::PathBuf};
 use common::judge;
 use harness_checkers::{
     generate::{self, Parameters, Plant, Workload},
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     format::{self, Format},

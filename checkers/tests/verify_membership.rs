@@ -3,8 +3,9 @@
 
 use harness_checkers::{
     membership::Membership,
+    registry::verify,
     selftest::membership::{Mutation, Run, TABLE, run},
-    verify::{Finding, verify},
+    verify::Finding,
 };
 use harness_core::verdict::{CheckInput, CheckResult, Checker, Unlimited, Verdict};
 use serde_json::Value;

@@ -7,8 +7,8 @@ mod common;
 
 use common::judge;
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     event::{Event, EventType, Process},

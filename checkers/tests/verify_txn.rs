@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use common::judge;
 use harness_checkers::{
-    registry,
-    verify::{Finding, verify},
+    registry::{self, verify},
+    verify::Finding,
 };
 use harness_core::{
     format::{self, Format},

@@ -11,14 +11,14 @@ use std::{collections::HashSet, fs, path::PathBuf};
 use common::judge;
 use harness_checkers::{
     generate::{self, Parameters, Workload},
-    registry::{self, Source},
+    registry,
     txn::weak::{Options, WeakIsolation, models},
 };
 use harness_core::{
     format::{self, Format},
     history::{History, Outcome},
     meta::Meta,
-    verdict::{CheckResult, Unlimited, Verdict},
+    verdict::{CheckResult, HistoryBytes, Unlimited, Verdict},
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -39,7 +39,7 @@ fn checker(model: &str) -> WeakIsolation {
 /// Both from the bytes and from the history, which must say the same.
 fn check(bytes: &[u8], format: Format, model: &str) -> CheckResult {
     let checker = checker(model);
-    let source = Source {
+    let source = HistoryBytes {
         bytes,
         format,
         threads: 0,
@@ -47,8 +47,10 @@ fn check(bytes: &[u8], format: Format, model: &str) -> CheckResult {
         run: None,
     };
     let options = json!({"model": model});
-    let (result, remarks) =
-        registry::check_bytes("weak-isolation", &options, &source, &Unlimited).unwrap();
+    let (result, remarks) = registry::checker("weak-isolation", &options)
+        .unwrap()
+        .check_bytes(&source, &Unlimited)
+        .unwrap();
     let history = format::read(bytes, format).unwrap();
     assert_eq!(remarks, history.remarks);
     assert_eq!(
@@ -311,7 +313,7 @@ fn what_is_no_history_is_left_to_the_general_reader() {
         ("", Format::Awdit),
         ("w 0", Format::Awdit),
     ] {
-        let source = Source {
+        let source = HistoryBytes {
             bytes: text.as_bytes(),
             format,
             threads: 0,
@@ -319,7 +321,9 @@ fn what_is_no_history_is_left_to_the_general_reader() {
             run: None,
         };
         assert!(format::read(text.as_bytes(), format).is_err(), "{text:?}");
-        let straight = registry::check_bytes("weak-isolation", &json!({}), &source, &Unlimited);
+        let straight = registry::checker("weak-isolation", &json!({}))
+            .unwrap()
+            .check_bytes(&source, &Unlimited);
         assert!(straight.is_none(), "{text:?}");
     }
 }
@@ -385,7 +389,7 @@ fn threads_come_to_the_same() {
     ] {
         for model in models() {
             let by = |threads| {
-                let source = Source {
+                let source = HistoryBytes {
                     bytes: text,
                     format: Format::Plume,
                     threads,
@@ -393,7 +397,9 @@ fn threads_come_to_the_same() {
                     run: None,
                 };
                 let options = json!({"model": model});
-                registry::check_bytes("weak-isolation", &options, &source, &Unlimited)
+                registry::checker("weak-isolation", &options)
+                    .unwrap()
+                    .check_bytes(&source, &Unlimited)
                     .unwrap()
                     .0
             };

@@ -13,6 +13,7 @@
 mod aspects;
 mod blocks;
 mod configs;
+pub(crate) mod descriptor;
 mod explain;
 mod fit;
 mod objects;
@@ -34,7 +35,7 @@ use std::borrow::Cow;
 use harness_core::{
     format::MISMATCH,
     history::Operation,
-    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
+    verdict::{Budget, CheckInput, CheckResult, Checker, HistoryBytes, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -226,6 +227,14 @@ struct KeyResult {
 impl Checker for Linearizable {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn check_bytes(
+        &self,
+        source: &HistoryBytes<'_>,
+        budget: &dyn Budget,
+    ) -> Option<(CheckResult, Vec<String>)> {
+        self.check_rows(source, budget)
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {

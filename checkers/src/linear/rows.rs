@@ -14,15 +14,12 @@ use harness_core::{
     format,
     history::{Operation, Outcome},
     meta::Meta,
-    verdict::{Budget, CheckInput, CheckResult, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, HistoryBytes, Verdict},
 };
 use serde_json::Value;
 
 use super::{Figures, Keyed, Linearizable, Tally, problem};
-use crate::{
-    registry::{Source, Straight},
-    words,
-};
+use crate::words;
 
 /// Kinds of operations that read.
 pub(super) const READS: [&str; 3] = ["read", "r", "get"];
@@ -210,11 +207,11 @@ enum Fate {
     Broken(Atom, Atom),
 }
 
-impl Straight for Linearizable {
+impl Linearizable {
     /// Judges a history in bytes, if its values are simple and most of its keys are registers with unique writes.
-    fn check_bytes(
+    pub(super) fn check_rows(
         &self,
-        source: &Source<'_>,
+        source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
         let options = &self.options;

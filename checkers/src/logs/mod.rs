@@ -5,6 +5,7 @@
 //! are escaped and cut. Without a log nothing can be said: unknown, as where the log of one node was not read.
 
 pub mod patterns;
+mod planted;
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -15,8 +16,24 @@ use harness_core::{
 use regex::bytes::RegexSet;
 use serde_json::json;
 
-use crate::{reach, words};
+use crate::{
+    descriptor::CheckerInfo,
+    reach,
+    verify::{self, Verifier},
+    words,
+};
 use patterns::{PATTERNS, Pattern};
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "logs",
+    about: "no log holds a failed assertion, a panic or a sanitizer report",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Logs)),
+    verifier: Verifier::Each(verify::nodes::log),
+    planted: || vec![planted::family()],
+};
 
 /// Lines between two questions to the budget.
 const SPEND_EVERY_LINES: u64 = 100_000;
@@ -31,7 +48,6 @@ static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
     RegexSet::new(PATTERNS.iter().map(|pattern| pattern.regex)).map_err(|error| error.to_string())
 });
 
-/// The checker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Logs;
 
@@ -50,7 +66,7 @@ struct First {
 
 impl Checker for Logs {
     fn name(&self) -> &'static str {
-        "logs"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {

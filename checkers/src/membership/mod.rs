@@ -24,6 +24,7 @@
 mod agreement;
 mod analysis;
 mod convergence;
+pub(crate) mod descriptor;
 mod disturbance;
 mod identity;
 mod judgement;

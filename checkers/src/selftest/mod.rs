@@ -9,153 +9,18 @@
 //!
 //! Checkers that nobody tries here are named by [`untried`].
 
-mod families;
+pub(crate) mod family;
+pub(crate) mod generated;
 pub mod membership;
-mod planted;
-mod records;
-mod runs;
-mod toys;
-mod world;
+pub(crate) mod object;
+pub(crate) mod runs;
+pub(crate) mod txn;
 
-use harness_core::{
-    fault::FaultRecord,
-    history::History,
-    meta::Meta,
-    verdict::{CheckInput, CheckResult, LogText, Severity, Unlimited, Verdict},
-    view::View,
-};
+use harness_core::verdict::{CheckResult, Severity, Unlimited, Verdict};
 use serde::Serialize;
-use serde_json::{Value, json};
 
-use crate::{
-    membership::INVARIANTS,
-    parallel, registry,
-    verify::{Finding, verify},
-    words,
-};
-
-pub use families::families;
-
-/// Makes a history of a seed, with one bug or none. None if the bug had no chance to strike.
-type Make = Box<dyn Fn(u64, Option<usize>) -> Option<Made> + Send + Sync>;
-
-/// Histories of one kind, and who judges them.
-pub struct Family {
-    /// Its name.
-    pub name: &'static str,
-    /// Who judges them.
-    pub judges: Vec<Judge>,
-    /// What can be switched on.
-    pub bugs: Vec<Bug>,
-    make: Make,
-    /// What all judges say of one, in their order: [`each`] by itself, unless they share work.
-    results: fn(&[Judge], &Made) -> Results,
-}
-
-/// A checker with options.
-pub struct Judge {
-    /// What it is called here: the checker's name, and the model's if several are asked for.
-    pub name: String,
-    /// The checker.
-    pub checker: &'static str,
-    /// Its options.
-    pub options: Value,
-}
-
-impl Judge {
-    fn new(checker: &'static str, options: Value) -> Self {
-        Self {
-            name: checker.to_owned(),
-            checker,
-            options,
-        }
-    }
-
-    /// Checkers without options, and `stats`, which is silent about whatever the others find.
-    fn all(checkers: &[&'static str]) -> Vec<Self> {
-        let named = checkers.iter().chain(&["stats"]);
-        named.map(|name| Self::new(name, Value::Null)).collect()
-    }
-
-    /// For one of several models.
-    fn of_model(checker: &'static str, model: &str) -> Self {
-        Self {
-            name: format!("{checker} {model}"),
-            ..Self::new(checker, json!({ "model": model }))
-        }
-    }
-}
-
-/// Something that a simulated system does wrong, once.
-pub struct Bug {
-    /// Its name.
-    pub name: &'static str,
-    /// Judges who must find it, and the kinds of witnesses that are right; none: any.
-    pub found_by: Vec<(String, &'static [&'static str])>,
-}
-
-/// What a node logged.
-struct Log {
-    node: String,
-    path: String,
-    bytes: Vec<u8>,
-}
-
-impl Log {
-    fn text(&self) -> LogText<'_> {
-        LogText {
-            node: &self.node,
-            path: &self.path,
-            bytes: &self.bytes,
-        }
-    }
-}
-
-/// A run, and what checkers need to know of it.
-struct Made {
-    history: History,
-    views: Vec<View>,
-    faults: Vec<FaultRecord>,
-    logs: Vec<Log>,
-    meta: Meta,
-}
-
-impl Made {
-    /// A history by itself.
-    fn of_history(history: History, meta: Meta) -> Self {
-        Self {
-            history,
-            views: Vec::new(),
-            faults: Vec::new(),
-            logs: Vec::new(),
-            meta,
-        }
-    }
-
-    /// Asks something of it.
-    fn asked<T>(&self, ask: impl FnOnce(&CheckInput<'_>) -> T) -> T {
-        let logs: Vec<LogText<'_>> = self.logs.iter().map(Log::text).collect();
-        ask(&CheckInput {
-            views: &self.views,
-            faults: &self.faults,
-            logs: &logs,
-            ..CheckInput::of_history(&self.history, &self.meta)
-        })
-    }
-}
-
-/// What judges say, in their order; or why one could not say anything.
-type Results = Vec<Result<CheckResult, String>>;
-
-/// Each judge by itself.
-fn each(judges: &[Judge], made: &Made) -> Results {
-    let judge = |judge: &Judge| {
-        let known = registry::checker(judge.checker, &judge.options);
-        let known = known.map_err(|error| error.to_string())?;
-        Ok(made.asked(|input| known.check(input, &Unlimited)))
-    };
-    judges.iter().map(judge).collect()
-}
+use crate::{CHECKERS, parallel, registry, verify::Finding, words};
+use family::{Family, Judge, SimulatedRun};
 
 /// What one checker said of one bug, over all seeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -209,19 +74,23 @@ const REASONS: [&str; 9] = [
     "restarted",
     "cut-off",
 ];
-/// The name of a checker that is another one by another name.
-const SAME: (&str, &str) = ("list-append", "append");
 
-/// Checkers of the registry that no family has for a judge.
+/// The families of all checkers.
+#[must_use]
+pub fn families() -> Vec<Family> {
+    CHECKERS.iter().flat_map(|info| (info.planted)()).collect()
+}
+
+/// Checkers that judge no family.
 #[must_use]
 pub fn untried() -> Vec<&'static str> {
     let families = families();
     let judges = || families.iter().flat_map(|family| &family.judges);
-    let tried = |name: &str| judges().any(|judge| judge.checker == name);
-    let all_in_one = |name: &str| name == crate::membership::NAME && tried(INVARIANTS[0].name);
-    let mut names = registry::names();
-    names.retain(|name| !(tried(name) || *name == SAME.0 && tried(SAME.1) || all_in_one(name)));
-    names
+    let tried = |name| judges().any(|judge| judge.checker == name);
+    let untried = CHECKERS
+        .iter()
+        .filter(|info| !info.result_names().any(tried));
+    untried.map(|info| info.name).collect()
 }
 
 /// Makes and judges everything: so many clean histories of each family, so many with each bug. `after` is told each line, in order.
@@ -258,7 +127,7 @@ fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
         .filter_map(|seed| Some((seed, (family.make)(seed, bug)?)))
         .take(usize::try_from(seeds).unwrap_or(usize::MAX));
     for (seed, made) in made {
-        let results = (family.results)(&family.judges, &made);
+        let results = results(family, &made);
         for ((cell, judge), result) in cells.iter_mut().zip(&family.judges).zip(results) {
             cell.of += 1;
             let expected = expected(family, bug, &judge.name);
@@ -281,6 +150,25 @@ fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
     }
 }
 
+/// The result of each judge of the family, in order.
+fn results(family: &Family, run: &SimulatedRun) -> Vec<Result<CheckResult, String>> {
+    run.with_input(|input| {
+        let mut shared = family
+            .judge_all
+            .map(|all| all(input, &Unlimited))
+            .unwrap_or_default();
+        let result = |judge: &Judge| {
+            if let Some(at) = shared.iter().position(|one| one.checker == judge.checker) {
+                return Ok(shared.swap_remove(at));
+            }
+            let checker = registry::checker(judge.checker, &judge.options)
+                .map_err(|error| error.to_string())?;
+            Ok(checker.check(input, &Unlimited))
+        };
+        family.judges.iter().map(result).collect()
+    })
+}
+
 /// The kinds that this checker must find, if it must find anything.
 fn expected(family: &Family, bug: Option<usize>, checker: &str) -> Option<&'static [&'static str]> {
     let found_by = &family.bugs.get(bug?)?.found_by;
@@ -293,7 +181,7 @@ fn expected(family: &Family, bug: Option<usize>, checker: &str) -> Option<&'stat
 /// Whether the verifier tried all witnesses, if the judge says what it must.
 fn judged(
     judge: &Judge,
-    made: &Made,
+    made: &SimulatedRun,
     result: &CheckResult,
     expected: Option<&[&str]>,
 ) -> Result<bool, String> {
@@ -327,7 +215,7 @@ fn judged(
         is_for_this_reason(result, kinds)?;
     }
     let mut tried = true;
-    for finding in made.asked(|input| verify(&judge.options, input, result)) {
+    for finding in made.with_input(|input| registry::verify(&judge.options, input, result)) {
         match finding {
             Finding::Confirmed => {}
             Finding::NotTried(_) => tried = false,

@@ -10,8 +10,7 @@ use rand::{Rng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::{Family, Judge, Log, Made, each, families::bugs, records::healthy_log};
-use crate::availability::F;
+use super::family::{Bug, Family, Judge, SimulatedRun};
 
 /// Nodes of a run.
 const NODES: usize = 5;
@@ -70,7 +69,7 @@ fn attempts(rng: &mut ChaCha8Rng, broken: Option<(usize, Serves)>) -> Option<(Hi
             process: Process::Client(node as u64),
             node: Some(name(node).into()),
             event_type,
-            f: F.into(),
+            f: "availability".into(),
             value: Value::Null,
             error: (event_type == EventType::Fail).then(|| OpError {
                 kind: "refused".to_owned(),
@@ -91,15 +90,15 @@ fn attempts(rng: &mut ChaCha8Rng, broken: Option<(usize, Serves)>) -> Option<(Hi
 }
 
 /// Attempts at each node until it serves. Bugs: 0 a node never does, 1 one does too late.
-pub(super) fn availability() -> Family {
+pub(crate) fn availability() -> Family {
     Family {
-        results: each,
         name: "availability",
-        judges: vec![Judge::new("availability", Value::Null)],
-        bugs: bugs(&[
-            ("never-back", &[("availability", &["not-recovered"])]),
-            ("back-late", &[("availability", &["not-recovered"])]),
-        ]),
+        judge_all: None,
+        judges: vec![Judge::new("availability")],
+        bugs: vec![
+            Bug::new("never-back").found_by("availability", &["not-recovered"]),
+            Bug::new("back-late").found_by("availability", &["not-recovered"]),
+        ],
         make: Box::new(|seed, bug| {
             let mut rng = Seed(seed).stream("selftest availability").draw(0);
             let broken = bug.map(|bug| {
@@ -107,7 +106,7 @@ pub(super) fn availability() -> Family {
                 (rng.random_range(0..NODES), serves)
             });
             let (history, meta) = attempts(&mut rng, broken)?;
-            Some(Made::of_history(history, meta))
+            Some(SimulatedRun::of_history(history, meta))
         }),
     }
 }
@@ -119,47 +118,31 @@ const LOST: &str = "simulated: it does not answer any more";
 
 /// Runs of which something is missing, though what there is looks well. Bugs: 0 a node died for good, 1 one was not read when the run was
 /// over, 2 somebody started one anew, 3 the harness was killed during the load.
-pub(super) fn gaps() -> Family {
+pub(crate) fn gaps() -> Family {
     Family {
-        results: each,
         name: "completeness",
+        judge_all: None,
         judges: ["completeness", "availability", "crashes", "logs"]
-            .map(|checker| Judge::new(checker, Value::Null))
+            .map(Judge::new)
             .into(),
-        bugs: bugs(&[
-            (
-                "dead-node",
-                &[
-                    ("completeness", &["no-answer"]),
-                    ("availability", &["no-answer"]),
-                    ("crashes", &["not-read"]),
-                    ("logs", &["not-read"]),
-                ],
-            ),
-            (
-                "unread-node",
-                &[
-                    ("completeness", &["not-read"]),
-                    ("crashes", &["not-read"]),
-                    ("logs", &["not-read"]),
-                ],
-            ),
-            (
-                "restarted-node",
-                &[
-                    ("completeness", &["restarted"]),
-                    ("availability", &["no-answer"]),
-                ],
-            ),
-            (
-                "killed-midway",
-                &[
-                    ("completeness", &["cut-off"]),
-                    ("crashes", &["not-read"]),
-                    ("logs", &["not-read"]),
-                ],
-            ),
-        ]),
+        bugs: vec![
+            Bug::new("dead-node")
+                .found_by("completeness", &["no-answer"])
+                .found_by("availability", &["no-answer"])
+                .found_by("crashes", &["not-read"])
+                .found_by("logs", &["not-read"]),
+            Bug::new("unread-node")
+                .found_by("completeness", &["not-read"])
+                .found_by("crashes", &["not-read"])
+                .found_by("logs", &["not-read"]),
+            Bug::new("restarted-node")
+                .found_by("completeness", &["restarted"])
+                .found_by("availability", &["no-answer"]),
+            Bug::new("killed-midway")
+                .found_by("completeness", &["cut-off"])
+                .found_by("crashes", &["not-read"])
+                .found_by("logs", &["not-read"]),
+        ],
         make: Box::new(|seed, bug| {
             let mut rng = Seed(seed).stream("selftest completeness").draw(0);
             let at = rng.random_range(0..NODES);
@@ -189,7 +172,8 @@ pub(super) fn gaps() -> Family {
                     ..NodeMeta::default()
                 })
                 .collect();
-            let mut logs: Vec<Log> = (0..NODES).map(|node| healthy_log(&name(node))).collect();
+            let harmless_log = |node| (name(node), "Error: database is locked".to_owned());
+            let mut logs: Vec<_> = (0..NODES).map(harmless_log).collect();
             let from_ns = rng.random_range(1..HEALED_MS) * MS;
             let node = &mut meta.nodes[at];
             match bug {
@@ -220,9 +204,9 @@ pub(super) fn gaps() -> Family {
                 }
                 None => {}
             }
-            Some(Made {
+            Some(SimulatedRun {
                 logs,
-                ..Made::of_history(history, meta)
+                ..SimulatedRun::of_history(history, meta)
             })
         }),
     }
@@ -254,18 +238,18 @@ fn exit(rng: &mut ChaCha8Rng, signal: Option<i32>, code: Option<i32>) -> Process
 }
 
 /// Processes that are stopped by faults. Bugs: 0 one ends itself, 1 one exits, 2 somebody kills one, 3 a stopped one leaves a core dump, 4 one lies about.
-pub(super) fn crashes() -> Family {
+pub(crate) fn crashes() -> Family {
     Family {
-        results: each,
         name: "crashes",
-        judges: vec![Judge::new("crashes", Value::Null)],
-        bugs: bugs(&[
-            ("own-signal", &[("crashes", &["crash"])]),
-            ("exit-code", &[("crashes", &["exit"])]),
-            ("unasked-kill", &[("crashes", &["killed"])]),
-            ("core-on-stop", &[("crashes", &["crash"])]),
-            ("core-dump", &[("crashes", &["core-dump"])]),
-        ]),
+        judge_all: None,
+        judges: vec![Judge::new("crashes")],
+        bugs: vec![
+            Bug::new("own-signal").found_by("crashes", &["crash"]),
+            Bug::new("exit-code").found_by("crashes", &["exit"]),
+            Bug::new("unasked-kill").found_by("crashes", &["killed"]),
+            Bug::new("core-on-stop").found_by("crashes", &["crash"]),
+            Bug::new("core-dump").found_by("crashes", &["core-dump"]),
+        ],
         make: Box::new(|seed, bug| {
             let mut rng = Seed(seed).stream("selftest crashes").draw(0);
             let mut nodes: Vec<NodeMeta> = (0..NODES)
@@ -307,7 +291,7 @@ pub(super) fn crashes() -> Family {
                 Some(_) => broken.core_dumps.push("/var/crash/core.dqlite".to_owned()),
                 None => {}
             }
-            Some(Made::of_history(
+            Some(SimulatedRun::of_history(
                 pair(Vec::new()).ok()?,
                 Meta {
                     nodes,

@@ -33,11 +33,32 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
+    descriptor::{Alias, CheckerInfo, option_names, parse_options},
+    generate::{Plant, Workload},
     keyed::{self, Role, Shape},
+    selftest::{
+        family::{Bug, Family, Judge},
+        generated,
+    },
     txn::atoms::{Atom, Atoms, QuickMap},
+    verify::{self, Verifier},
     words,
 };
 use story::witness;
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "set-full",
+    about: "every acknowledged element stays in the set",
+    aliases: || vec![Alias::Synonym("set")],
+    options: option_names::<Options>,
+    models: Vec::new,
+    make: |_, options| Ok(Box::new(SetFull::new(parse_options(options)?))),
+    verifier: Verifier::PerKey {
+        has_keys: verify::keys::in_set,
+        each: verify::collections::set,
+    },
+    planted: || vec![planted_bugs()],
+};
 
 /// Elements that a note lists.
 const LISTED: usize = 10;
@@ -68,7 +89,6 @@ impl Default for Options {
     }
 }
 
-/// The checker.
 #[derive(Clone, Debug, Default)]
 pub struct SetFull {
     options: Options,
@@ -127,7 +147,7 @@ struct Looked<'a> {
 
 impl Checker for SetFull {
     fn name(&self) -> &'static str {
-        "set-full"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -564,4 +584,21 @@ fn stale_latencies_ms(looked: &Looked<'_>, stale: &[usize]) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "shown with few digits")]
     let ms = longest as f64 / 1e6;
     ms
+}
+
+fn planted_bugs() -> Family {
+    let judges = vec![Judge::new(CHECKER.name)];
+    let bugs = vec![
+        Bug::new("lost-element").found_by("set-full", &["lost"]),
+        Bug::new("duplicate-element").found_by("set-full", &["duplicated"]),
+    ];
+    Family::of_operations(
+        "set",
+        judges,
+        bugs,
+        generated::histories(
+            Workload::Set,
+            &[Plant::LostElement, Plant::DuplicateElement],
+        ),
+    )
 }

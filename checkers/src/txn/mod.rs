@@ -32,6 +32,7 @@ mod builder;
 mod commits;
 mod conclude;
 mod cycles;
+pub(crate) mod descriptor;
 mod explain;
 mod findings;
 mod graph;
@@ -59,16 +60,12 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Outcome,
     meta::Meta,
-    verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Verdict},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{
-    parallel,
-    registry::{Source, Straight},
-    words,
-};
+use crate::{parallel, words};
 use anomaly::{Anomaly, Order};
 use builder::{Cost, find_writes};
 use cycles::{Cycles, Found};
@@ -114,30 +111,6 @@ pub struct Transactional {
     model: Model,
     explanation_for_realtime: Option<String>,
     initial: Option<Value>,
-}
-
-impl Transactional {
-    /// For transactions of `append` and `r` on lists. None if there is no such model.
-    #[must_use]
-    pub fn lists(name: &'static str, options: Options) -> Option<Self> {
-        Self::new(name, Shape::Lists, options)
-    }
-
-    /// For transactions of `w` and `r` on registers. None if there is no such model.
-    #[must_use]
-    pub fn registers(name: &'static str, options: Options) -> Option<Self> {
-        Self::new(name, Shape::Registers, options)
-    }
-
-    fn new(name: &'static str, shape: Shape, options: Options) -> Option<Self> {
-        Some(Self {
-            name,
-            shape,
-            model: Model::named(options.model.as_deref().unwrap_or(DEFAULT_MODEL))?,
-            explanation_for_realtime: options.explanation_for_realtime,
-            initial: options.initial,
-        })
-    }
 }
 
 impl Shape {
@@ -197,12 +170,10 @@ impl Checker for Transactional {
         let txns = take::history(input.history, self.shape);
         self.judge(txns, is_run(input.meta), 0, budget)
     }
-}
 
-impl Straight for Transactional {
     fn check_bytes(
         &self,
-        source: &Source<'_>,
+        source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
         let is_run = source.run.is_some_and(|(meta, _)| is_run(meta));

@@ -13,7 +13,7 @@ use harness_core::{
         sessions, spend_for_events,
     },
     history::{History, HistoryError, Outcome},
-    verdict::{Budget, Exhausted},
+    verdict::{Budget, Exhausted, HistoryBytes},
 };
 use serde_json::Value;
 
@@ -22,7 +22,6 @@ use super::{
     builder::{Begun, Builder, Cost},
     input::{NONE, Shape, Transactions},
 };
-use crate::registry::Source;
 
 /// Transactions that are none of which line and column are told: each takes a look at all lines before.
 const LOCATED: usize = 8;
@@ -64,7 +63,7 @@ pub(super) type Taken = Result<(Transactions, Vec<String>), Exhausted>;
 
 /// Takes the transactions of a file, if the budget allows to judge them at that cost. None: the general reader says what is wrong with it.
 pub(super) fn source(
-    source: &Source<'_>,
+    source: &HistoryBytes<'_>,
     shape: Shape,
     cost: Cost,
     budget: &dyn Budget,
@@ -79,12 +78,12 @@ pub(super) fn source(
 }
 
 fn bytes(
-    source: &Source<'_>,
+    source: &HistoryBytes<'_>,
     shape: Shape,
     (cost, budget): (Cost, &dyn Budget),
     consumed: &mut dyn FnMut(usize),
 ) -> Result<(Transactions, Vec<String>), FormatError> {
-    let Source { bytes, format, .. } = *source;
+    let HistoryBytes { bytes, format, .. } = *source;
     if let Format::Awdit | Format::Plume = format {
         return by_sessions(source, shape, consumed);
     }
@@ -115,11 +114,11 @@ fn bytes(
 
 /// Takes transactions on registers that stand by sessions. For lists there are none in it.
 fn by_sessions(
-    source: &Source<'_>,
+    source: &HistoryBytes<'_>,
     shape: Shape,
     consumed: &mut dyn FnMut(usize),
 ) -> Result<(Transactions, Vec<String>), FormatError> {
-    let Source { bytes, format, .. } = *source;
+    let HistoryBytes { bytes, format, .. } = *source;
     if shape == Shape::Lists {
         let read = harness_core::format::read(bytes, format)?;
         return Ok((history(&read, shape), read.remarks));

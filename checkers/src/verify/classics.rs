@@ -6,7 +6,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{Finding, family::number};
+use super::{Finding, collections::number};
 
 const NOBODY: &str = "it names no operations of the history that could prove it";
 
@@ -44,7 +44,7 @@ fn pairs<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)
 }
 
 /// A counter: `out-of-bounds`. Every sum that some adds give, of those that may count and with those that must.
-pub(super) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let bad = culprits(input, witness);
     let [read] = bad.as_slice() else {
         return Finding::Refuted(NOBODY.to_owned());
@@ -76,7 +76,7 @@ pub(super) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
 }
 
 /// Identifiers: `duplicated`.
-pub(super) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let given = named(input, witness);
     let twice = pairs(&given).into_iter().any(|(one, other)| {
         let both = [one, other];
@@ -87,7 +87,7 @@ pub(super) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -
 }
 
 /// A lock: `two-owners`, `not-owner`.
-pub(super) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let all = &input.history.operations;
     // The first release by the same process that may have counted, after an acquisition.
     let released = |acquire: &Operation| {
@@ -152,7 +152,7 @@ fn reads(operation: &Operation) -> Vec<(&Value, bool)> {
 }
 
 /// Long forks: `long-fork`.
-pub(super) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let readers = named(input, witness);
     // Keys that the first found written and the second not.
     let ahead = |one: &Operation, other: &Operation| {
@@ -169,7 +169,7 @@ pub(super) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
 }
 
 /// Causal reversals: `causal-reverse`.
-pub(super) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let bad = culprits(input, witness);
     let [read] = bad.as_slice() else {
         return Finding::Refuted(NOBODY.to_owned());

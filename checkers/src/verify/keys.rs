@@ -5,7 +5,7 @@
 
 use harness_core::{
     history::{History, Operation, Outcome},
-    verdict::Witness,
+    verdict::{CheckInput, Witness},
 };
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ fn takes(object: &str, f: &str, given: &Value) -> Option<bool> {
 
 /// Whether values carry keys. `object` is a model of `linearizable`, or `reverse`; `f` says what a kind of operation is
 /// called there, or None if it is none of the object's.
-pub(super) fn told<'a>(
+pub(super) fn are_present<'a>(
     object: &str,
     operations: impl Iterator<Item = &'a Operation>,
     f: impl Fn(&'a str) -> Option<&'a str>,
@@ -73,6 +73,31 @@ pub(super) fn told<'a>(
         }
     }
     proved
+}
+
+pub(crate) fn in_set(options: &Value, input: &CheckInput<'_>) -> bool {
+    let renamed = |f: &'static str| options.get(f).and_then(Value::as_str).unwrap_or(f);
+    are_present("set", input.history.operations.iter(), |own| {
+        ["add", "read"].into_iter().find(|f| renamed(f) == own)
+    })
+}
+
+pub(crate) fn in_counter(_options: &Value, input: &CheckInput<'_>) -> bool {
+    in_operations("counter", &["add", "increment", "decrement", "read"], input)
+}
+
+pub(crate) fn in_queue(_options: &Value, input: &CheckInput<'_>) -> bool {
+    in_operations("queue", &["enqueue", "dequeue", "drain"], input)
+}
+
+pub(crate) fn in_causal_reverse(_options: &Value, input: &CheckInput<'_>) -> bool {
+    in_operations("reverse", &["write", "read"], input)
+}
+
+fn in_operations(object: &str, kinds: &[&str], input: &CheckInput<'_>) -> bool {
+    are_present(object, input.history.operations.iter(), |f| {
+        kinds.contains(&f).then_some(f)
+    })
 }
 
 /// What happened to the key of the witness' culprit, without keys.

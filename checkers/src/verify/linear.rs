@@ -24,7 +24,7 @@ use super::{
 /// The default model of the checker.
 const MODEL: &str = "cas-register";
 
-pub(super) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let mut options = options.clone();
     if options.is_null() {
         options = json!({});
@@ -33,7 +33,7 @@ pub(super) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) 
     self::witness(&options, input, witness)
 }
 
-pub(super) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let operations = &input.history.operations;
     let find = |index: &u64| {
         operations
@@ -184,7 +184,7 @@ fn has_keys(options: &Value, model: &str, counted: &[&Operation]) -> bool {
         Some("yes") => true,
         Some("no") => false,
         _ if registers => counted.iter().all(looks),
-        _ => keys::told(model, counted.iter().copied(), Some),
+        _ => keys::are_present(model, counted.iter().copied(), Some),
     }
 }
 

@@ -5,19 +5,17 @@
 //! what it claims, **refuted** if they do not (then the checker is wrong, not the system), and **not tried** where the
 //! proof is too long for this slow way, which says so.
 
-mod classics;
-mod family;
-mod keys;
-mod linear;
-mod membership;
-mod nodes;
+pub(crate) mod classics;
+pub(crate) mod collections;
+pub(crate) mod keys;
+pub(crate) mod linear;
+pub(crate) mod membership;
+pub(crate) mod nodes;
 mod order;
-mod txn;
+pub(crate) mod txn;
 
 use harness_core::verdict::{CheckInput, CheckResult, Witness};
 use serde_json::Value;
-
-use crate::membership::Invariant;
 
 /// What became of one witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,12 +24,12 @@ pub enum Finding {
     Confirmed,
     /// It does not.
     Refuted(String),
-    /// Nobody can say here.
+    /// The verifier cannot decide it, for this reason.
     NotTried(String),
 }
 
 impl Finding {
-    fn of(proved: bool, why: &str) -> Self {
+    pub(crate) fn of(proved: bool, why: &str) -> Self {
         if proved {
             Self::Confirmed
         } else {
@@ -40,69 +38,47 @@ impl Finding {
     }
 }
 
-/// Looks at each witness of a result again. `options` are those that the checker had.
-#[must_use]
-pub fn verify(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
-    let one: fn(&Value, &CheckInput<'_>, &Witness) -> Finding = match result.checker.as_str() {
-        "linearizable" => linear::witness,
-        "fifo-queue" => linear::queue,
-        "set-full" => family::set,
-        "bank" => family::bank,
-        "total-queue" => family::queue,
-        "counter" => classics::counter,
-        "unique-ids" => classics::ids,
-        "lock" => classics::lock,
-        "long-fork" => classics::fork,
-        "causal-reverse" => classics::reverse,
-        "availability" => nodes::availability,
-        "crashes" => nodes::crash,
-        "logs" => nodes::log,
-        "append" | "list-append" | "rw-register" | "weak-isolation" => {
-            return txn::witnesses(options, input, result);
-        }
-        name if name == crate::membership::NAME || Invariant::named(name).is_some() => {
-            return membership::witnesses(input, result);
-        }
-        other => {
-            let why = format!("nobody verifies witnesses of {other}");
-            return vec![Finding::NotTried(why); result.witnesses.len()];
-        }
-    };
-    let keyed = carries_keys(&result.checker, options, input);
-    let look = |witness: &Witness| {
-        if !keyed {
-            return one(options, input, witness);
-        }
-        let history = &keys::part(input.history, witness);
-        one(options, &CheckInput { history, ..*input }, witness)
-    };
-    result.witnesses.iter().map(look).collect()
+type VerifyWitness = fn(&Value, &CheckInput<'_>, &Witness) -> Finding;
+
+/// How a checker's witnesses are verified. Each function takes the checker's options first.
+#[derive(Clone, Copy)]
+pub(crate) enum Verifier {
+    /// For a checker that reports no witnesses.
+    None,
+    Each(VerifyWitness),
+    /// For a checker of one object that also accepts `[key, value]` histories: `each` then sees only the witness's key.
+    PerKey {
+        has_keys: fn(&Value, &CheckInput<'_>) -> bool,
+        each: VerifyWitness,
+    },
+    /// One call for all witnesses, where they share an analysis of the history.
+    All(fn(&Value, &CheckInput<'_>, &CheckResult) -> Vec<Finding>),
 }
 
-/// Whether a checker of one object was given a history of many. `linearizable` has models, and looks for itself.
-fn carries_keys(checker: &str, options: &Value, input: &CheckInput<'_>) -> bool {
-    let word = |name: &'static str| options.get(name).and_then(Value::as_str).unwrap_or(name);
-    let (add, read) = (word("add"), word("read"));
-    let operations = input.history.operations.iter();
-    let one_of =
-        |f: &'static [&'static str]| move |own| f.iter().copied().find(|known| *known == own);
-    match checker {
-        "set-full" => keys::told("set", operations, |own| match own {
-            own if own == add => Some("add"),
-            own if own == read => Some("read"),
-            _ => None,
-        }),
-        "counter" => keys::told(
-            "counter",
-            operations,
-            one_of(&["add", "increment", "decrement", "read"]),
-        ),
-        "total-queue" => keys::told(
-            "queue",
-            operations,
-            one_of(&["enqueue", "dequeue", "drain"]),
-        ),
-        "causal-reverse" => keys::told("reverse", operations, one_of(&["write", "read"])),
-        _ => false,
+impl Verifier {
+    /// Returns one finding for each witness, in order.
+    pub fn verify(
+        self,
+        options: &Value,
+        input: &CheckInput<'_>,
+        result: &CheckResult,
+    ) -> Vec<Finding> {
+        let witnesses = result.witnesses.iter();
+        match self {
+            Self::None => {
+                let why = format!("{} has no verifier", result.checker);
+                vec![Finding::NotTried(why); witnesses.len()]
+            }
+            Self::PerKey { has_keys, each } if has_keys(options, input) => witnesses
+                .map(|witness| {
+                    let history = &keys::part(input.history, witness);
+                    each(options, &CheckInput { history, ..*input }, witness)
+                })
+                .collect(),
+            Self::Each(each) | Self::PerKey { each, .. } => witnesses
+                .map(|witness| each(options, input, witness))
+                .collect(),
+            Self::All(all) => all(options, input, result),
+        }
     }
 }

@@ -19,7 +19,7 @@ const OWN: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
 const SIGKILL: i32 = 9;
 
 /// A node that is to serve was tried until the time was over, and no attempt that ended in time succeeded.
-pub(super) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let meta = input.meta;
     let ([node], Some(phase)) = (witness.nodes.as_slice(), meta.phase("recover")) else {
         return Finding::Refuted("it names no node, or nothing was healed".to_owned());
@@ -55,7 +55,7 @@ pub(super) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
 }
 
 /// What is claimed of a process or of a core dump stands in what was recorded of its node.
-pub(super) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let named = |node: &&NodeMeta| [node.name.as_str()] == witness.nodes.as_slice();
     let Some(node) = input.meta.nodes.iter().find(named) else {
         return Finding::Refuted("it names no node of the run".to_owned());
@@ -92,7 +92,7 @@ pub(super) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
 }
 
 /// The line that is claimed to say that something broke stands in that log, and says so.
-pub(super) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let mut patterns = PATTERNS.iter().filter(|one| one.kind == witness.kind);
     let Some(says) = patterns.find_map(|one| Regex::new(one.regex).ok()) else {
         return Finding::NotTried(format!("{} is not known here", witness.kind));

@@ -6,12 +6,12 @@
 //! - a limit of time or memory ends in `unknown`, with how far the checker came;
 //! - an invalid verdict has at least one witness, and a witness names operations of the history.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{fault::FaultRecord, history::History, view::View};
+use crate::{fault::FaultRecord, format::Format, history::History, meta::Meta, view::View};
 
 /// The version of `verdict.json`.
 pub const FORMAT_VERSION: u32 = 1;
@@ -252,13 +252,13 @@ pub struct CheckInput<'a> {
     /// What the places where membership is kept said, in the order of `views.jsonl`.
     pub views: &'a [View],
     /// Versions, nodes, phases, options.
-    pub meta: &'a crate::meta::Meta,
+    pub meta: &'a Meta,
 }
 
 impl<'a> CheckInput<'a> {
     /// A history by itself: nobody struck, and no node was looked at.
     #[must_use]
-    pub const fn of_history(history: &'a History, meta: &'a crate::meta::Meta) -> Self {
+    pub const fn of_history(history: &'a History, meta: &'a Meta) -> Self {
         Self {
             history,
             faults: &[],
@@ -269,11 +269,36 @@ impl<'a> CheckInput<'a> {
     }
 }
 
+/// A stored history that has not been parsed.
+#[derive(Clone, Copy)]
+pub struct HistoryBytes<'a> {
+    /// The whole file.
+    pub bytes: &'a [u8],
+    /// As given by the user, or detected.
+    pub format: Format,
+    /// Additional threads that the checker may use.
+    pub threads: usize,
+    /// Called with ranges whose pages may be returned to the system.
+    pub release: &'a (dyn Fn(Range<usize>) + Sync),
+    /// The run and its faults; `None` for a history file by itself.
+    pub run: Option<(&'a Meta, &'a [FaultRecord])>,
+}
+
 /// Judges a run, or a stored history.
 pub trait Checker: Send + Sync {
     /// Its name, as in `--checker` and in verdict files.
     fn name(&self) -> &str;
 
-    /// Looks, and says. Must not panic on any history that [`crate::history::pair`] accepts; the caller turns a panic into unknown.
+    /// Must not panic on any history that [`crate::history::pair`] accepts; the caller turns a panic into unknown.
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult;
+
+    /// A fast path for large histories: returns the result of [`Self::check`] and the remarks of [`crate::format::read`] without
+    /// building a [`History`]. `None` declines the input, as it does for malformed bytes; the caller then uses those two.
+    fn check_bytes(
+        &self,
+        _source: &HistoryBytes<'_>,
+        _budget: &dyn Budget,
+    ) -> Option<(CheckResult, Vec<String>)> {
+        None
+    }
 }

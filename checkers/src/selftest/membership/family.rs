@@ -1,10 +1,7 @@
 //! The family of the selftest: each invariant is a judge, each row of [`TABLE`] a bug, and all are judged in one pass.
 
-use harness_core::verdict::Unlimited;
-use serde_json::Value;
-
 use super::{
-    super::{Bug, Family, Judge, Made, Results},
+    super::family::{Bug, Family, Judge, SimulatedRun},
     LOCAL_TRUST, Layout, Profile, RAFT_ONLY, REPLICATED_TRUST, Run, TABLE, run,
 };
 use crate::membership::{INVARIANTS, judge_membership};
@@ -29,11 +26,10 @@ fn broken(seed: u64, bug: usize) -> Option<Run> {
     (mutation.breaks)(&mut run).then_some(run)
 }
 
-pub(in super::super) fn family() -> Family {
-    let judge = |name: &'static str| Judge::new(name, Value::Null);
+pub(crate) fn family() -> Family {
     Family {
         name: "membership",
-        judges: INVARIANTS.iter().map(|one| judge(one.name)).collect(),
+        judges: INVARIANTS.iter().map(|one| Judge::new(one.name)).collect(),
         bugs: TABLE
             .iter()
             .map(|mutation| Bug {
@@ -52,26 +48,12 @@ pub(in super::super) fn family() -> Family {
                 Some(bug) => broken(seed, bug)?,
             };
             let history = run.history();
-            Some(Made {
+            Some(SimulatedRun {
                 views: run.views,
                 faults: run.faults,
-                ..Made::of_history(history, run.meta)
+                ..SimulatedRun::of_history(history, run.meta)
             })
         }),
-        results: at_once,
+        judge_all: Some(judge_membership),
     }
-}
-
-/// What the history and the views mean is worked out once for all invariants.
-fn at_once(judges: &[Judge], made: &Made) -> Results {
-    let mut all = made.asked(|input| judge_membership(input, &Unlimited));
-    let mut find = |judge: &Judge| {
-        let place = all
-            .iter()
-            .position(|result| result.checker == judge.checker);
-        place
-            .map(|place| all.swap_remove(place))
-            .ok_or_else(|| "it was not judged".to_owned())
-    };
-    judges.iter().map(&mut find).collect()
 }

@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 
 pub use emit::{LOCAL_TRUST, Layout, RAFT_ONLY, REPLICATED_TRUST};
 pub use family::consistent;
-pub(super) use family::family;
+pub(crate) use family::family;
 pub use mutations::{Mutation, TABLE, gain};
 use world::{Config, End, World, name};
 

@@ -31,7 +31,9 @@ mod tell;
 
 use harness_core::{
     history::Outcome,
-    verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Severity, Verdict},
+    verdict::{
+        Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
+    },
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -43,10 +45,7 @@ use super::{
     input::{Shape, Transactions},
     is_run, take, unread_history, unusable,
 };
-use crate::{
-    registry::{Source, Straight},
-    words,
-};
+use crate::words;
 pub(super) use order::circle;
 use reads::Sessions;
 use saw::Saw;
@@ -250,12 +249,10 @@ impl Checker for WeakIsolation {
         let txns = take::history(input.history, Shape::Registers);
         self.judge(txns, is_run(input.meta), 0, budget)
     }
-}
 
-impl Straight for WeakIsolation {
     fn check_bytes(
         &self,
-        source: &Source<'_>,
+        source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
         let is_run = source.run.is_some_and(|(meta, _)| is_run(meta));

@@ -17,7 +17,7 @@ use super::Finding;
 use world::{Deed, World};
 
 /// By its kind, so that it is the same whether the invariant was asked for or all of them.
-pub(super) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
+pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
     let world = &World::new(input);
     let claims = result.witnesses.iter();
     claims

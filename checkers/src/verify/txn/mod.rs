@@ -26,17 +26,47 @@ use facts::{Facts, Shape};
 /// Transactions among which the way from one to another is looked for step by step: that takes time by their square.
 const WEAK_LIMIT_TRANSACTIONS: usize = 2_000;
 
-/// What became of each witness of one of the checkers of transactions.
-pub(super) fn witnesses(
+/// The definitions that a witness is held against.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Definitions {
+    Adya,
+    BiswasEnea,
+}
+
+pub(crate) fn lists(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
+    witnesses(Shape::Lists, Definitions::Adya, options, input, result)
+}
+
+pub(crate) fn registers(
     options: &Value,
     input: &CheckInput<'_>,
     result: &CheckResult,
 ) -> Vec<Finding> {
-    let weak = result.checker == "weak-isolation";
-    let shape = match result.checker.as_str() {
-        "append" | "list-append" => Shape::Lists,
-        _ => Shape::Registers,
-    };
+    witnesses(Shape::Registers, Definitions::Adya, options, input, result)
+}
+
+pub(crate) fn weak_isolation(
+    options: &Value,
+    input: &CheckInput<'_>,
+    result: &CheckResult,
+) -> Vec<Finding> {
+    witnesses(
+        Shape::Registers,
+        Definitions::BiswasEnea,
+        options,
+        input,
+        result,
+    )
+}
+
+fn witnesses(
+    shape: Shape,
+    definitions: Definitions,
+    options: &Value,
+    input: &CheckInput<'_>,
+    result: &CheckResult,
+) -> Vec<Finding> {
+    let weak = definitions == Definitions::BiswasEnea;
     let mut facts = Facts::new(input.history, shape);
     if shape == Shape::Registers {
         // Runs of the harness begin with nothing.

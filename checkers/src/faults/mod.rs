@@ -5,15 +5,27 @@
 //! it waited for never happened, whatever other lanes of its kind did. A fault that was never seen, or that
 //! a node undid by itself, earns no coverage; a heal that failed is said.
 
+mod planted;
+
 use harness_core::{
     fault::FaultRecord,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::json;
 
-use crate::words;
+use crate::{descriptor::CheckerInfo, verify::Verifier, words};
 
-/// The checker.
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    name: "faults",
+    about: "every kind of fault that was requested was observed and healed",
+    aliases: Vec::new,
+    options: Vec::new,
+    models: Vec::new,
+    make: |_, _| Ok(Box::new(Faults)),
+    verifier: Verifier::None,
+    planted: || vec![planted::family()],
+};
+
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults;
 
@@ -39,7 +51,7 @@ fn reason(fault: &FaultRecord) -> &str {
 
 impl Checker for Faults {
     fn name(&self) -> &'static str {
-        "faults"
+        CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {

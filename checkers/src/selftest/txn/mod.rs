@@ -14,7 +14,7 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{Bug, Family, Judge, Made, each};
+use super::family::{Bug, Family, Judge, SimulatedRun};
 use crate::generate::{self, Parameters, Workload};
 use table::{LISTS, REGISTERS};
 
@@ -92,7 +92,7 @@ fn events(plant: &Plant, write: &str) -> Vec<(u64, EventType, Value)> {
     }
 }
 
-fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Option<Made> {
+fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Option<SimulatedRun> {
     let parameters = Parameters {
         seed: Seed(seed),
         keys: KEYS,
@@ -130,7 +130,7 @@ fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Op
     for (index, event) in (0..).zip(&mut all) {
         event.index = index;
     }
-    Some(Made::of_history(
+    Some(SimulatedRun::of_history(
         pair(all).ok()?,
         Meta {
             workload_options: generate::workload_options(&parameters),
@@ -154,16 +154,19 @@ const LEVELS: [&str; 3] = ["causal", "read-atomic", "read-committed"];
 /// Checkers of all models and all levels, if there is one.
 type Checkers = (&'static str, Option<&'static str>);
 
+fn judge(checker: &'static str, model: &str) -> Judge {
+    Judge {
+        name: format!("{checker} {model}"),
+        ..Judge::with_model(checker, model)
+    }
+}
+
 fn judges((models, levels): Checkers) -> Vec<Judge> {
-    let of_model = MODELS.iter().map(|model| Judge::of_model(models, model));
-    let of_level = levels.into_iter().flat_map(|checker| {
-        LEVELS
-            .iter()
-            .map(move |level| Judge::of_model(checker, level))
-    });
-    let mut judges: Vec<Judge> = of_model.chain(of_level).collect();
-    judges.push(Judge::new("stats", Value::Null));
-    judges
+    let of_model = MODELS.iter().map(|model| judge(models, model));
+    let of_level = levels
+        .into_iter()
+        .flat_map(|checker| LEVELS.iter().map(move |level| judge(checker, level)));
+    of_model.chain(of_level).collect()
 }
 
 fn bug(plant: &Plant, judges: &[Judge], (_, levels): Checkers) -> Bug {
@@ -188,23 +191,20 @@ fn family(
 ) -> Family {
     let judges = judges(checkers);
     let bugs = plants.iter().map(|plant| bug(plant, &judges, checkers));
-    Family {
-        results: each,
-        name,
-        bugs: bugs.collect(),
-        judges,
-        make: Box::new(move |seed, bug| made(seed, workload, write, bug.map(|bug| &plants[bug]))),
-    }
+    let bugs = bugs.collect();
+    let make =
+        move |seed, bug: Option<usize>| made(seed, workload, write, bug.map(|bug| &plants[bug]));
+    Family::of_operations(name, judges, bugs, Box::new(make))
 }
 
 /// Transactions of reads and appends.
-pub(super) fn lists() -> Family {
+pub(crate) fn lists() -> Family {
     let workload = (Workload::ListAppend, "append");
     family("list-append", ("append", None), workload, LISTS)
 }
 
 /// Transactions of reads and writes of registers.
-pub(super) fn registers() -> Family {
+pub(crate) fn registers() -> Family {
     let checkers = ("rw-register", Some("weak-isolation"));
     family(
         "rw-register",

@@ -30,7 +30,7 @@ fn elements(operation: &Operation) -> &[Value] {
 }
 
 /// A set: `lost`, `stale`, `duplicated`, `failed-present`, `unexpected`.
-pub(super) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let word = |name: &str, default: &'static str| {
         options
             .get(name)
@@ -112,7 +112,7 @@ pub(super) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
 }
 
 /// Accounts: `wrong-total`, `negative`, `null-balance`, `missing-account`, `unexpected-account`.
-pub(super) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let Some(bad) = culprit(input, witness) else {
         return Finding::Refuted(NOBODY.to_owned());
     };
@@ -213,7 +213,7 @@ fn taken_unseen(all: &[Operation]) -> bool {
 }
 
 /// A queue: `unexpected`, `duplicated`, `lost`.
-pub(super) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let Some(bad) = culprit(input, witness) else {
         return Finding::Refuted(NOBODY.to_owned());
     };

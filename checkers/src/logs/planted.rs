@@ -1,0 +1,115 @@
+//! Simulated logs for the selftest.
+
+use harness_core::{history::History, meta::Meta, seed::Seed};
+use rand::{Rng, seq::IndexedRandom};
+use rand_chacha::ChaCha8Rng;
+
+use crate::selftest::family::{Bug, Family, Judge, SimulatedRun};
+
+/// Nodes of a run, one log each.
+const NODES: usize = 3;
+/// Lines of a log.
+const LINES: std::ops::Range<usize> = 20..80;
+
+/// What healthy processes say, some of it under faults. `#` is a number.
+const HEALTHY: [&str; 11] = [
+    "Error: database is locked",
+    "time=\"2026-01-05T07:#:04Z\" level=info msg=\"Started cluster heartbeat\" local=\"10.0.0.#:8443\"",
+    "level=warning msg=\"Failed heartbeat\" err=\"Failed to send heartbeat request: dial tcp 10.0.0.#:8443: connect: connection refused\"",
+    "level=warning msg=\"Dqlite: attempt #: server 10.0.0.#:8443: no known leader\"",
+    "level=error msg=\"Failed to get leader cluster member address\" err=\"no available dqlite leader server found\"",
+    "level=info msg=\"Received 'terminated signal', shutting down containers\"",
+    "INFO: raft: log mismatch -> truncate (#)",
+    "level=debug msg=\"Matched trusted cert\" fingerprint=9f2c subject=\"CN=root@n#,O=linuxcontainers.org\"",
+    "[ #.0] audit: type=1400 apparmor=\"STATUS\" operation=\"profile_load\" name=\"panicle\"",
+    "write /srv/x/data: No space left on device",
+    "level=info msg=\"Assertions of joining members are asserted\" count=#",
+];
+
+/// What broken ones say, and what the checker calls it.
+const BROKEN: [(&str, &[&str], &str); 9] = [
+    (
+        "assertion",
+        &["assertion"],
+        "lxd: src/membership.c:#: f: Assertion `i < n' failed.",
+    ),
+    ("data-race", &["data-race"], "WARNING: DATA RACE"),
+    (
+        "sanitizer",
+        &["sanitizer"],
+        "==#==ERROR: AddressSanitizer: heap-use-after-free on address 0x602000000010",
+    ),
+    (
+        "fatal-signal",
+        &["fatal-signal"],
+        "SIGSEGV: segmentation violation code=0x1 addr=0x# pc=0x7f",
+    ),
+    (
+        "go-runtime",
+        &["go-runtime"],
+        "fatal error: all goroutines are asleep - deadlock!",
+    ),
+    (
+        "panic",
+        &["panic"],
+        "panic: runtime error: index out of range [#] with length #",
+    ),
+    ("heap", &["heap"], "free(): invalid pointer"),
+    (
+        "restart-failure",
+        &["restart-failure"],
+        "raft_start(): io: closed segment 0000000000000#-0000000000000# is past last snapshot snapshot-1-#-5",
+    ),
+    (
+        "committed-conflict",
+        &["committed-conflict"],
+        "ERROR: raft: entry # conflicts with committed entry",
+    ),
+];
+
+fn fill_in(rng: &mut ChaCha8Rng, template: &str) -> String {
+    let mut line = String::new();
+    for (place, part) in template.split('#').enumerate() {
+        if place > 0 {
+            line.push_str(&rng.random_range(1..60).to_string());
+        }
+        line.push_str(part);
+    }
+    line
+}
+
+/// Logs of healthy processes. Bugs: a line of a broken one, as in [`BROKEN`].
+pub(super) fn family() -> Family {
+    let bug = |(name, kinds, _): &(&'static str, &'static [&'static str], &str)| Bug {
+        name,
+        found_by: vec![("logs".to_owned(), *kinds)],
+    };
+    Family {
+        name: "logs",
+        judge_all: None,
+        judges: vec![Judge::new("logs")],
+        bugs: BROKEN.iter().map(bug).collect(),
+        make: Box::new(|seed, bug| {
+            let mut rng = Seed(seed).stream("selftest logs").draw(0);
+            let mut logs = Vec::new();
+            for node in 1..=NODES {
+                let count = rng.random_range(LINES);
+                let lines = (0..count).filter_map(|_| {
+                    let template = HEALTHY.choose(&mut rng)?;
+                    Some(fill_in(&mut rng, template))
+                });
+                logs.push((format!("n{node}"), lines.collect::<Vec<_>>()));
+            }
+            if let Some(bug) = bug {
+                let (_, lines) = &mut logs[rng.random_range(0..NODES)];
+                let at = rng.random_range(0..=lines.len());
+                lines.insert(at, fill_in(&mut rng, BROKEN[bug].2));
+            }
+            let log = |(node, lines): (String, Vec<String>)| (node, lines.join("\n"));
+            Some(SimulatedRun {
+                logs: logs.into_iter().map(log).collect(),
+                ..SimulatedRun::of_history(History::default(), Meta::default())
+            })
+        }),
+    }
+}

@@ -1,0 +1,214 @@
+//! Processes that use a simulated object: at each step one of them, drawn at random, goes on.
+
+use harness_core::{
+    event::{Event, EventType, OpError, Process},
+    history::pair,
+    meta::Meta,
+    seed::Seed,
+};
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use serde_json::Value;
+
+use super::family::{Simulate, SimulatedRun};
+
+/// Processes at work at once.
+const PROCESSES: usize = 5;
+/// Operations of a history, beside the last ones.
+const OPERATIONS: usize = 120;
+/// Share of operations whose outcome nobody learns, where the object allows it.
+const LOST_SHARE: f64 = 0.03;
+/// Share that fails.
+const FAILED_SHARE: f64 = 0.03;
+
+pub(crate) struct Request {
+    pub f: &'static str,
+    pub input: Value,
+    /// Whether the simulation may reject it or lose its answer.
+    pub may_fail: bool,
+}
+
+impl Request {
+    pub fn reliable(f: &'static str, input: Value) -> Self {
+        Self {
+            f,
+            input,
+            may_fail: false,
+        }
+    }
+
+    pub fn unreliable(f: &'static str, input: Value) -> Self {
+        Self {
+            f,
+            input,
+            may_fail: true,
+        }
+    }
+}
+
+/// The index of the bug that is still to be planted.
+#[derive(Default)]
+pub(crate) struct BugSwitch(Option<usize>);
+
+impl BugSwitch {
+    /// Whether to plant this bug now. True at most once.
+    pub fn fires(&mut self, bug: usize) -> bool {
+        self.0.take_if(|wanted| *wanted == bug).is_some()
+    }
+}
+
+/// A sequential object, and the requests that clients send to it.
+pub(crate) trait SimulatedObject {
+    /// `None`: this process has nothing to do now.
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, process: usize) -> Option<Request>;
+
+    /// Returns the answer, or the kind of error. `bug` fires only in the second half, for a request whose answer is recorded.
+    fn apply(
+        &mut self,
+        rng: &mut ChaCha8Rng,
+        process: usize,
+        request: &Request,
+        bug: &mut BugSwitch,
+    ) -> Result<Value, &'static str>;
+
+    /// Requests that one process sends in turn after all others, until `None`.
+    fn final_request(&mut self, _number: usize, _bug: &mut BugSwitch) -> Option<Request> {
+        None
+    }
+}
+
+pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
+    Box::new(|seed, bug| {
+        let mut bug = BugSwitch(bug);
+        let events = history(seed, &mut T::default(), &mut bug);
+        if bug.0.is_some() {
+            return None;
+        }
+        Some(SimulatedRun::of_history(
+            pair(events).ok()?,
+            Meta::default(),
+        ))
+    })
+}
+
+struct Open {
+    request: Request,
+    answer: Option<(EventType, Value, Option<&'static str>)>,
+}
+
+fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> Vec<Event> {
+    let mut rng = Seed(seed).stream("selftest").draw(0);
+    let mut events: Vec<Event> = Vec::new();
+    let mut names: Vec<u64> = (0..PROCESSES as u64).collect();
+    let mut open: Vec<Option<Open>> = (0..PROCESSES).map(|_| None).collect();
+    let (mut asked, mut time_ns, mut idle) = (0, 0_u64, 0);
+    let mut next_name = PROCESSES as u64;
+    // An object with nothing to ask for any more ends the history too.
+    while (asked < OPERATIONS && idle < OPERATIONS) || open.iter().any(Option::is_some) {
+        let at = rng.random_range(0..PROCESSES);
+        time_ns += rng.random_range(1_000..40_000_u64);
+        let late = asked * 2 > OPERATIONS;
+        let event = match open[at].take() {
+            None if asked >= OPERATIONS => continue,
+            None => {
+                let Some(request) = object.next_request(&mut rng, at) else {
+                    idle += 1;
+                    continue;
+                };
+                asked += 1;
+                let event = (EventType::Invoke, request.f, request.input.clone(), None);
+                open[at] = Some(Open {
+                    request,
+                    answer: None,
+                });
+                event
+            }
+            Some(Open {
+                request,
+                answer: None,
+            }) => {
+                let draw: f64 = rng.random();
+                let answer = if request.may_fail && draw < FAILED_SHARE {
+                    (EventType::Fail, request.input.clone(), Some("busy"))
+                } else if request.may_fail && draw < FAILED_SHARE + LOST_SHARE {
+                    if rng.random() {
+                        drop(object.apply(&mut rng, at, &request, &mut BugSwitch::default()));
+                    }
+                    (EventType::Info, request.input.clone(), Some("timeout"))
+                } else {
+                    let off = &mut BugSwitch::default();
+                    match object.apply(&mut rng, at, &request, if late { bug } else { off }) {
+                        Ok(value) => (EventType::Ok, value, None),
+                        Err(kind) => (EventType::Fail, request.input.clone(), Some(kind)),
+                    }
+                };
+                open[at] = Some(Open {
+                    request,
+                    answer: Some(answer),
+                });
+                continue;
+            }
+            Some(Open {
+                request,
+                answer: Some((kind, value, error)),
+            }) => (kind, request.f, value, error),
+        };
+        push(&mut events, names[at], time_ns, event);
+        if event_is_lost(&events) {
+            names[at] = next_name;
+            next_name += 1;
+        }
+    }
+    for number in 0.. {
+        let Some(request) = object.final_request(number, bug) else {
+            break;
+        };
+        time_ns += 10_000;
+        push(
+            &mut events,
+            names[0],
+            time_ns,
+            (EventType::Invoke, request.f, request.input.clone(), None),
+        );
+        time_ns += 10_000;
+        let (kind, value, error) =
+            match object.apply(&mut rng, 0, &request, &mut BugSwitch::default()) {
+                Ok(value) => (EventType::Ok, value, None),
+                Err(kind) => (EventType::Fail, request.input.clone(), Some(kind)),
+            };
+        push(
+            &mut events,
+            names[0],
+            time_ns,
+            (kind, request.f, value, error),
+        );
+    }
+    events
+}
+
+fn event_is_lost(events: &[Event]) -> bool {
+    events
+        .last()
+        .is_some_and(|event| event.event_type == EventType::Info)
+}
+
+fn push(
+    events: &mut Vec<Event>,
+    process: u64,
+    time_ns: u64,
+    (event_type, f, value, error): (EventType, &str, Value, Option<&str>),
+) {
+    events.push(Event {
+        index: events.len() as u64,
+        time_ns,
+        process: Process::Client(process),
+        node: None,
+        event_type,
+        f: f.into(),
+        value,
+        error: error.map(|kind| OpError {
+            kind: kind.to_owned(),
+            message: "simulated".to_owned(),
+        }),
+    });
+}
