@@ -27,19 +27,12 @@ use serde_json::Value;
 
 use super::{
     objects::{Kind, Object, ObjectOp},
-    search::{Entry, Problem, Step, Stuck},
-    stacks, zones,
+    problem::{Entry, Problem, Step, Stuck, shortest_by},
+    stacks::{self, Element, NEVER, Violation},
 };
 use crate::words;
 
-pub(super) const NEVER: u32 = u32::MAX;
 const NOBODY: u32 = u32::MAX;
-
-/// What may not happen, and did: the operations, and why they cannot be.
-pub(super) struct Fault {
-    pub entries: Vec<u32>,
-    pub because: String,
-}
 
 /// Whether the problem is of this kind.
 pub(super) fn applies(problem: &Problem<Object>) -> bool {
@@ -74,8 +67,8 @@ pub(super) fn shortest(problem: &Problem<Object>) -> Option<Stuck> {
         Kind::Set => set(problem, until),
         kind => ends(problem, until, kind, tell),
     };
-    let (bad, _) = zones::shortest_by(problem.steps.len(), |until| fault(until, false))?;
-    let Fault { entries, because } = fault(bad, true)?;
+    let (bad, _) = shortest_by(problem.steps.len(), |until| fault(until, false))?;
+    let Violation { entries, because } = fault(bad, true)?;
     Some(Stuck {
         step: bad - 1,
         states: Vec::new(),
@@ -88,17 +81,6 @@ fn op(problem: &Problem<Object>, entry: u32) -> &ObjectOp {
     &problem.classes[problem.entries[entry as usize].class as usize]
 }
 
-/// An element of a queue or a stack: when it was put in and taken. Positions count from 1.
-#[derive(Clone, Copy)]
-pub(super) struct Element {
-    pub put: u32,
-    pub put_call: u32,
-    pub put_return: u32,
-    pub take: u32,
-    pub take_call: u32,
-    pub take_return: u32,
-}
-
 const ELEMENT: Element = Element {
     put: NOBODY,
     put_call: NEVER,
@@ -109,7 +91,7 @@ const ELEMENT: Element = Element {
 };
 
 /// Queues and stacks. With `tell` what is at fault is made small, for people.
-fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Option<Fault> {
+fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Option<Violation> {
     let mut ids: HashMap<&Value, usize> = HashMap::new();
     let mut elements: Vec<Element> = Vec::new();
     let mut calls = vec![0_u32; problem.entries.len()];
@@ -146,7 +128,7 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
             }
             (false, false) => {}
             (false, true) if element.put == NOBODY => {
-                return Some(Fault {
+                return Some(Violation {
                     entries: vec![entry],
                     because: format!(
                         "nobody had begun to put {} in before it ended",
@@ -155,7 +137,7 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
                 });
             }
             (false, true) if element.take_return != NEVER => {
-                return Some(Fault {
+                return Some(Violation {
                     entries: vec![element.put, element.take],
                     because: format!("{} had been taken already", words::show(value)),
                 });
@@ -173,7 +155,7 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
 }
 
 /// Two elements in the wrong order.
-fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Fault> {
+fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Violation> {
     let mut taken: Vec<&Element> = elements
         .iter()
         .filter(|element| element.take_return != NEVER)
@@ -199,7 +181,7 @@ fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Fault> {
             ObjectOp::Insert(value) => words::show(value),
             _ => String::new(),
         };
-        return Some(Fault {
+        return Some(Violation {
             entries: vec![first.put, second.put, second.take],
             because: format!(
                 "{one} had been put in before {other}, and was not taken before it",
@@ -212,7 +194,7 @@ fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Fault> {
 }
 
 /// An empty take while something was there all the time.
-fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Fault> {
+fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Violation> {
     let mut there: Vec<(u32, u32, u32)> = elements
         .iter()
         .filter(|element| element.put_return < element.take_call)
@@ -229,7 +211,7 @@ fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Faul
     empties.iter().find_map(|(call, ret, _)| {
         let behind = merged.partition_point(|stretch| stretch.0 < *call);
         let around = merged.get(behind.checked_sub(1)?)?;
-        (*ret < around.1).then(|| Fault {
+        (*ret < around.1).then(|| Violation {
             entries: vec![around.2],
             because: "at each moment of it something was there".to_owned(),
         })
@@ -244,7 +226,7 @@ struct Placed {
     entry: u32,
 }
 
-fn set(problem: &Problem<Object>, until: usize) -> Option<Fault> {
+fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
     let mut ids: HashMap<&Value, usize> = HashMap::new();
     let mut adds: Vec<Placed> = Vec::new();
     let mut reads: Vec<(&[Value], Placed)> = Vec::new();
@@ -287,7 +269,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Fault> {
         }
         for value in *seen {
             let Some(add) = ids.get(value).map(|at| &mut adds[*at]) else {
-                return Some(Fault {
+                return Some(Violation {
                     entries: vec![placed.entry],
                     because: format!(
                         "nobody had begun to add {} before it ended",
@@ -301,7 +283,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Fault> {
             }
         }
         if known != length {
-            return Some(Fault {
+            return Some(Violation {
                 entries: vec![smaller, placed.entry],
                 because: "each of two reads has an element that the other has not".to_owned(),
             });
@@ -325,13 +307,13 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Fault> {
 }
 
 /// An operation that ended before another began that stands in a group before it.
-fn against_time(order: &[&Placed]) -> Option<Fault> {
+fn against_time(order: &[&Placed]) -> Option<Violation> {
     let mut latest: Option<&Placed> = None;
     for group in order.chunk_by(|one, other| one.group == other.group) {
         if let Some(before) = latest
             && let Some(early) = group.iter().find(|placed| placed.ret < before.call)
         {
-            return Some(Fault {
+            return Some(Violation {
                 entries: vec![early.entry, before.entry],
                 because: "reads show these operations in the other order, but the one had ended before the other began"
                     .to_owned(),

@@ -1,4 +1,4 @@
-//! Registers with compare-and-set whose values are all set once: decided by blocks, in O(n log n), without a search.
+//! Registers whose values are all set once: decided by blocks, in O(n log n), without a search.
 //!
 //! A compare-and-set from a to b that took effect ended the only time at which the register held a. So b stands right
 //! behind a in every order, and values hang together in *blocks*: a value that was written (or was there at first), the
@@ -17,19 +17,37 @@
 //! - no value is replaced by two compare-and-sets;
 //! - within a block nothing had ended before something began that stands before it;
 //! - the blocks can be put one behind the other. A block must come before another if something of it had ended before something
-//!   of the other began, so of a block only its earliest return and its latest call count: that is [`super::zones`]' question.
+//!   of the other began, so of a block only its earliest return f and its latest call s count.
+//!
+//! The last condition is that of zones (Gibbons and Korach, Testing Shared Memories, 1997), whose clusters are blocks of one value:
+//!
+//! ```text
+//! write 1 ├──────┤ f                        forward zone [f, s] if f < s: the register must hold 1
+//! read → 1               s ├─────┤          all the way from f to s
+//!
+//! write 2    s ├─────────┤ f                backward zone [s, f] else: all of the cluster fits
+//! read → 2  ├──────────────┤                into one point of it
+//! ```
+//!
+//! No two forward zones may overlap, and no backward zone may lie within a forward one. The initial value is a write that ended
+//! before everything. All positions in a history differ, so zones never touch.
 //!
 //! A pending operation counts if its value was seen, by an operation that counts; else it is left out, which disturbs nobody. One
 //! that counts has no end. The step from clusters to blocks is ours; it is tested against brute force and against the search on
 //! random histories. Failed compare-and-sets that say "not this value" are not of this kind: they go to the search.
 
 use super::{
+    problem::{Problem, Step, Stuck, shortest_by},
     register::{Register, RegisterOp},
-    search::{Problem, Step, Stuck},
-    zones::{self, Conflict, INITIAL, NEVER},
 };
 
 const NONE: u32 = u32::MAX;
+const NEVER: u32 = u32::MAX;
+/// The register's initial value is interned first.
+const INITIAL: u32 = 0;
+
+/// Two values whose clusters cannot both be placed; the same twice if one is broken in itself.
+pub(super) type Conflict = (u32, u32);
 
 /// A value: who made it, and the reads of it.
 #[derive(Clone, Copy)]
@@ -131,7 +149,27 @@ pub(super) fn conflict(problem: &Problem<Register>, until: usize) -> Option<Conf
             .find(|value| !in_block[*value as usize])
             .map(|value| (value, value));
     }
-    zones::overlap(&blocks)
+    overlap(&blocks)
+}
+
+/// Two zones, of earliest return, latest call and value, that cannot stand one behind the other.
+fn overlap(zones: &[(u32, u32, u32)]) -> Option<Conflict> {
+    let is_forward = |(first_return, last_call, _): &(u32, u32, u32)| first_return < last_call;
+    let mut forward: Vec<(u32, u32, u32)> = zones.iter().copied().filter(is_forward).collect();
+    forward.sort_unstable();
+    for two in forward.windows(2) {
+        if two[1].0 < two[0].1 {
+            return Some((two[0].2, two[1].2));
+        }
+    }
+    zones
+        .iter()
+        .filter(|zone| !is_forward(zone) && zone.0 != NEVER)
+        .find_map(|(first_return, last_call, value)| {
+            let behind = forward.partition_point(|zone| zone.0 < *last_call);
+            let around = forward.get(behind.checked_sub(1)?)?;
+            (*first_return < around.1).then_some((around.2, *value))
+        })
 }
 
 /// What happened to each value; or one that was read and that nobody had begun to make.
@@ -208,7 +246,7 @@ fn chain(clusters: &mut [Cluster]) -> Option<Conflict> {
 
 /// The shortest prefix without a legal order, in steps, and the values at fault in it.
 pub(super) fn shortest(problem: &Problem<Register>) -> Option<(usize, Conflict)> {
-    zones::shortest_by(problem.steps.len(), |until| conflict(problem, until))
+    shortest_by(problem.steps.len(), |until| conflict(problem, until))
 }
 
 /// The dead end at the end of the shortest prefix, without an order of what was before.
@@ -218,8 +256,7 @@ pub(super) fn stuck(until: usize) -> Stuck {
         states: Vec::new(),
         order: Vec::new(),
         because: Some(
-            "no order of the compare-and-sets that lead to this value has a place for it"
-                .to_owned(),
+            "no order of the operations that lead to this value has a place for it".to_owned(),
         ),
     }
 }

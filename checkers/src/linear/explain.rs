@@ -19,10 +19,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{
-    problem::View,
-    search::{Entry, Step, Stuck},
-};
+use super::problem::{Entry, Step, Stuck, View};
 use crate::words::{self, Clock, end_ns};
 
 /// Operations of the longest order that a general witness shows.

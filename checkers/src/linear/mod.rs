@@ -2,7 +2,7 @@
 //!
 //! Histories are split by key first: linearizability is local (Herlihy and Wing 1990), a history is linearizable exactly
 //! if what happened to each object is. Registers whose
-//! values are all set once are decided by zones and, with compare-and-sets among them, by blocks; queues, stacks and sets whose values
+//! values are all set once are decided by blocks; queues, stacks and sets whose values
 //! are unambiguous by what may not happen; everything else by just-in-time linearization. A dead end is turned into words.
 //!
 //! Where no operation took effect for certain and none saw anything, nothing is judged, and the verdict is unknown.
@@ -28,7 +28,6 @@ mod stacks;
 mod store;
 mod tally;
 mod text;
-mod zones;
 
 use std::borrow::Cow;
 
@@ -41,8 +40,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{keyed, words};
-use problem::View;
-use search::{Ending, Figures};
+use problem::{Ending, Entry, Figures, Problem, Step, View};
 use tally::Tally;
 
 pub use objects::{Kind, Object, ObjectOp};
@@ -389,37 +387,27 @@ impl Linearizable {
         let figures = Figures {
             by_zones: 1,
             steps: problem.steps.len() as u64,
-            bytes_max: (problem.entries.len() * size_of::<search::Entry>()
-                + problem.steps.len() * 8) as u64,
+            bytes_max: (problem.entries.len() * size_of::<Entry>() + problem.steps.len() * 8)
+                as u64,
             ..Figures::default()
         };
         let ending = aspects::shortest(&problem).map_or(Ending::Linearizable, Ending::Stuck);
         Ok(self.key_result(&problem, (ending, figures), (key, views, initial), input))
     }
 
-    /// Registers: by zones or blocks where each value is set once, else by search.
+    /// Registers: by blocks where each value is set once, else by search.
     fn decide_register(
         &self,
-        problem: &mut search::Problem<Register>,
+        problem: &mut Problem<Register>,
         budget: &dyn Budget,
     ) -> (Ending, Figures) {
         let mut figures = Figures {
-            bytes_max: (problem.entries.len() * size_of::<search::Entry>()
-                + problem.steps.len() * 8) as u64,
+            bytes_max: (problem.entries.len() * size_of::<Entry>() + problem.steps.len() * 8)
+                as u64,
             ..Figures::default()
         };
         let ending = if let Err(limit) = budget.spend(figures.bytes_max) {
             Ending::Exhausted { limit, placed: 0 }
-        } else if self.options.zones && zones::applies(problem) {
-            figures.by_zones = 1;
-            figures.steps = problem.steps.len() as u64;
-            match zones::shortest(problem) {
-                None => Ending::Linearizable,
-                Some((until, conflict)) => {
-                    let part = zones::only(problem, until, conflict);
-                    search::search_part(problem, part, budget, &mut figures)
-                }
-            }
         } else if self.options.zones && blocks::applies(problem) {
             figures.by_zones = 1;
             figures.steps = problem.steps.len() as u64;
@@ -444,7 +432,7 @@ impl Linearizable {
 
     fn key_result<S: SequentialSpec>(
         &self,
-        problem: &search::Problem<S>,
+        problem: &Problem<S>,
         (ending, figures): (Ending, Figures),
         (key, views, initial): (Option<&Value>, &[View<'_>], &Value),
         input: &CheckInput<'_>,
@@ -471,14 +459,14 @@ impl Linearizable {
 
 impl KeyResult {
     fn new<S: SequentialSpec>(
-        problem: &search::Problem<S>,
+        problem: &Problem<S>,
         (ending, figures): (Ending, Figures),
         witness: Option<Witness>,
     ) -> Self {
         let completions = problem
             .steps
             .iter()
-            .filter(|step| matches!(step, search::Step::Return(_)))
+            .filter(|step| matches!(step, Step::Return(_)))
             .count();
         Self {
             ending,
@@ -490,7 +478,7 @@ impl KeyResult {
 }
 
 fn decide_by_search<S: SequentialSpec>(
-    problem: &search::Problem<S>,
+    problem: &Problem<S>,
     budget: &dyn Budget,
 ) -> (Ending, Figures) {
     let mut figures = Figures::default();

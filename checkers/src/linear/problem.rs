@@ -1,15 +1,88 @@
-//! From a history to one [`Problem`] a key.
+//! The [`Problem`] of one key: how it is built from a history, and what deciding it returns.
 
 use std::collections::HashMap;
 
-use harness_core::{event::Process, history::Operation};
+use harness_core::{event::Process, history::Operation, verdict::Exhausted};
 use serde_json::Value;
 
 use super::{
     configs::FastMap,
-    search::{Entry, Problem, Step},
     spec::{Call, ModelError, Placement, SequentialSpec},
 };
+
+/// An operation of one key, ready for the search.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    /// Where it is in the history's list of operations.
+    pub operation: usize,
+    /// Its kind: equal operations with equal results have equal classes.
+    pub class: u32,
+    /// Its bit while it is open. Unused for optional ones.
+    pub slot: usize,
+}
+
+/// What happens to a key, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// An operation with a known end begins.
+    Call(u32),
+    /// It ends.
+    Return(u32),
+    /// An operation without a known end begins.
+    Pending(u32),
+}
+
+/// One key's operations.
+#[derive(Debug)]
+pub(crate) struct Problem<S: SequentialSpec> {
+    pub spec: S,
+    /// Operations by class.
+    pub classes: Vec<S::Op>,
+    pub entries: Vec<Entry>,
+    pub steps: Vec<Step>,
+    /// The largest number of operations open at once.
+    pub width: usize,
+}
+
+/// How a search ended.
+#[derive(Debug)]
+pub(crate) enum Ending {
+    /// An order exists.
+    Linearizable,
+    /// No order exists for the steps up to and with this one.
+    Stuck(Stuck),
+    /// A limit was reached.
+    Exhausted {
+        /// Which.
+        limit: Exhausted,
+        /// Completions that were placed before.
+        placed: usize,
+    },
+}
+
+/// Where no order goes on.
+#[derive(Debug)]
+pub(crate) struct Stuck {
+    /// Number of the step, a return.
+    pub step: usize,
+    /// The states in which the orders of the steps before can end, for people.
+    pub states: Vec<String>,
+    /// The longest order found, as numbers of entries; empty if it was not recorded.
+    pub order: Vec<u32>,
+    /// Why, as a sentence without its end, where it was decided without a search.
+    pub because: Option<String>,
+}
+
+/// Figures of a search.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Figures {
+    pub steps: u64,
+    pub explored: u64,
+    pub frontier_max: usize,
+    pub bytes_max: u64,
+    /// Keys decided without a search.
+    pub by_zones: usize,
+}
 
 /// An operation without its key.
 #[derive(Clone, Copy, Debug)]
@@ -213,4 +286,22 @@ fn give_slots(entries: &mut [Entry], steps: &[Step]) -> usize {
         }
     }
     width
+}
+
+/// The shortest prefix of so many steps at most in which `fault` finds something, and what.
+pub(super) fn shortest_by<T>(
+    steps: usize,
+    fault: impl Fn(usize) -> Option<T>,
+) -> Option<(usize, T)> {
+    let mut found = fault(steps)?;
+    // Longer prefixes of a prefix without an order have none either.
+    let (mut good, mut bad) = (0, steps);
+    while bad - good > 1 {
+        let middle = usize::midpoint(good, bad);
+        match fault(middle) {
+            Some(earlier) => (bad, found) = (middle, earlier),
+            None => good = middle,
+        }
+    }
+    Some((bad, found))
 }

@@ -1,6 +1,6 @@
 //! Whole histories of registers with unique writes, decided by zones straight from [rows](harness_core::compact).
 //!
-//! The conditions are those of [`super::zones`], for all keys in one pass, without sorting: every zone stands once in an
+//! The conditions are those of [`super::blocks`] without compare-and-set, for all keys in one pass, without sorting: every zone stands once in an
 //! array over the positions of the history (a forward one where it begins, a backward one at its last call), and one walk
 //! over that array remembers for each key the last forward zone.
 //!

@@ -4,7 +4,7 @@ use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
     configs::{Config, ConfigSet, FastMap, Uses},
-    search::{Ending, Entry, Figures, Problem, Step, Stuck},
+    problem::{Ending, Entry, Figures, Problem, Step, Stuck},
     spec::SequentialSpec,
 };
 

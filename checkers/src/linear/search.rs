@@ -24,81 +24,11 @@
 
 use harness_core::verdict::{Budget, Exhausted};
 
-use super::{run::Run, spec::SequentialSpec};
-
-/// An operation of one key, ready for the search.
-#[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    /// Where it is in the history's list of operations.
-    pub operation: usize,
-    /// Its kind: equal operations with equal results have equal classes.
-    pub class: u32,
-    /// Its bit while it is open. Unused for optional ones.
-    pub slot: usize,
-}
-
-/// What happens to a key, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
-    /// An operation with a known end begins.
-    Call(u32),
-    /// It ends.
-    Return(u32),
-    /// An operation without a known end begins.
-    Pending(u32),
-}
-
-/// One key's operations.
-#[derive(Debug)]
-pub(crate) struct Problem<S: SequentialSpec> {
-    pub spec: S,
-    /// Operations by class.
-    pub classes: Vec<S::Op>,
-    pub entries: Vec<Entry>,
-    pub steps: Vec<Step>,
-    /// The largest number of operations open at once.
-    pub width: usize,
-}
-
-/// How a search ended.
-#[derive(Debug)]
-pub(crate) enum Ending {
-    /// An order exists.
-    Linearizable,
-    /// No order exists for the steps up to and with this one.
-    Stuck(Stuck),
-    /// A limit was reached.
-    Exhausted {
-        /// Which.
-        limit: Exhausted,
-        /// Completions that were placed before.
-        placed: usize,
-    },
-}
-
-/// Where no order goes on.
-#[derive(Debug)]
-pub(crate) struct Stuck {
-    /// Number of the step, a return.
-    pub step: usize,
-    /// The states in which the orders of the steps before can end, for people.
-    pub states: Vec<String>,
-    /// The longest order found, as numbers of entries; empty if it was not recorded.
-    pub order: Vec<u32>,
-    /// Why, as a sentence without its end, where it was decided without a search.
-    pub because: Option<String>,
-}
-
-/// Figures of a search.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Figures {
-    pub steps: u64,
-    pub explored: u64,
-    pub frontier_max: usize,
-    pub bytes_max: u64,
-    /// Keys decided without a search.
-    pub by_zones: usize,
-}
+use super::{
+    problem::{Ending, Figures, Problem, Step, Stuck},
+    run::Run,
+    spec::SequentialSpec,
+};
 
 /// Configurations that the first and the second pass keep.
 const BEAMS: [usize; 2] = [32, 2_048];

@@ -12,9 +12,8 @@ use serde_json::Value;
 
 use super::{
     Ending, KeyResult, Linearizable, decide_by_search,
-    problem::Draft,
+    problem::{Draft, Problem},
     rows::{Lens, Verb},
-    search::Problem,
     spec::{Call, SequentialSpec},
     text::Text,
 };

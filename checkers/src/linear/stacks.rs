@@ -18,12 +18,29 @@
 //! (PLDI 2025); the steps are argued here, and tested against brute force on all small histories. That a pop which found nothing is a
 //! question of its own is shown by Bouajjani, Emmi, Enea and Hamza (ICALP 2015).
 
-use super::aspects::{Element, Fault, NEVER};
-
 /// Elements that all tries to make a dead end smaller may look at together.
 const SHRINK_LIMIT: usize = 4_000_000;
 /// Elements of a dead end that are named.
 const NAMED_LIMIT: usize = 32;
+/// The position of a call or return that did not happen.
+pub(super) const NEVER: u32 = u32::MAX;
+
+/// An element of a queue or a stack: when it was put in and taken. Positions count from 1.
+#[derive(Clone, Copy)]
+pub(super) struct Element {
+    pub put: u32,
+    pub put_call: u32,
+    pub put_return: u32,
+    pub take: u32,
+    pub take_call: u32,
+    pub take_return: u32,
+}
+
+/// Operations that have no legal order, and why.
+pub(super) struct Violation {
+    pub entries: Vec<u32>,
+    pub because: String,
+}
 
 /// An element that is surely there for a while: it was pushed by `from` and popped from `to` on.
 #[derive(Clone, Copy)]
@@ -37,7 +54,7 @@ struct Stay {
 }
 
 /// Elements that cannot have been on one stack, if there are any; few of them, if they are to be told.
-pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Fault> {
+pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
     let stays: Vec<Stay> = (0..)
         .zip(elements)
         .filter(|(_, element)| element.put_return < element.take_call)
@@ -66,7 +83,7 @@ pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Fault> {
         }
     }
     let because = "of the values that were on the stack while it was never empty, none can have been both pushed first and popped last";
-    Some(Fault {
+    Some(Violation {
         entries,
         because: because.to_owned(),
     })

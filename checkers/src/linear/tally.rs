@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     KeyResult,
-    search::{Ending, Figures},
+    problem::{Ending, Figures},
 };
 use crate::words;
 
