@@ -837,3 +837,51 @@ fn weak_isolation_says_the_same_of_registers() {
         }
     }
 }
+
+/// Above 4,096 transactions another algorithm looks for the commit order. Unrelated writes must not change a verdict.
+#[test]
+fn large_register_histories_get_the_verdict_of_their_small_part() {
+    let padding = (1_000..5_100).map(|key| (50, "ok", json!([["w", key, 1]])));
+    let padding: Vec<Line> = padding.collect();
+    // By model and verdict: whether such a history was compared.
+    let mut compared = [[false; 2]; MODELS.len()];
+    for seed in 0..6_000 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let lines = on_registers(&mut rng, 7, 3, false);
+        let small = history(&lines);
+        for ((model, ..), compared) in MODELS.into_iter().zip(&mut compared) {
+            let expected = check("rw-register", model, &small);
+            let valid = expected.verdict == VALID;
+            if compared[usize::from(valid)] || !needs_commit_order(model, &expected, &small) {
+                continue;
+            }
+            compared[usize::from(valid)] = true;
+            let large = history(&[&lines[..], &padding[..]].concat());
+            let result = check("rw-register", model, &large);
+            let verdict = match (model, valid) {
+                ("causal", false) => Verdict::Unknown,
+                _ => expected.verdict,
+            };
+            assert_eq!(
+                result.verdict, verdict,
+                "seed {seed}, {model}: {}",
+                result.summary
+            );
+        }
+        if compared.as_flattened().iter().all(|done| *done) {
+            return;
+        }
+    }
+    panic!("some cases were never generated: {compared:?}");
+}
+
+/// Whether neither a cycle nor a serial order decides the history.
+fn needs_commit_order(model: &str, result: &CheckResult, history: &History) -> bool {
+    let holds = |model| check("rw-register", model, history).verdict == VALID;
+    if result.verdict == VALID {
+        return !holds("snapshot-isolation")
+            && (model != "causal" || holds("strong-session-causal"));
+    }
+    let kind = result.witnesses.first().map_or("", |witness| &witness.kind);
+    kind.starts_with("fractured-read") || kind.starts_with("causality-violation")
+}

@@ -5,7 +5,8 @@
 //! because reads lead from T2 to it over any number of steps, then T2 commits before T1. What was there at first was committed before everything else. The models hold exactly if
 //! that makes no circle with who read from whom.
 //!
-//! Who knew of whom is kept as a table of bits, so this is for up to [`TRANSACTIONS_LIMIT`] transactions.
+//! Who knew of whom is kept as a table of bits, so this is for up to [`TRANSACTIONS_LIMIT`] transactions. Larger histories go to
+//! [`super::weak::adapter`].
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -26,6 +26,7 @@
 //! is known in part only, and deciding is NP-complete (Papadimitriou 1979): `invalid` is proof, and so is `valid`; what can be
 //! neither proven nor contradicted within bounds is `unknown` (`settle`).
 
+mod analysis;
 mod anomaly;
 pub(crate) mod atoms;
 mod builder;
@@ -65,18 +66,12 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{parallel, words};
-use anomaly::{Anomaly, Order};
+use crate::words;
+use analysis::{Analysis, analyze};
 use builder::{Cost, find_writes};
-use cycles::{Cycles, Found};
-use explain::{Evidence, Righted, Versions};
-use findings::Findings;
-use graph::{Edges, Graph, Kinds};
 use initial::{Given, Initial};
 use input::{Shape, Transactions};
-use lists::Lists;
 use model::Model;
-use registers::Registers;
 
 /// The model that is asked for if none is named.
 const DEFAULT_MODEL: &str = "strict-serializable";
@@ -123,41 +118,6 @@ impl Shape {
             txn_bytes,
             step_bytes,
         }
-    }
-}
-
-/// What an analysis gives.
-struct Analysis {
-    findings: Findings,
-    edges: usize,
-    cycles: Cycles,
-    /// Why the order of appends that nobody read is known too little for models that need it.
-    unread: Option<String>,
-    /// A model that was decided though it is not checked in full everywhere.
-    decided: Option<Model>,
-    /// What registers are taken to have held at first.
-    assumed: Option<String>,
-    /// Why the order of versions is known too little for a verdict.
-    open: Option<String>,
-}
-
-impl Analysis {
-    /// Whether something was found that the model forbids.
-    fn is_broken(&self, model: Model) -> bool {
-        let mut kinds = self.findings.counts();
-        kinds.any(|(anomaly, _)| model.forbids(anomaly))
-    }
-
-    /// All that was found, or may be there.
-    fn worst(&self) -> Vec<Anomaly> {
-        let kinds = self.findings.counts().map(|(kind, _)| kind);
-        kinds.chain(self.cycles.undecided()).collect()
-    }
-
-    /// Whether the model holds for certain.
-    fn proves(&self, model: Model) -> bool {
-        let in_order = self.unread.is_none();
-        model.holds(&self.worst(), self.decided, in_order) && self.open.is_none()
     }
 }
 
@@ -317,211 +277,4 @@ fn unusable(
         _ => words::outcomes_told(txns.outcome.iter().copied(), 0),
     };
     Some((why.to_owned(), vec![(words::NOTHING_JUDGED, told)]))
-}
-
-fn analyze(
-    txns: Transactions,
-    initial: Initial,
-    model: Model,
-    threads: usize,
-    budget: &dyn Budget,
-) -> Result<Analysis, Exhausted> {
-    let orders = &model.orders();
-    match txns.shape {
-        Shape::Lists => {
-            let lists = Lists::new(txns);
-            let known = Known {
-                txns: &lists.txns,
-                took_effect: &lists.took_effect,
-                data: &|edges: &mut Edges| lists.edges(edges),
-                versions: &lists,
-                threads,
-            };
-            let faults = |findings: &mut Findings| list_faults::find(&lists, findings);
-            let mut analysis = known.analyze(&faults, orders, budget)?;
-            if analysis.is_broken(model) {
-                return Ok(analysis);
-            }
-            if !model.holds(&analysis.worst(), None, false) {
-                match known.unread(&lists, model, (orders, &analysis), budget)? {
-                    Unread::Fits => {}
-                    Unread::Open(why) => analysis.unread = Some(why),
-                    Unread::Broken(pair) => {
-                        let told = || explain::neither_first(&lists.txns, &pair, &lists);
-                        analysis.findings.add(pair.anomaly, told);
-                        return Ok(analysis);
-                    }
-                }
-            }
-            if !analysis.proves(model) {
-                let singles = analysis.cycles.with_single();
-                let findings = &mut analysis.findings;
-                let sight = sight::decide(&lists, model, &singles, findings, budget)?;
-                (analysis.decided, analysis.open) = (sight.decided, sight.open);
-            }
-            Ok(analysis)
-        }
-        Shape::Registers => {
-            let registers = Registers::new(txns, initial);
-            let known = Known {
-                txns: &registers.txns,
-                took_effect: &registers.took_effect,
-                data: &|edges: &mut Edges| registers.edges(edges),
-                versions: &registers,
-                threads,
-            };
-            let faults = |findings: &mut Findings| register_faults::find(&registers, findings);
-            let mut analysis = known.analyze(&faults, orders, budget)?;
-            if !analysis.is_broken(model) {
-                let findings = &mut analysis.findings;
-                let settled = settle::decide(&registers, model, findings, budget)?;
-                (analysis.decided, analysis.open) = (settled.decided, settled.open);
-            }
-            analysis.assumed = registers.initial.assumption(&registers.txns);
-            Ok(analysis)
-        }
-    }
-}
-
-impl Versions for Lists {
-    fn verb(&self) -> &'static str {
-        "appended"
-    }
-
-    fn shows(&self) -> &'static str {
-        "an old state"
-    }
-
-    fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
-        self.reason(from, to, kind)
-    }
-}
-
-impl Versions for Registers {
-    fn verb(&self) -> &'static str {
-        "wrote"
-    }
-
-    fn shows(&self) -> &'static str {
-        "an old value"
-    }
-
-    fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
-        self.reason(from, to, kind)
-    }
-
-    fn evidence(&self, first: usize, second: usize, kind: Kinds) -> Option<Evidence> {
-        self.evidence(first, second, kind)
-    }
-
-    fn righted(&self, found: &Found) -> Righted {
-        self.righted(found)
-    }
-}
-
-/// What the order of appends that nobody read comes to.
-enum Unread {
-    /// Some order makes no forbidden circle.
-    Fits,
-    /// Each order does.
-    Broken(unread::NeitherFirst),
-    /// Not known, for this reason.
-    Open(String),
-}
-
-/// What is known of the versions of lists or registers.
-struct Known<'a> {
-    txns: &'a Transactions,
-    took_effect: &'a [bool],
-    /// Adds the edges that the data gives.
-    data: &'a dyn Fn(&mut Edges),
-    versions: &'a dyn Versions,
-    threads: usize,
-}
-
-impl Known<'_> {
-    /// `faults` adds what is wrong within single reads.
-    fn analyze(
-        &self,
-        faults: &(dyn Fn(&mut Findings) + Sync),
-        orders: &[Order],
-        budget: &dyn Budget,
-    ) -> Result<Analysis, Exhausted> {
-        let txns = self.txns;
-        // Neither looks at what the other finds: faults come first, whoever is done first.
-        let (faulty, circles) = parallel::both(
-            self.threads,
-            || {
-                let mut findings = Findings::default();
-                faults(&mut findings);
-                findings
-            },
-            || {
-                let graph = self.graph(orders, &[]);
-                cycles::search(&graph, txns.len(), orders, budget)
-                    .map(|cycles| (cycles, graph.edge_count()))
-            },
-        );
-        let (mut findings, (cycles, edges)) = (faulty, circles?);
-        for found in &cycles.found {
-            findings.add(found.anomaly, || explain::cycle(txns, found, self.versions));
-        }
-        Ok(Analysis {
-            findings,
-            edges,
-            cycles,
-            unread: None,
-            decided: None,
-            assumed: None,
-            open: None,
-        })
-    }
-
-    /// What the order of appends that nobody read comes to, for a model of which nothing else is wrong.
-    fn unread(
-        &self,
-        lists: &Lists,
-        model: Model,
-        (orders, analysis): (&[Order], &Analysis),
-        budget: &dyn Budget,
-    ) -> Result<Unread, Exhausted> {
-        let together = unread::together(lists, &analysis.cycles.all());
-        if together.is_empty() {
-            return Ok(Unread::Fits);
-        }
-        for tried in 0..unread::TRIES {
-            let graph = self.graph(orders, &unread::ordered(self.txns, &together, tried));
-            let circles = cycles::search(&graph, self.txns.len(), orders, budget)?;
-            let kinds = circles.found.iter().map(|found| found.anomaly);
-            let mut worst: Vec<Anomaly> = kinds.chain(circles.undecided()).collect();
-            worst.extend(analysis.findings.counts().map(|(kind, _)| kind));
-            if model.holds(&worst, None, true) {
-                return Ok(Unread::Fits);
-            }
-        }
-        if model.needs_order() {
-            let graph = self.graph(orders, &[]);
-            let asked = (self.txns, model, orders);
-            if let Some(pair) = unread::neither_first(&graph, &together, asked, budget)? {
-                return Ok(Unread::Broken(pair));
-            }
-        }
-        Ok(unread::why(self.txns, &together).map_or(Unread::Fits, Unread::Open))
-    }
-
-    /// All edges, and with them the one before the other of these.
-    fn graph(&self, orders: &[Order], before: &[(u32, u32)]) -> Graph {
-        Graph::build(self.txns.len(), |edges| {
-            (self.data)(edges);
-            for (first, second) in before {
-                edges.add(*first, *second, graph::WW);
-            }
-            if orders.contains(&Order::Process) {
-                self.txns.process_edges(self.took_effect, edges);
-            }
-            if orders.contains(&Order::Realtime) {
-                self.txns.realtime_edges(self.took_effect, edges);
-            }
-        })
-    }
 }

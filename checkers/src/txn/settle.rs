@@ -1,4 +1,4 @@
-//! The last word on registers: what no circle speaks against is proven, contradicted, or said to be open.
+//! Decides register histories without a forbidden cycle: valid, invalid or unknown.
 //!
 //! | what was asked for | proof that it holds | proof that it does not |
 //! | --- | --- | --- |
@@ -10,7 +10,8 @@
 //! An order that is more than what was asked for is proof as well: one of real time, or one of points for snapshot isolation.
 //!
 //! The first proof takes history of any size. The second one takes tables that grow by the square, so it is for up to
-//! [`versions::TRANSACTIONS_LIMIT`] transactions; a larger history that is not proven by the first one is left open.
+//! [`versions::TRANSACTIONS_LIMIT`] transactions; a larger history that is not proven by the first one is unknown,
+//! unless [`super::weak::adapter`] decides it.
 
 use std::ops::Range;
 
@@ -60,6 +61,12 @@ fn need(model: Model) -> Need {
     } else {
         Need::Nothing
     }
+}
+
+/// Whether the model called for a commit order, and the history was too large for [`commits`].
+pub(super) fn skipped_commits(registers: &Registers, model: Model) -> bool {
+    let effective = registers.took_effect.iter().filter(|took| **took);
+    matches!(need(model), Need::Enough(_)) && effective.count() > TRANSACTIONS_LIMIT
 }
 
 /// Proves a model of which nothing forbidden was found, or adds to the findings; gives why it stays open if neither is possible.

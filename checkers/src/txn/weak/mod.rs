@@ -23,6 +23,7 @@
 //! A process is a session. These levels are not Adya's: reading T2's y and then an older x, as above with T2 after T1, is
 //! read committed there and not here. `append` and `rw-register` decide the other two as well, by the names `strong-session-read-atomic` and `strong-session-causal`.
 
+pub(super) mod adapter;
 mod causal;
 mod order;
 mod reads;
@@ -54,6 +55,8 @@ const COST: Cost = Cost {
     txn_bytes: 100,
     step_bytes: 35,
 };
+/// The kind of a cycle of session order and reads alone.
+const CAUSALITY_CYCLE: &str = "causality-cycle";
 /// The level that is asked for if none is named.
 const DEFAULT_MODEL: &str = "causal";
 
@@ -82,6 +85,14 @@ impl Level {
         (Self::ReadAtomic, "read-atomic"),
         (Self::Causal, "causal"),
     ];
+
+    /// What makes a commit order impossible, if anything does.
+    fn search(self, sessions: &Sessions, budget: &dyn Budget) -> Result<Option<Broken>, Exhausted> {
+        match self {
+            Self::Causal => causal::search(sessions, budget),
+            level => order::search(sessions, level, budget),
+        }
+    }
 
     fn name(self) -> &'static str {
         Self::ALL
@@ -193,10 +204,7 @@ impl WeakIsolation {
         budget: &dyn Budget,
     ) -> Result<CheckResult, Exhausted> {
         let (counts, mut witnesses) = sessions.faults(WITNESSES_PER_KIND);
-        let broken = match self.level {
-            Level::Causal => causal::search(&sessions, budget)?,
-            level => order::search(&sessions, level, budget)?,
-        };
+        let broken = self.level.search(&sessions, budget)?;
         let mut kinds: Vec<String> = counts
             .iter()
             .map(|(kind, count)| format!("{} {kind}", words::count(*count)))
@@ -270,7 +278,7 @@ impl Broken {
         match self {
             Self::Initial { .. } => "initial-value-too-late",
             Self::Circle(edges) if edges.iter().all(|edge| edge.reason != Reason::Commit) => {
-                "causality-cycle"
+                CAUSALITY_CYCLE
             }
             Self::Circle(_) => "commit-order-cycle",
         }

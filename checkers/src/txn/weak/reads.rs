@@ -163,6 +163,29 @@ impl Sessions {
         }
     }
 
+    /// Makes each transaction a session of its own, for models without session order.
+    pub fn separate(&mut self) {
+        self.members = self
+            .members
+            .iter()
+            .flatten()
+            .map(|txn| vec![*txn])
+            .collect();
+        for (session, members) in (0_u32..).zip(&self.members) {
+            self.session[members[0] as usize] = session;
+            self.position[members[0] as usize] = 1;
+        }
+    }
+
+    /// Whether a process has several sessions, because it went on after an indeterminate transaction that took effect.
+    pub fn splits_a_process(&self) -> bool {
+        let mut seen = vec![false; self.txns.processes.len()];
+        self.members.iter().any(|members| {
+            let process = self.txns.process[members[0] as usize];
+            std::mem::replace(&mut seen[process as usize], true)
+        })
+    }
+
     /// Number of sessions.
     pub fn count(&self) -> usize {
         self.members.len()

@@ -7,7 +7,7 @@ use super::{
         findings::{edge, knew_of, name, who, witness_of},
         graph::node,
     },
-    Broken, Edge, Level, Reason,
+    Broken, CAUSALITY_CYCLE, Edge, Level, Reason,
     reads::{External, INITIAL, Sessions},
 };
 
@@ -47,7 +47,7 @@ fn initial(sessions: &Sessions, txn: u32, step: usize, saw: u32) -> Witness {
 
 fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witness {
     let title = match kind {
-        "causality-cycle" => "Transactions saw each other's work in a circle.",
+        CAUSALITY_CYCLE => "Transactions saw each other's work in a circle.",
         _ => "No order of commits explains what was read.",
     };
     let mut numbers: Vec<u32> = edges.iter().map(|edge| edge.from).collect();

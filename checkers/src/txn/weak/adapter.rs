@@ -1,0 +1,49 @@
+//! Read atomic and causal for `rw-register`, on histories too large for the table of `commits`.
+//!
+//! Causal without session order is decided only if it holds with session order too: with one session a transaction, the vector
+//! clocks would grow by the square of the history.
+
+use harness_core::verdict::{Budget, Exhausted, Witness};
+
+use super::{CAUSALITY_CYCLE, Level, reads::Sessions, tell};
+use crate::txn::{
+    anomaly::{Anomaly, Order},
+    registers::Registers,
+};
+
+pub(in crate::txn) enum AnomalySearch {
+    Absent,
+    Found(Box<Witness>),
+    Undecided,
+}
+
+/// Looks for a fractured read or a causality violation.
+pub(in crate::txn) fn find(
+    anomaly: Anomaly,
+    registers: Registers,
+    threads: usize,
+    budget: &dyn Budget,
+) -> Result<AnomalySearch, Exhausted> {
+    let (level, order) = match anomaly {
+        Anomaly::FracturedRead(order) => (Level::ReadAtomic, order),
+        Anomaly::CausalityViolation(order) => (Level::Causal, order),
+        _ => return Ok(AnomalySearch::Undecided),
+    };
+    let mut sessions = Sessions::new(registers.txns, None, registers.initial, threads);
+    if (level, order) == (Level::ReadAtomic, Order::Plain) {
+        sessions.separate();
+    }
+    let too_much_order = (level, order) == (Level::Causal, Order::Plain);
+    let too_little_order = order == Order::Process && sessions.splits_a_process();
+    Ok(match level.search(&sessions, budget)? {
+        None if !too_little_order => AnomalySearch::Absent,
+        // A causality cycle is a G1c, which the search for cycles reports.
+        Some(broken) if !too_much_order && broken.kind() != CAUSALITY_CYCLE => {
+            AnomalySearch::Found(Box::new(Witness {
+                kind: anomaly.name(),
+                ..tell::witness(&sessions, &broken, level)
+            }))
+        }
+        _ => AnomalySearch::Undecided,
+    })
+}
