@@ -29,6 +29,7 @@ const ALLOWED: [(&str, &[&str]); 10] = [
             "harness-lab",
             "harness-nemesis",
             "harness-workloads",
+            "harness-checkers",
         ],
     ),
     (

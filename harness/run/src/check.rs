@@ -1,18 +1,19 @@
-//! Having a run judged: limits of time and memory, checkers that crash, results trimmed and merged.
+//! Runs checkers: limits of time and memory, checkers that crash, results trimmed and merged.
 //!
 //! Laws: a checker that panics is `unknown` and says so; each checker has a time of its own, and all that the process holds counts
-//! against the limit of memory; the same run and the same checkers give the same verdict, unless a limit strikes.
+//! against the limit of memory; the same run and the same checkers give the same verdict, unless a limit is reached.
 
 use std::{
     any::Any,
+    convert::Infallible,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use harness_core::verdict::{
-    Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, NOTE_LIMIT, Note,
-    Severity, Verdict, VerdictFile, WITNESS_LIMIT,
+    Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, HistoryBytes, NOTE_LIMIT,
+    Note, Severity, Verdict, VerdictFile, WITNESS_LIMIT,
 };
 
 use crate::{
@@ -112,26 +113,42 @@ impl Budget for LimitedBudget {
     }
 }
 
-/// Has one checker look, within its limits.
-#[must_use]
-pub fn judge_one(checker: &dyn Checker, input: &CheckInput<'_>, limits: Limits) -> CheckResult {
-    let budget = LimitedBudget::start(limits);
-    let looked = catch_unwind(AssertUnwindSafe(|| checker.check(input, &budget)));
-    let result = looked.unwrap_or_else(|panic| crashed(checker.name(), &*panic));
-    ended(result, &budget)
+pub(crate) fn judge_one(
+    checker: &dyn Checker,
+    input: &CheckInput<'_>,
+    limits: Limits,
+) -> CheckResult {
+    let Ok(result) = run_checker::<Infallible>(checker.name(), limits, |budget| {
+        Ok(checker.check(input, budget))
+    });
+    result
 }
 
-/// Has someone look who may also say that it is not for him; remarks besides. The time is all that he takes.
-#[must_use]
-pub fn judge_by(
+/// Runs a checker's fast path, which may decline the input (`None`). Also returns the reader's remarks.
+pub(crate) fn judge_bytes(
+    checker: &dyn Checker,
+    source: &HistoryBytes<'_>,
+    limits: Limits,
+) -> Option<(CheckResult, Vec<String>)> {
+    let mut remarks = Vec::new();
+    let result = run_checker::<()>(checker.name(), limits, |budget| {
+        let (result, noticed) = checker.check_bytes(source, budget).ok_or(())?;
+        remarks = noticed;
+        Ok(result)
+    });
+    Some((result.ok()?, remarks))
+}
+
+/// Gives a checker its budget, turns its panic into unknown, and trims its result.
+fn run_checker<Declined>(
     name: &str,
     limits: Limits,
-    look: impl FnOnce(&dyn Budget) -> Option<(CheckResult, Vec<String>)>,
-) -> Option<(CheckResult, Vec<String>)> {
+    check: impl FnOnce(&dyn Budget) -> Result<CheckResult, Declined>,
+) -> Result<CheckResult, Declined> {
     let budget = LimitedBudget::start(limits);
-    let (result, remarks) = catch_unwind(AssertUnwindSafe(|| look(&budget)))
-        .unwrap_or_else(|panic| Some((crashed(name, &*panic), Vec::new())))?;
-    Some((ended(result, &budget), remarks))
+    let result = catch_unwind(AssertUnwindSafe(|| check(&budget)))
+        .unwrap_or_else(|panic| Ok(crashed(name, &*panic)))?;
+    Ok(finish(result, &budget))
 }
 
 fn crashed(name: &str, panic: &(dyn Any + Send)) -> CheckResult {
@@ -147,7 +164,7 @@ fn crashed(name: &str, panic: &(dyn Any + Send)) -> CheckResult {
 }
 
 /// Fills in how long it took and why it had too little memory, and keeps to the limits of a result.
-fn ended(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
+fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
     result.duration_ms = budget.start.elapsed().as_secs_f64() * 1000.0;
     if let Some(refusal) = budget.refusal()
         && result.verdict == Verdict::Unknown
@@ -167,7 +184,7 @@ fn ended(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
     result
 }
 
-/// Has all checkers look, one after the other, and merges what they say.
+/// Runs the checkers in order, and merges their verdicts.
 #[must_use]
 pub fn judge(checkers: &[Box<dyn Checker>], input: &CheckInput<'_>, limits: Limits) -> VerdictFile {
     let results = checkers

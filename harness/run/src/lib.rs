@@ -2,7 +2,7 @@
 //!
 //! What the pure crates must not know is here: tokio, the file system, the clock. A run is put together by the
 //! command line with [`conduct`] from these parts: [`store`] makes its folder, [`recorder`] writes its history, [`ledger`] its
-//! faults, [`interpreter`] drives it, [`load`] reads it again and [`check`] has it judged.
+//! faults, [`interpreter`] drives it, [`load`] reads it again and [`judge`] judges it, within the limits of [`check`].
 
 pub mod bench;
 pub mod cancel;
@@ -14,6 +14,7 @@ pub mod deadlines;
 pub mod files;
 pub mod heartbeat;
 pub mod interpreter;
+pub mod judge;
 pub mod ledger;
 pub mod live;
 pub mod load;

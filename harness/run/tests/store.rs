@@ -334,6 +334,10 @@ fn judging_again_gives_the_same_and_a_crash_is_unknown() {
     assert_eq!(first.verdict, Verdict::Unknown);
     assert_eq!(first.results[0].summary, "1 operations");
     assert!(first.results[1].summary.contains("on purpose"));
+    let crash_first: [Box<dyn Checker>; 2] = [Box::new(Crashes), Box::new(Counts)];
+    let results = judge(&crash_first, &loaded.input(&logs), LIMITS).results;
+    assert_eq!(results[0].verdict, Verdict::Unknown);
+    assert_eq!(results[1].verdict, Verdict::Valid);
     run.write_verdict(&first).unwrap();
     let again = LoadedRun::load(run).unwrap();
     assert_eq!(

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use harness_checkers::{registry, verify::Finding};
+use harness_checkers::{CHECKERS, registry, verify::Finding};
 use harness_core::{
     exit::Exit,
     verdict::{Verdict, VerdictFile, Witness},
 };
 use harness_run::{
-    check::Limits,
+    judge::{JudgedRun, Judging, STDIN},
     store::{RunStore, StoreError},
 };
 use serde_json::{Value, json};
@@ -23,31 +23,19 @@ use crate::{
 /// What stands in the place of a verdict on a target that could not be judged.
 const ERROR: &str = "✗ error";
 
-/// The checkers that test against one of several models.
-const WITH_MODELS: [&str; 5] = [
-    "linearizable",
-    "append",
-    "list-append",
-    "rw-register",
-    "weak-isolation",
-];
-
 /// What became of one target.
 struct Judged {
     verdict: VerdictFile,
     exit: Exit,
-    /// The witnesses, looked at again.
-    again: Vec<Finding>,
+    findings: Vec<Finding>,
     /// What of it could not be stored, and why.
     unkept: Option<Failure>,
 }
 
 /// What holds for all targets.
-struct Way<'a> {
+struct CheckCommand<'a> {
     args: &'a CheckArgs,
-    checker: Option<&'a str>,
-    options: Value,
-    limits: Limits,
+    judging: Judging<'a>,
     store: RunStore,
     many: bool,
 }
@@ -55,39 +43,43 @@ struct Way<'a> {
 /// Judges each target; many print a line each, and the worst exit code counts. A target that cannot be judged is told as the others
 /// are, and keeps none of them from being judged.
 pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
-    let meant = args.checker.as_deref().map(registry::meant);
-    let way = Way {
-        checker: meant.map(|(name, _)| name),
-        options: options(&args, meant)?,
-        limits: sources::limits(&args.timeout, args.memory)?,
+    let resolved = args.checker.as_deref().map(registry::resolve);
+    let command = CheckCommand {
+        judging: Judging {
+            checker: resolved.map(|(name, _)| name),
+            options: options(&args, resolved)?,
+            limits: sources::limits(&args.timeout, args.memory)?,
+            verify: args.verify,
+        },
         store: sources::store(&args.results),
         many: args.targets.len() > 1,
         args: &args,
     };
-    if args.report.is_some() && (way.many || !is_history(&args.targets[0])) {
+    if args.report.is_some() && (command.many || !is_history(&args.targets[0])) {
         return Err(Failure::usage(
             "report: give one history file; harness report makes the page of a run",
         ));
     }
     // What is wrong for all of them is said once.
-    if let Some(name) = way.checker {
-        registry::checker(name, &way.options).map_err(|error| Failure::usage(chain(&error)))?;
+    if let Some(name) = command.judging.checker {
+        registry::checker(name, &command.judging.options)
+            .map_err(|error| Failure::usage(chain(&error)))?;
     }
     let mut worst = Exit::Valid;
     let mut told = Vec::new();
     let mut refuted = None;
     let mut failed = None;
     for target in &args.targets {
-        match way.judge(target) {
+        match command.judge(target) {
             Ok(Judged {
                 verdict,
                 exit,
-                again,
+                findings,
                 unkept,
             }) => {
                 let mut tell = json!({ "target": target, "verdict": verdict.verdict, "results": verdict.results });
                 if args.verify {
-                    tell["verified"] = told_again(target, &again, args.json, &mut refuted);
+                    tell["verified"] = report_findings(target, &findings, args.json, &mut refuted);
                 }
                 told.push(tell);
                 worst = worst.worst(exit);
@@ -99,7 +91,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
             Err(failure) => {
                 told.push(json!({ "target": target, "error": failure.message }));
                 worst = worst.worst(failure.exit);
-                if way.many && !args.json {
+                if command.many && !args.json {
                     let message = &failure.message;
                     let own = message.strip_prefix(&format!("{target}: "));
                     let message = own.unwrap_or(message);
@@ -110,7 +102,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
         }
     }
     if args.json {
-        let all = if way.many {
+        let all = if command.many {
             Value::from(told)
         } else {
             told.swap_remove(0)
@@ -122,7 +114,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     }
     match failed {
         // One alone has no line of its own.
-        Some(failure) if !way.many => Err(failure),
+        Some(failure) if !command.many => Err(failure),
         _ => Ok(worst),
     }
 }
@@ -134,10 +126,10 @@ fn is_history(target: &str) -> bool {
     if path.is_file() {
         return path.file_name().is_none_or(|name| name != "meta.json");
     }
-    target == sources::STDIN || path.exists() && !path.is_dir()
+    target == STDIN || path.exists() && !path.is_dir()
 }
 
-impl Way<'_> {
+impl CheckCommand<'_> {
     fn judge(&self, target: &str) -> Result<Judged, Failure> {
         if is_history(target) {
             self.judge_file(target, Path::new(target))
@@ -147,28 +139,22 @@ impl Way<'_> {
     }
 
     fn judge_file(&self, target: &str, path: &Path) -> Result<Judged, Failure> {
-        let checker = self.checker.ok_or_else(|| {
-            Failure::usage(format!(
-                "{target}: a history file does not say how it is to be judged; add --checker NAME (one of {})",
-                registry::names().join(", ")
-            ))
-        })?;
-        let how = sources::How {
-            format: self.args.format,
-            checker,
-            options: &self.options,
-            limits: self.limits,
-            again: self.args.verify,
-            page: self.args.report.as_deref(),
-        };
-        let (verdict, again) = sources::judge_file(path, &how)?;
+        let page = self.args.report.as_deref();
+        let judged = self.judging.file(path, self.args.format, page.is_some())?;
+        for remark in &judged.remarks {
+            terminal::say(&format!("{target}: {remark}"));
+        }
+        let (verdict, findings) = (judged.verdict, judged.findings);
+        if let Some((page, history)) = page.zip(judged.history) {
+            sources::write_page(page, target, &history, &verdict, &self.judging)?;
+        }
         if !self.args.json {
             print_file(target, &verdict, self.many);
         }
         Ok(Judged {
             exit: Exit::from(verdict.verdict),
             verdict,
-            again,
+            findings,
             unkept: None,
         })
     }
@@ -184,18 +170,12 @@ impl Way<'_> {
             )),
             error => Failure::usage(chain(&error)),
         })?;
-        let asked = (self.checker, &self.options);
-        let sources::JudgedRun {
+        let JudgedRun {
             run,
             verdict,
-            again,
-        } = sources::judge_run(
-            sources::ended(folder)?,
-            asked,
-            self.limits,
-            self.args.verify,
-        )?;
-        let keeps = self.checker.is_none() && !self.args.dry_run;
+            findings,
+        } = sources::judge_run(sources::ended(folder)?, &self.judging)?;
+        let keeps = self.judging.checker.is_none() && !self.args.dry_run;
         let unkept = sources::with_model(&run, &verdict, |model| {
             let kept = match keeps {
                 true => sources::keep(&run, Some(&verdict), model),
@@ -211,24 +191,24 @@ impl Way<'_> {
         Ok(Judged {
             exit: sources::exit(&run.meta, &verdict),
             verdict,
-            again,
+            findings,
             unkept,
         })
     }
 }
 
-/// Says what became of the witnesses when they were looked at again.
-fn told_again(
+/// Prints the verifier's findings, and returns them as JSON.
+fn report_findings(
     target: &str,
-    again: &[Finding],
+    findings: &[Finding],
     as_json: bool,
     refuted: &mut Option<String>,
 ) -> Value {
-    let count = |which: fn(&Finding) -> bool| again.iter().filter(|one| which(one)).count();
+    let count = |which: fn(&Finding) -> bool| findings.iter().filter(|one| which(one)).count();
     let confirmed = count(|finding| *finding == Finding::Confirmed);
     let untried = count(|finding| matches!(finding, Finding::NotTried(_)));
-    let mut words = vec![verified(confirmed, untried, again.len())];
-    for (number, finding) in (1..).zip(again) {
+    let mut words = vec![verified(confirmed, untried, findings.len())];
+    for (number, finding) in (1..).zip(findings) {
         match finding {
             Finding::Confirmed => {}
             Finding::NotTried(why) => {
@@ -248,7 +228,7 @@ fn told_again(
             terminal::print(&format!("  {line}"));
         }
     }
-    json!({ "confirmed": confirmed, "not_tried": untried, "of": again.len(), "remarks": words[1..] })
+    json!({ "confirmed": confirmed, "not_tried": untried, "of": findings.len(), "remarks": words[1..] })
 }
 
 /// One line about all witnesses. One that nobody tried is neither proven nor refuted.
@@ -264,7 +244,7 @@ fn verified(confirmed: usize, untried: usize, all: usize) -> String {
 }
 
 /// The options given, and the model that is given or that the checker's name says.
-fn options(args: &CheckArgs, meant: Option<(&str, Option<&str>)>) -> Result<Value, Failure> {
+fn options(args: &CheckArgs, resolved: Option<(&str, Option<&str>)>) -> Result<Value, Failure> {
     let mut options = match &args.options {
         Some(text) => serde_json::from_str(text)
             .map_err(|error| Failure::usage(format!("options: {text:?} is no JSON: {error}")))?,
@@ -275,13 +255,18 @@ fn options(args: &CheckArgs, meant: Option<(&str, Option<&str>)>) -> Result<Valu
             "options: {options} is no JSON object; write them as {{\"name\":value}}"
         )));
     }
-    let model = args.model.as_deref().or(meant.and_then(|(_, model)| model));
+    let model = args
+        .model
+        .as_deref()
+        .or(resolved.and_then(|(_, model)| model));
     if let Some(model) = model {
-        let has_models = |(name, _): (&str, _)| WITH_MODELS.contains(&name);
-        if !meant.is_some_and(has_models) {
+        let with_models = CHECKERS.iter().filter(|info| !(info.models)().is_empty());
+        let with_models: Vec<&str> = with_models.map(|info| info.name).collect();
+        let info = resolved.and_then(|(name, _)| registry::info(name));
+        if !info.is_some_and(|info| with_models.contains(&info.name)) {
             return Err(Failure::usage(format!(
                 "model: only some checkers have models; add --checker NAME (one of {})",
-                WITH_MODELS.join(", ")
+                with_models.join(", ")
             )));
         }
         if options.is_null() {

@@ -1,39 +1,29 @@
-//! Stored runs and loose history files, judged and reported: what `run`, `check`, `report` and `show` share.
+//! Loading a stored run, writing its reports and printing its results: what `run`, `check`, `report` and `show` share.
 
 use std::{
-    error::Error,
-    io::{self, Read as _},
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
-use harness_checkers::{
-    registry::{self, Source},
-    verify::{Finding, verify},
-};
 use harness_core::{
     exit::Exit,
-    format::{self, Format, FormatError},
-    lazy::{Bytes, HistoryText},
+    history::History,
     meta::{Meta, Plan},
-    verdict::{CheckInput, CheckResult, Exhausted, Verdict, VerdictFile},
+    verdict::VerdictFile,
 };
 use harness_report::{
     HISTORY_FILE, Model, ReportInput, RunFile, html, json::RunSummary, junit, summary,
     terminal as lines, text,
 };
 use harness_run::{
-    check::{LimitedBudget, Limits, judge, judge_by, judge_one, merge},
+    check::{LimitedBudget, Limits},
     files::Owner,
-    load::{LoadError, LoadedRun, load_faults, load_meta, readers, refused},
-    map::Mapped,
+    judge::{JudgeError, JudgedRun, Judging},
+    load::LoadedRun,
     memory::MIB,
     running,
     store::{RunFolder, RunStore},
 };
-use harness_workloads::judges;
-use serde_json::Value;
 
 use super::{convert, run::relocated};
 use crate::{
@@ -42,8 +32,6 @@ use crate::{
     terminal,
 };
 
-/// The target that stands for standard input.
-pub const STDIN: &str = "-";
 /// The page in a run's folder.
 pub const PAGE: &str = "report.html";
 /// Columns of results that do not go to a terminal.
@@ -121,259 +109,43 @@ pub fn limits(timeout: &str, memory_mib: u64) -> Result<Limits, Failure> {
     })
 }
 
-/// Checkers by name, each with its options.
-type Asked<'a> = Vec<(&'a str, Value)>;
-
-/// The checkers that a run's `meta.json` asks for, or one, with its options there and those given here above them.
-pub fn asked<'a>(meta: &Meta, only: Option<&'a str>, given: &Value) -> Result<Asked<'a>, Failure> {
-    let mut all: Asked<'a> = judges::asked(meta);
-    let Some(name) = only else {
-        if given.is_null() {
-            return Ok(all);
-        }
-        return Err(Failure::usage(
-            "options: a run is judged by several checkers; add --checker NAME to say whose these are"
-                .to_owned(),
-        ));
-    };
-    all.retain(|(asked, _)| *asked == name);
-    if all.is_empty() {
-        all.push((name, Value::Null));
+impl From<JudgeError> for Failure {
+    fn from(error: JudgeError) -> Self {
+        Self::usage(chain(&error))
     }
-    for (_, options) in &mut all {
-        match (options.as_object_mut(), given.as_object()) {
-            (Some(options), Some(given)) => options.extend(given.clone()),
-            _ if given.is_null() => {}
-            _ => *options = given.clone(),
-        }
-    }
-    Ok(all)
 }
 
-/// A stored run and what was found in it.
-pub struct JudgedRun {
-    pub run: LoadedRun,
-    pub verdict: VerdictFile,
-    /// Its witnesses, looked at again.
-    pub again: Vec<Finding>,
+/// Judges a stored run, and reports what was missing or torn.
+pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, Failure> {
+    let judged = judging.folder(folder)?;
+    say_remarks(&judged.run);
+    Ok(judged)
 }
 
-/// Judges a stored run by what its `meta.json` asks for, or by one checker; with `again` its witnesses are looked at again, by [`verify`].
-///
-/// Checkers that read the history's bytes themselves are done before it is loaded, so that memory holds one or the other.
-pub fn judge_run(
-    folder: RunFolder,
-    (only, given): (Option<&str>, &Value),
-    limits: Limits,
-    again: bool,
-) -> Result<JudgedRun, Failure> {
-    let meta = load_meta(&folder).map_err(|error| Failure::usage(chain(&error)))?;
-    let asked = asked(&meta, only, given)?;
-    let checkers: Result<Vec<_>, _> = asked
-        .iter()
-        .map(|(name, options)| registry::checker(name, options))
-        .collect();
-    let checkers = checkers.map_err(|error| Failure::usage(chain(&error)))?;
-    let mut results = judge_bytes(&folder, &meta, &asked, limits)?;
-    let loading = LimitedBudget::start(limits.of_memory());
-    let loaded = LoadedRun::load_within(folder.clone(), &loading);
-    let mut found = Vec::new();
-    let run = match loaded {
-        Ok(mut run) => {
-            say_remarks(&run);
-            for ((checker, result), (_, options)) in checkers.iter().zip(&mut results).zip(&asked) {
-                let logs = run.log_texts();
-                let input = run.input(&logs);
-                let result = result.get_or_insert_with(|| judge_one(&**checker, &input, limits));
-                if again {
-                    found.extend(verify(options, &input, result));
-                }
-                run.history.forget_values();
-            }
-            run
-        }
-        Err(LoadError::History {
-            source: FormatError::Exhausted(limit),
-            ..
-        }) => {
-            for (result, (name, _)) in results.iter_mut().zip(&asked) {
-                result.get_or_insert_with(|| unread(name, limit, &loading));
-            }
-            LoadedRun::load_without_history(folder)
-                .map_err(|error| Failure::usage(chain(&error)))?
-        }
-        Err(error) => return Err(Failure::usage(chain(&error))),
-    };
-    Ok(JudgedRun {
-        run,
-        verdict: merge(results.into_iter().flatten().collect()),
-        again: found,
-    })
-}
-
-/// Results of the checkers that read a run's history themselves.
-fn judge_bytes(
-    folder: &RunFolder,
-    meta: &Meta,
-    asked: &Asked<'_>,
-    limits: Limits,
-) -> Result<Vec<Option<CheckResult>>, Failure> {
-    let Ok(history) = Mapped::open(&folder.path("history.jsonl")) else {
-        // Whoever loads it says what is wrong.
-        return Ok(vec![None; asked.len()]);
-    };
-    let faults = load_faults(&folder.path("ledger.jsonl"), &mut Vec::new())
-        .map_err(|error| Failure::usage(chain(&error)))?;
-    let source = Source {
-        bytes: &history,
-        format: Format::Ours,
-        threads: readers(),
-        release: &|range| history.release(range),
-        run: Some((meta, &faults)),
-    };
-    let results = asked.iter().map(|(name, options)| {
-        let judged = judge_by(name, limits, |budget| {
-            registry::check_bytes(name, options, &source, budget)
-        });
-        judged.map(|(result, _)| result)
-    });
-    Ok(results.collect())
-}
-
-/// How a loose history file is judged.
-pub struct How<'a> {
-    /// Its format; guessed if not given.
-    pub format: Option<Format>,
-    /// The checker.
-    pub checker: &'a str,
-    /// Its options.
-    pub options: &'a Value,
-    /// What it may take.
-    pub limits: Limits,
-    /// Whether witnesses are looked at again, by [`verify`].
-    pub again: bool,
-    /// Where a page is written.
-    pub page: Option<&'a Path>,
-}
-
-/// The bytes of a history file, or of what can be read once.
-fn open(path: &Path) -> io::Result<Box<dyn Bytes>> {
-    if path == Path::new(STDIN) {
-        let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes)?;
-        return Ok(Box::new(bytes));
-    }
-    if path.is_file() {
-        return Ok(Box::new(Mapped::open(path)?));
-    }
-    Ok(Box::new(std::fs::read(path)?))
-}
-
-/// Judges a loose history file.
-pub fn judge_file(path: &Path, how: &How<'_>) -> Result<(VerdictFile, Vec<Finding>), Failure> {
-    let How {
-        format,
-        checker,
-        options,
-        limits,
-        again,
-        page,
-    } = *how;
-    let name = path.display();
-    let usage = |error: &dyn Error| Failure::usage(format!("{name}: {}", chain(error)));
-    let whole =
-        registry::checker(checker, options).map_err(|error| Failure::usage(chain(&error)))?;
-    let loading = LimitedBudget::start(limits.of_memory());
-    let bytes = match open(path) {
-        Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {
-            let needed = path.metadata().map_or(0, |metadata| metadata.len());
-            let limit = refused(&loading, needed);
-            return Ok((merge(vec![unread(checker, limit, &loading)]), Vec::new()));
-        }
-        bytes => bytes.map_err(|error| usage(&error))?,
-    };
-    let format = format.unwrap_or_else(|| Format::detect((*bytes).as_ref()));
-    let text = Arc::new(HistoryText::new(bytes, format));
-    let source = Source {
-        bytes: text.bytes(),
-        format,
-        threads: readers(),
-        release: &|range| text.release(range),
-        run: None,
-    };
-    // The verifier and the page need the history whole.
-    let straight = (!again && page.is_none())
-        .then(|| {
-            judge_by(checker, limits, |budget| {
-                registry::check_bytes(checker, options, &source, budget)
-            })
-        })
-        .flatten();
-    let say = |remarks: &[String]| {
-        for remark in remarks {
-            terminal::say(&format!("{name}: {remark}"));
-        }
-    };
-    if let Some((result, remarks)) = straight {
-        say(&remarks);
-        return Ok((merge(vec![result]), Vec::new()));
-    }
-    let history = match format::open(&text, source.threads, &loading) {
-        Ok(history) => history,
-        Err(FormatError::Exhausted(limit)) => {
-            return Ok((merge(vec![unread(checker, limit, &loading)]), Vec::new()));
-        }
-        Err(error) => return Err(usage(&error)),
-    };
-    say(&history.remarks);
-    let meta = Meta {
-        id: name.to_string(),
-        system: HISTORY_FILE.to_owned(),
-        workload: checker.to_owned(),
-        ..Meta::default()
-    };
-    let input = CheckInput::of_history(&history, &meta);
-    let verdict = judge(&[whole], &input, limits);
-    if let Some(page) = page {
-        write_page(page, &input, &verdict, options)?;
-    }
-    let mut found = Vec::new();
-    for result in verdict.results.iter().filter(|_| again) {
-        found.extend(verify(options, &input, result));
-    }
-    Ok((verdict, found))
-}
-
-/// The result of a checker whose history does not fit.
-fn unread(checker: &str, limit: Exhausted, loading: &LimitedBudget) -> CheckResult {
-    let refusal = loading.refusal().map(|refusal| format!(": {refusal}"));
-    let summary = format!(
-        "{limit} while reading the history{}",
-        refusal.unwrap_or_default()
-    );
-    CheckResult::new(checker, Verdict::Unknown, summary)
-}
-
-/// Writes the page of a loose history file.
-fn write_page(
+/// Writes the page of the history file `name`.
+pub fn write_page(
     page: &Path,
-    input: &CheckInput<'_>,
+    name: &str,
+    history: &History,
     verdict: &VerdictFile,
-    options: &Value,
+    judging: &Judging<'_>,
 ) -> Result<(), Failure> {
     let meta = Meta {
-        workload_options: options.clone(),
-        ..input.meta.clone()
+        id: name.to_owned(),
+        system: HISTORY_FILE.to_owned(),
+        workload: judging.checker.unwrap_or_default().to_owned(),
+        workload_options: judging.options.clone(),
+        ..Meta::default()
     };
     let model = Model::new(&ReportInput {
         meta: &meta,
         plan: &Plan::default(),
         faults: &[],
-        history: input.history,
+        history,
         views: &[],
         verdict,
         logs: &[],
-        folder: &input.meta.id,
+        folder: name,
         files: &[],
     });
     let text = html::render(&model).map_err(|error| Failure::harness(chain(&error)))?;

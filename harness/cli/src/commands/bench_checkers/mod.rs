@@ -17,7 +17,7 @@ use harness_core::{
     exit::Exit,
     verdict::{Verdict, VerdictFile},
 };
-use harness_run::memory::peak_bytes;
+use harness_run::{judge::Judging, memory::peak_bytes};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -209,17 +209,14 @@ pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
     let options = (row.options)();
     let began = Instant::now();
     let processor_before_ms = processor_ms();
-    let how = sources::How {
-        format: None,
-        checker: row.checker,
-        options: &options,
-        limits,
-        again: false,
-        page: None,
+    let judging = Judging {
+        checker: Some(row.checker),
+        options,
+        ..Judging::new(limits)
     };
     let judged = files
         .iter()
-        .map(|(path, _)| sources::judge_file(path, &how).map(|(verdict, _)| verdict))
+        .map(|(path, _)| Ok(judging.file(path, None, false)?.verdict))
         .collect::<Result<Vec<VerdictFile>, Failure>>()?;
     let time_ms = began.elapsed().as_secs_f64() * 1e3;
     let processor_ms = processor_ms() - processor_before_ms;

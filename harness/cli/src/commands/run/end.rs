@@ -10,9 +10,9 @@ use harness_core::{
 use harness_run::{
     check::Limits,
     conduct::ConductError,
+    judge::{JudgedRun, Judging},
     store::{RunFolder, StoreError},
 };
-use serde_json::Value;
 
 use super::Session;
 use crate::{
@@ -112,8 +112,7 @@ impl Session {
         let as_json = self.args.json;
         tokio::task::spawn_blocking(move || {
             bars.live("check: judging what was recorded");
-            let sources::JudgedRun { run, verdict, .. } =
-                sources::judge_run(folder, (None, &Value::Null), limits, false)?;
+            let JudgedRun { run, verdict, .. } = sources::judge_run(folder, &Judging::new(limits))?;
             let kept = sources::with_model(&run, &verdict, |model| {
                 let kept = sources::keep(&run, Some(&verdict), model);
                 bars.clear();

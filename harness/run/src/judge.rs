@@ -1,0 +1,293 @@
+//! Judges a run folder or a history file.
+//!
+//! Checkers that can read the history's bytes run before it is loaded, so that memory holds their structures or the loaded
+//! history, never both. A history that does not fit the memory limit makes the other checkers unknown; it is no error.
+
+use std::{
+    fs,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use harness_checkers::{
+    registry::{self, RegistryError},
+    verify::Finding,
+};
+use harness_core::{
+    format::{self, Format, FormatError},
+    history::History,
+    lazy::{Bytes, HistoryText},
+    meta::Meta,
+    verdict::{CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Verdict, VerdictFile},
+};
+use harness_workloads::judges;
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::{
+    check::{LimitedBudget, Limits, judge_bytes, judge_one, merge},
+    load::{LoadError, LoadedRun, load_faults, load_meta, readers, refused},
+    map::Mapped,
+    store::RunFolder,
+};
+
+/// The path that stands for standard input.
+pub const STDIN: &str = "-";
+
+/// All of these are errors in the user's input.
+#[derive(Debug, Error)]
+pub enum JudgeError {
+    #[error(
+        "options: a run is judged by several checkers; add --checker NAME to say whose these are"
+    )]
+    OptionsWithoutChecker,
+    #[error("{}: a history file does not say how it is to be judged; add --checker NAME (one of {})", path.display(), registry::names().join(", "))]
+    FileWithoutChecker { path: PathBuf },
+    #[error(transparent)]
+    Registry(#[from] RegistryError),
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    #[error("{}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{}", path.display())]
+    Parse { path: PathBuf, source: FormatError },
+}
+
+/// Which checkers run, and within which limits.
+pub struct Judging<'a> {
+    /// `None`: all that the run's `meta.json` calls for.
+    pub checker: Option<&'a str>,
+    /// Options of `checker`, or null. They override those that the run gives it.
+    pub options: Value,
+    pub limits: Limits,
+    /// Whether each witness goes to the independent verifier.
+    pub verify: bool,
+}
+
+pub struct JudgedRun {
+    pub run: LoadedRun,
+    pub verdict: VerdictFile,
+    /// The verifier's finding for each witness, if requested.
+    pub findings: Vec<Finding>,
+}
+
+pub struct JudgedFile {
+    /// `None` if the checker read the bytes itself, or the history does not fit.
+    pub history: Option<History>,
+    /// What the reader noticed, such as a torn last line.
+    pub remarks: Vec<String>,
+    pub verdict: VerdictFile,
+    /// The verifier's finding for each witness, if requested.
+    pub findings: Vec<Finding>,
+}
+
+/// One checker of a run, with its result if it has read the bytes itself.
+struct Selected {
+    checker: Box<dyn Checker>,
+    options: Value,
+    result: Option<CheckResult>,
+}
+
+impl Judging<'_> {
+    /// All checkers of a run, without the verifier.
+    #[must_use]
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            checker: None,
+            options: Value::Null,
+            limits,
+            verify: false,
+        }
+    }
+
+    /// Judges a stored run. Writes nothing.
+    pub fn folder(&self, folder: RunFolder) -> Result<JudgedRun, JudgeError> {
+        let meta = load_meta(&folder)?;
+        let mut selected = self.select(&meta)?;
+        self.try_bytes(&folder, &meta, &mut selected)?;
+
+        let (mut results, mut findings) = (Vec::new(), Vec::new());
+        let loading = LimitedBudget::start(self.limits.of_memory());
+        let run = match LoadedRun::load_within(folder.clone(), &loading) {
+            Ok(mut run) => {
+                for one in selected {
+                    let logs = run.log_texts();
+                    let input = run.input(&logs);
+                    let judge = || judge_one(&*one.checker, &input, self.limits);
+                    let result = one.result.unwrap_or_else(judge);
+                    findings.extend(self.findings(&one.options, &input, &result));
+                    results.push(result);
+                    run.history.forget_values();
+                }
+                run
+            }
+            Err(LoadError::History {
+                source: FormatError::Exhausted(limit),
+                ..
+            }) => {
+                for one in selected {
+                    let unknown = || too_large(one.checker.name(), limit, &loading);
+                    results.push(one.result.unwrap_or_else(unknown));
+                }
+                LoadedRun::load_without_history(folder)?
+            }
+            Err(error) => return Err(error.into()),
+        };
+        Ok(JudgedRun {
+            run,
+            verdict: merge(results),
+            findings,
+        })
+    }
+
+    fn select(&self, meta: &Meta) -> Result<Vec<Selected>, JudgeError> {
+        let mut named: Vec<(&str, Value)> = judges::asked(meta);
+        if let Some(only) = self.checker {
+            named.retain(|(name, _)| *name == only);
+            if named.is_empty() {
+                named.push((only, Value::Null));
+            }
+        } else if !self.options.is_null() {
+            return Err(JudgeError::OptionsWithoutChecker);
+        }
+        let make = |(name, mut options): (&str, Value)| {
+            match (&mut options, &self.options) {
+                (_, Value::Null) => {}
+                (Value::Object(stored), Value::Object(given)) => stored.extend(given.clone()),
+                (stored, given) => *stored = given.clone(),
+            }
+            Ok(Selected {
+                checker: registry::checker(name, &options)?,
+                options,
+                result: None,
+            })
+        };
+        named.into_iter().map(make).collect()
+    }
+
+    fn try_bytes(
+        &self,
+        folder: &RunFolder,
+        meta: &Meta,
+        selected: &mut [Selected],
+    ) -> Result<(), LoadError> {
+        let Ok(history) = Mapped::open(&folder.path("history.jsonl")) else {
+            // Loading the run reports why.
+            return Ok(());
+        };
+        let faults = load_faults(&folder.path("ledger.jsonl"), &mut Vec::new())?;
+        let source = HistoryBytes {
+            bytes: &history,
+            format: Format::Ours,
+            threads: readers(),
+            release: &|range| history.release(range),
+            run: Some((meta, &faults)),
+        };
+        for one in selected {
+            one.result = judge_bytes(&*one.checker, &source, self.limits).map(|(result, _)| result);
+        }
+        Ok(())
+    }
+
+    /// Judges a history file; its format is detected if not given. `load_history` rules out the fast path over bytes.
+    pub fn file(
+        &self,
+        path: &Path,
+        format: Option<Format>,
+        load_history: bool,
+    ) -> Result<JudgedFile, JudgeError> {
+        let path = path.to_owned();
+        let Some(name) = self.checker else {
+            return Err(JudgeError::FileWithoutChecker { path });
+        };
+        let checker = registry::checker(name, &self.options)?;
+        let loading = LimitedBudget::start(self.limits.of_memory());
+        let unknown = |limit| JudgedFile::unloaded(too_large(name, limit, &loading), Vec::new());
+        let bytes = match open(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {
+                let needed = path.metadata().map_or(0, |metadata| metadata.len());
+                return Ok(unknown(refused(&loading, needed)));
+            }
+            Err(source) => return Err(JudgeError::Read { path, source }),
+        };
+        let format = format.unwrap_or_else(|| Format::detect((*bytes).as_ref()));
+        let text = Arc::new(HistoryText::new(bytes, format));
+        let source = HistoryBytes {
+            bytes: text.bytes(),
+            format,
+            threads: readers(),
+            release: &|range| text.release(range),
+            run: None,
+        };
+        if !(self.verify || load_history)
+            && let Some((result, remarks)) = judge_bytes(&*checker, &source, self.limits)
+        {
+            return Ok(JudgedFile::unloaded(result, remarks));
+        }
+        match format::open(&text, source.threads, &loading) {
+            Ok(history) => Ok(self.history(&*checker, history)),
+            Err(FormatError::Exhausted(limit)) => Ok(unknown(limit)),
+            Err(source) => Err(JudgeError::Parse { path, source }),
+        }
+    }
+
+    fn history(&self, checker: &dyn Checker, history: History) -> JudgedFile {
+        let meta = Meta::default();
+        let input = CheckInput::of_history(&history, &meta);
+        let result = judge_one(checker, &input, self.limits);
+        JudgedFile {
+            findings: self.findings(&self.options, &input, &result),
+            verdict: merge(vec![result]),
+            remarks: history.remarks.clone(),
+            history: Some(history),
+        }
+    }
+
+    fn findings(
+        &self,
+        options: &Value,
+        input: &CheckInput<'_>,
+        result: &CheckResult,
+    ) -> Vec<Finding> {
+        match self.verify {
+            true => registry::verify(options, input, result),
+            false => Vec::new(),
+        }
+    }
+}
+
+impl JudgedFile {
+    fn unloaded(result: CheckResult, remarks: Vec<String>) -> Self {
+        Self {
+            history: None,
+            remarks,
+            verdict: merge(vec![result]),
+            findings: Vec::new(),
+        }
+    }
+}
+
+/// Maps a regular file; reads standard input or a pipe to its end.
+fn open(path: &Path) -> io::Result<Box<dyn Bytes>> {
+    if path == Path::new(STDIN) {
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes)?;
+        return Ok(Box::new(bytes));
+    }
+    if path.is_file() {
+        return Ok(Box::new(Mapped::open(path)?));
+    }
+    Ok(Box::new(fs::read(path)?))
+}
+
+/// The result of a checker whose history does not fit.
+fn too_large(checker: &str, limit: Exhausted, loading: &LimitedBudget) -> CheckResult {
+    let refusal = loading.refusal().map(|refusal| format!(": {refusal}"));
+    let summary = format!(
+        "{limit} while reading the history{}",
+        refusal.unwrap_or_default()
+    );
+    CheckResult::new(checker, Verdict::Unknown, summary)
+}
