@@ -1,0 +1,181 @@
+//! An event's value, kept as text until it is needed.
+
+use std::fmt;
+
+use serde::{
+    Deserialize, Deserializer,
+    de::{MapAccess, SeqAccess, Visitor},
+};
+use serde_json::Value;
+
+use crate::{
+    format::{
+        FormatError,
+        cursor::{Cursor, Syntax},
+        edn::Reader,
+        place,
+    },
+    huge,
+};
+
+/// The value of an event.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Payload<'a> {
+    /// Still as text.
+    Text(Text<'a>),
+    /// Read already; and where its operation begins, if that is known.
+    Value(Value, Option<Text<'a>>),
+}
+
+/// A piece of a history that holds one value, or something that is none.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Text<'a> {
+    pub(super) bytes: &'a [u8],
+    pub(super) start: usize,
+    pub(super) end: usize,
+    pub(super) syntax: Syntax,
+}
+
+impl<'a> Text<'a> {
+    /// All that begins here.
+    pub(super) fn at(bytes: &'a [u8], start: usize, syntax: Syntax) -> Self {
+        let end = bytes.len();
+        Self {
+            bytes,
+            start,
+            end,
+            syntax,
+        }
+    }
+
+    /// At its first byte.
+    #[must_use]
+    pub fn cursor(&self) -> Cursor<'a> {
+        Cursor::new(&self.bytes[..self.end], self.start, self.syntax)
+    }
+
+    /// Whether a cursor of it stands at its end.
+    #[must_use]
+    pub fn is_over(&self, cursor: &Cursor<'_>) -> bool {
+        cursor.at() == self.end
+    }
+
+    /// Where it begins in the history's bytes.
+    #[must_use]
+    pub fn offset(&self) -> usize {
+        self.start
+    }
+
+    /// Line and column of its first byte, from 1. Looks at all bytes before it.
+    #[must_use]
+    pub fn place(&self) -> (usize, usize) {
+        place(self.bytes, self.start)
+    }
+
+    /// The value, by the general reader.
+    ///
+    /// # Errors
+    /// If it is none: with line and column.
+    pub fn value(&self) -> Result<Value, FormatError> {
+        let located = |offset: usize, detail: String| FormatError::at(self.bytes, offset, detail);
+        match self.syntax {
+            Syntax::Json => {
+                let text = &self.bytes[self.start..self.end];
+                serde_json::from_slice(text)
+                    .map(|value| huge::kept(text, value))
+                    .map_err(|error| located(self.start, format!("not a value: {error}")))
+            }
+            Syntax::Edn => {
+                let mut reader = Reader::starting_at(&self.bytes[..self.end], self.start);
+                let value = reader
+                    .next_value()
+                    .map_err(|error| error.located(self.bytes))?;
+                match reader.peek() {
+                    Ok(None) => {
+                        value.ok_or_else(|| located(self.start, "a value is missing".to_owned()))
+                    }
+                    _ => Err(located(
+                        reader.offset(),
+                        "expected the end of the value".to_owned(),
+                    )),
+                }
+            }
+        }
+    }
+
+    /// Whether it is a value: as [`Text::value`], but JSON is not made into one.
+    ///
+    /// # Errors
+    /// Those of [`Text::value`].
+    pub fn check(&self) -> Result<(), FormatError> {
+        let text = &self.bytes[self.start..self.end];
+        match self.syntax {
+            Syntax::Json if serde_json::from_slice::<Checked>(text).is_ok() => Ok(()),
+            _ => self.value().map(drop),
+        }
+    }
+}
+
+/// Any JSON that [`Value`] takes, read and dropped. `IgnoredAny` takes more: numbers out of range, text that is not UTF-8.
+struct Checked;
+
+impl<'de> Deserialize<'de> for Checked {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self)
+    }
+}
+
+impl<'de> Visitor<'de> for Checked {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_i64<E>(self, _: i64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_u64<E>(self, _: u64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_f64<E>(self, _: f64) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_str<E>(self, _: &str) -> Result<Self, E> {
+        Ok(self)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
+        while items.next_element::<Self>()?.is_some() {}
+        Ok(self)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self, A::Error> {
+        while fields.next_entry::<Self, Self>()?.is_some() {}
+        Ok(self)
+    }
+}
+
+impl Payload<'_> {
+    /// The value.
+    ///
+    /// # Errors
+    /// If the text is none.
+    pub fn value(&self) -> Result<Value, FormatError> {
+        match self {
+            Self::Text(text) => text.value(),
+            Self::Value(value, _) => Ok(value.clone()),
+        }
+    }
+}
