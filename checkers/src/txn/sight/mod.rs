@@ -42,7 +42,7 @@ use super::{
     lists::Lists,
     model::Model,
 };
-use pass::{Answer, Missed, Pass};
+use pass::{Answer, Pass};
 use ways::Ways;
 
 /// What is looked for, the worst first.

@@ -4,7 +4,8 @@ use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
     super::{graph::node, input::NONE},
-    Group, Ways,
+    Group,
+    ways::{Missed, Ways},
 };
 
 /// Keys that one pass looks at.
@@ -18,22 +19,6 @@ const MISSED_LIMIT: usize = 32;
 
 /// By lane: behind which place of the key's list nothing is known of; 0: nothing at all is.
 type Known = [u32; LANES];
-
-/// A read that missed what its transaction knew of.
-#[derive(Clone, Copy)]
-pub(super) struct Missed {
-    pub txn: u32,
-    key: u32,
-    length: u32,
-}
-
-impl Missed {
-    /// Whether a transaction made an append that this read missed.
-    pub fn is_by(&self, group: &Group<'_>, txn: u32) -> bool {
-        let beyond = |reach: &super::Reach| reach.key == self.key && reach.end > self.length;
-        txn != self.txn && group.reaches(txn).iter().any(beyond)
-    }
-}
 
 /// What the passes came to.
 pub(super) enum Answer {

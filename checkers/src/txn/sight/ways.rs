@@ -21,11 +21,27 @@ use super::{
         input::NONE,
         paths::Step,
     },
-    Group, Missed,
+    Group,
 };
 
 /// Edges that are looked at for a shorter way than one that is known.
 const EDGES_LIMIT: usize = 8_000_000;
+
+/// A read that missed what its transaction knew of.
+#[derive(Clone, Copy)]
+pub(super) struct Missed {
+    pub txn: u32,
+    pub key: u32,
+    pub length: u32,
+}
+
+impl Missed {
+    /// Whether a transaction made an append that this read missed.
+    pub fn is_by(&self, group: &Group<'_>, txn: u32) -> bool {
+        let beyond = |reach: &super::Reach| reach.key == self.key && reach.end > self.length;
+        txn != self.txn && group.reaches(txn).iter().any(beyond)
+    }
+}
 
 /// The edges, and an order of all nodes that keeps them.
 pub(super) struct Ways {
