@@ -10,6 +10,7 @@ use crate::options::{
     CHECK_MEMORY_MIB, RunOptions, SystemOptions, choices_help, default_system, hide_foreign,
 };
 
+mod checkers;
 mod lab;
 mod sweep;
 mod trace;
@@ -132,6 +133,7 @@ pub struct RunArgs {
 
 /// `harness check`.
 #[derive(Args, Debug)]
+#[command(after_long_help = checkers::help())]
 pub struct CheckArgs {
     /// Run folders (or latest), or history files; - is a history on standard input
     #[arg(required = true, value_name = "RUN|FILE")]

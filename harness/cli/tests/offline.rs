@@ -557,11 +557,29 @@ fn help_is_as_documented() {
             .env_remove("HARNESS_LAB")
             .output()
             .unwrap();
-        // The lists follow from the descriptors: see systems.rs.
+        // The lists follow from the descriptors: see systems.rs and the next test.
         let help = stdout(&output);
-        let is_list =
-            |text: &&str| text.starts_with("Systems (") || text.starts_with("Workloads (");
+        let is_list = |text: &&str| {
+            ["Systems (", "Workloads (", "Checkers:"]
+                .iter()
+                .any(|head| text.starts_with(head))
+        };
         let rest: Vec<&str> = help.split("\n\n").filter(|text| !is_list(text)).collect();
         insta::assert_snapshot!(name, rest.join("\n\n"));
+    }
+}
+
+#[test]
+fn help_lists_every_checker_with_its_aliases_models_and_options() {
+    let help = stdout(&harness().args(["check", "--help"]).output().unwrap());
+    for name in harness_checkers::registry::names() {
+        assert!(help.contains(&format!("\n  {name}\n")), "{name}: {help}");
+    }
+    for line in [
+        "other names: set",
+        "models: read-committed, read-atomic, causal",
+        "options: total, accounts, allow_negative",
+    ] {
+        assert!(help.lines().any(|own| own.trim() == line), "{line}: {help}");
     }
 }
