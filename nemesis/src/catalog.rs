@@ -1,27 +1,12 @@
-//! What faults there are, for people: `--help`, `--dry-run` and the README read it from here.
+//! Describes the faults for `harness run --help`, `harness faults` and `harness doctor`.
 
-use crate::plan::{Kind, Target, condition::OptionInfo};
+use harness_lab::doctor::Check;
 
-/// One kind of fault, described.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FaultInfo {
-    /// The kind.
-    pub kind: Kind,
-    /// What it does, in one line.
-    pub summary: &'static str,
-    /// What counts as having seen it hold.
-    pub evidence: &'static str,
-    /// How it is undone, and what counts as having seen that.
-    pub heal: &'static str,
-    /// What a system must be able to do for it; empty: nothing.
-    pub needs: &'static str,
-    /// What the nodes must have for it; empty: nothing beyond what every lab has.
-    pub node_needs: &'static str,
-    /// What can be chosen about it.
-    pub options: &'static [OptionInfo],
-    /// Its targets, the default first.
-    pub targets: Vec<TargetInfo>,
-}
+use crate::{
+    fault::Fault,
+    faults,
+    target::{Selector, Target, Targets},
+};
 
 /// One target of a fault, described.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,98 +17,10 @@ pub struct TargetInfo {
     pub meaning: &'static str,
 }
 
-/// All faults.
+/// The targets of a fault, the default first.
 #[must_use]
-pub fn catalog() -> Vec<FaultInfo> {
-    Kind::ALL.map(info).into()
-}
-
-/// The description of one kind.
-#[must_use]
-pub fn info(kind: Kind) -> FaultInfo {
-    let (summary, evidence, heal, needs, node_needs) = match kind {
-        Kind::Partition => (
-            "nodes do not hear each other: packets between them are dropped on both sides, open connections included; the controller is never cut off",
-            "each node dropped packets of each node that it is cut from",
-            "the rules are removed; seen when they are gone and every pair that was cut connects as it did before the load",
-            "",
-            "nftables",
-        ),
-        Kind::Kill => (
-            "the system's process is killed at once (SIGKILL)",
-            "the process is gone, ended by signal 9",
-            "it is started again; seen when its process runs",
-            "kill, start",
-            "",
-        ),
-        Kind::Stop => (
-            "the system is asked to stop (SIGTERM) and may tidy up",
-            "the process is gone, with its exit code",
-            "it is started again; seen when its process runs",
-            "stop, start",
-            "",
-        ),
-        Kind::Pause => (
-            "the system's process is frozen (SIGSTOP): it is there, holds its connections, and does nothing",
-            "the process is in state T",
-            "it goes on (SIGCONT); seen when it is in another state",
-            "pause",
-            "",
-        ),
-        Kind::Restart => (
-            "the system is asked to stop (SIGTERM) and started again as soon as it has",
-            "the process is gone, and another one runs",
-            "it is started if it does not run; seen when its process runs",
-            "stop, start",
-            "",
-        ),
-        Kind::Reboot => (
-            "the node itself boots anew: all its processes end at once (on a machine with systemd, in order); the system is started at the heal",
-            "process 1 began anew under another boot id, and the system does not run",
-            "the system is started again; seen when its process runs",
-            "start",
-            "",
-        ),
-        Kind::Wipe => (
-            "the system's process is killed and its data are removed, as if the disk were lost; not with the workload membership",
-            "the process is gone and so are its data",
-            "a live member removes it by force, and it joins anew; seen when the system says so",
-            "wipe, membership",
-            "",
-        ),
-        Kind::LeaderTransfer => (
-            "the leader hands leadership to another voter",
-            "the other one is seen to lead",
-            "nothing is to be undone",
-            "leader-transfer, leader",
-            "",
-        ),
-        Kind::Condition(condition) => {
-            let words = condition.words();
-            (
-                words.summary,
-                words.evidence,
-                words.heal,
-                words.needs,
-                words.node_needs,
-            )
-        }
-    };
-    FaultInfo {
-        kind,
-        summary,
-        evidence,
-        heal,
-        needs,
-        node_needs,
-        options: kind
-            .condition()
-            .map_or(&[], |condition| condition.options()),
-        targets: targets(kind),
-    }
-}
-
-fn targets(kind: Kind) -> Vec<TargetInfo> {
+pub fn targets(fault: &Fault) -> Vec<TargetInfo> {
+    let kind = fault.targets;
     let mut targets: Vec<TargetInfo> = kind
         .words()
         .iter()
@@ -132,18 +29,39 @@ fn targets(kind: Kind) -> Vec<TargetInfo> {
             meaning: target.meaning(kind),
         })
         .collect();
-    let list = Target::Nodes(crate::plan::Selector::List(Vec::new()));
+    let list = Target::Nodes(Selector::List(Vec::new()));
     targets.push(TargetInfo {
         word: "NODE+NODE".to_owned(),
         meaning: list.meaning(kind),
     });
-    if kind == Kind::Partition {
+    if kind == Targets::Sides {
         targets.push(TargetInfo {
             word: "NODE+NODE|NODE".to_owned(),
             meaning: Target::Groups(Vec::new()).meaning(kind),
         });
     }
     targets
+}
+
+/// Adds to each of the doctor's kernel checks the names of the faults that depend on it.
+pub fn name_dependent_faults(checks: &mut [Check]) {
+    for check in checks {
+        let depends = |fault: &&&Fault| {
+            fault
+                .needs
+                .kernel
+                .iter()
+                .any(|feature| feature.name() == check.name)
+        };
+        let names: Vec<&str> = faults::ALL
+            .iter()
+            .filter(depends)
+            .map(|fault| fault.name)
+            .collect();
+        if !names.is_empty() {
+            check.detail += &format!(" (needed by --nemesis {})", names.join(", "));
+        }
+    }
 }
 
 /// How to write `--nemesis`, and all faults with their targets, as plain text.
@@ -164,15 +82,15 @@ pub fn help() -> String {
          keep a comma: kill:subject@log=\"a, b\". @FILE names a file of lanes with schedules of their own,\n\
          which may begin and end with each other (README).\n",
     );
-    let mut told: Option<Kind> = None;
-    for fault in catalog() {
-        text.push_str(&format!("\n{}: {}.\n", fault.kind, fault.summary));
+    let mut described: Option<&Fault> = None;
+    for fault in faults::ALL {
+        text.push_str(&format!("\n{}: {}.\n", fault.name, fault.summary));
         text.push_str(&format!(
             "  seen:  {}\n  heal:  {}\n",
             fault.evidence, fault.heal
         ));
-        if !fault.node_needs.is_empty() {
-            text.push_str(&format!("  needs: {}\n", fault.node_needs));
+        if !fault.needs.node.is_empty() {
+            text.push_str(&format!("  needs: {}\n", fault.needs.node));
         }
         for option in fault.options {
             text.push_str(&format!(
@@ -184,22 +102,18 @@ pub fn help() -> String {
             ));
         }
         // The targets of faults that strike nodes are the same for all of them.
-        if fault.kind != Kind::Partition
-            && let Some(first) = told
+        if fault.targets != Targets::Sides
+            && let Some(first) = described
         {
             text.push_str(&format!("  targets: those of {first}\n"));
             continue;
         }
-        if fault.kind != Kind::Partition {
-            told = Some(fault.kind);
+        if fault.targets != Targets::Sides {
+            described = Some(fault);
         }
-        let width = fault
-            .targets
-            .iter()
-            .map(|t| t.word.len())
-            .max()
-            .unwrap_or(0);
-        for target in &fault.targets {
+        let targets = targets(fault);
+        let width = targets.iter().map(|t| t.word.len()).max().unwrap_or(0);
+        for target in &targets {
             text.push_str(&format!("  :{:<width$}  {}\n", target.word, target.meaning));
         }
     }
@@ -208,19 +122,31 @@ pub fn help() -> String {
 
 #[cfg(test)]
 mod tests {
+    use harness_lab::doctor::Status;
+
     use super::*;
+
+    #[test]
+    fn kernel_checks_name_the_faults_that_need_them() {
+        let mut checks = ["FUSE", "overlayfs"].map(|name| Check {
+            name: name.to_owned(),
+            status: Status::Warn,
+            detail: "none".to_owned(),
+            mend: None,
+            nodes: Vec::new(),
+        });
+        name_dependent_faults(&mut checks);
+        assert!(checks[0].detail.contains("--nemesis io-error, lose-writes"));
+        assert_eq!(checks[1].detail, "none");
+    }
 
     #[test]
     fn every_kind_and_target_is_described() {
         let help = help();
-        for kind in Kind::ALL {
+        for kind in faults::ALL {
             assert!(help.contains(&format!("\n{kind}: ")));
-            assert_eq!(
-                info(kind).targets[0].word,
-                "random",
-                "the default comes first"
-            );
-            for target in info(kind).targets {
+            assert_eq!(targets(kind)[0].word, "random", "the default comes first");
+            for target in targets(kind) {
                 assert!(!target.meaning.is_empty() && help.contains(&target.word));
             }
         }

@@ -8,16 +8,18 @@ use std::{sync::Arc, time::Duration};
 use harness_core::{
     fault::{Heal, Step, fold},
     frame::guard::GuardHealed,
-    meta::{Plan, PlannedFault},
 };
-use harness_nemesis::exec::{
-    Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Setup, heal_ledger,
+use harness_nemesis::{
+    exec::{
+        Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Setup, heal_ledger,
+    },
+    plan::{Planned, Schedule},
 };
 use support::{Mood, Sim, SimClock, plan, planned};
 use tokio::{sync::watch, time::sleep};
 
-async fn done(sim: &Sim, setup: Setup, faults: Vec<PlannedFault>) -> (Arc<Executor>, Outcome) {
-    let plan: Plan = plan(faults);
+async fn done(sim: &Sim, setup: Setup, faults: Vec<Planned>) -> (Arc<Executor>, Outcome) {
+    let plan: Schedule = plan(faults);
     let executor = Executor::prepare(setup, &plan).await;
     let executor = Arc::new(executor.unwrap_or_else(|error| panic!("refused: {error}")));
     let (_cancel, cancelled) = watch::channel(false);
@@ -92,6 +94,42 @@ async fn what_another_fault_holds_is_not_restarted_nor_wiped() {
     assert!(outcome.done.iter().all(|done| done.healed), "{outcome:?}");
     assert!(!sim.happened("wiped") && !sim.happened("n1 stopped"));
     assert!((0..2).all(|at| sim.world().nodes[at].pid.is_some() && !sim.world().nodes[at].frozen));
+}
+
+/// The booting node has no guard, no rules and no traffic, for longer than a partition retries.
+#[tokio::test(start_paused = true)]
+async fn faults_that_overlap_a_boot_are_observed_and_healed() {
+    for fault in [
+        "partition:n2",
+        "partition:n1",
+        "partition:deaf:n1",
+        "partition:mute:n2",
+    ] {
+        // Injected together with the boot, injected during it, and healed during it.
+        for (from_s, to_s) in [(5, 40), (6, 40), (1, 10)] {
+            let sim = Sim::new(5);
+            sim.world().has_agents = true;
+            sim.world().nodes[1].boot_time = Duration::from_secs(14);
+            let faults = vec![
+                planned(1, 0, "reboot:n2", 5, 30),
+                planned(2, 1, fault, from_s, to_s),
+            ];
+            let (_, outcome) =
+                done(&sim, sim.setup_with_guards(Duration::from_secs(30)), faults).await;
+            let results: Vec<_> = outcome
+                .done
+                .iter()
+                .map(|done| (done.observed, done.healed))
+                .collect();
+            assert_eq!(
+                results,
+                [(true, true); 2],
+                "{fault} at {from_s} s: {} {}",
+                said(&sim, 1),
+                said(&sim, 2)
+            );
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,14 +5,18 @@ mod support;
 
 use std::{sync::Arc, time::Duration};
 
-use harness_core::{fault::fold, meta::PlannedFault};
-use harness_nemesis::exec::{
-    Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, heal_everything, heal_ledger,
+use harness_core::fault::fold;
+use harness_nemesis::{
+    exec::{
+        Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, heal_everything,
+        heal_ledger,
+    },
+    plan::{ParseError, Planned, parse},
 };
 use support::{Mood, Sim, SimClock, plan, planned};
 use tokio::{sync::watch, time::sleep};
 
-async fn run(sim: &Sim, faults: Vec<PlannedFault>) -> Outcome {
+async fn run(sim: &Sim, faults: Vec<Planned>) -> Outcome {
     let executor = Executor::prepare(sim.setup(), &plan(faults)).await;
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (_cancel, cancelled) = watch::channel(false);
@@ -114,8 +118,8 @@ async fn what_a_node_lacks_is_refused_with_the_mend() {
     assert!(
         matches!(&refused, PrepareError::Missing { missing, .. } if missing == &["data folder"])
     );
-    let refused = refusal(&sim, "loss/share=0%:n1").await;
-    assert!(matches!(refused, PrepareError::Plan { .. }), "{refused}");
+    let refused = parse("loss/share=0%:n1").unwrap_err();
+    assert!(matches!(refused, ParseError::Option(_)), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,15 +8,12 @@ use std::{
     process::Command,
 };
 
-use harness_nemesis::plan::{
-    Asked, Condition,
-    condition::{
-        options::parse_options,
-        script::{
-            DATA_LEFT, Look, NOTES, Place, Scripts, heal_in_run, heal_leftovers, leftovers, look,
-            scripts,
-        },
+use harness_nemesis::{
+    fault::{
+        Fault,
+        script::{DATA_LEFT, Look, NOTES, Place, Scripts, heal_leftovers, leftovers, look},
     },
+    faults,
 };
 
 /// A clock that can be set: the real one, and how far it was moved in milliseconds. While a service keeps it right it is right.
@@ -48,18 +45,20 @@ struct Ground {
 }
 
 impl Ground {
-    fn new(condition: Condition, options: &[&str]) -> Self {
+    fn new(condition: &Fault, options: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let data = folder.path().join("data/member");
         fs::create_dir_all(&data).expect("a folder");
         fs::create_dir_all(folder.path().join("bin")).expect("a folder");
-        let given = parse_options(condition, options).expect("options");
-        let asked = Asked::read(condition, &given).expect("options");
+        let asked = condition.parse_options(options).expect("options");
         let place = Place {
             data_folder: Some(folder.path().join("data")),
             ..Place::default()
         };
-        let scripts = scripts(&asked, 1, &place);
+        let scripts = condition
+            .scripted()
+            .expect("scripts")
+            .scripts(&asked, 1, &place);
         Self { folder, scripts }
     }
 
@@ -119,9 +118,13 @@ fn a_file_is_damaged_as_asked_and_put_back() {
     let mut flipped = was.clone();
     flipped[128] = 129;
     let cases = [
-        (Condition::Bitflip, &["at=50%"][..], Some(flipped)),
-        (Condition::Truncate, &["keep=25%"], Some(was[..64].to_vec())),
-        (Condition::Remove, &["file=seg*"], None),
+        (&faults::bitflip::FAULT, &["at=50%"][..], Some(flipped)),
+        (
+            &faults::truncate::FAULT,
+            &["keep=25%"],
+            Some(was[..64].to_vec()),
+        ),
+        (&faults::remove::FAULT, &["file=seg*"], None),
     ];
     for (condition, options, expected) in cases {
         let ground = Ground::new(condition, options);
@@ -138,7 +141,11 @@ fn a_file_is_damaged_as_asked_and_put_back() {
 /// Without the run there is nobody to judge what the system made of the damage, so that it is reported, again and again, until it is gone.
 #[test]
 fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
-    for condition in [Condition::Bitflip, Condition::Truncate, Condition::Remove] {
+    for condition in [
+        &faults::bitflip::FAULT,
+        &faults::truncate::FAULT,
+        &faults::remove::FAULT,
+    ] {
         let ground = Ground::new(condition, &[]);
         fs::write(ground.file(), b"before it was struck").unwrap();
         ground.inject();
@@ -167,13 +174,22 @@ fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
 /// What the system has written since is its own, and a folder that was made anew is another member's.
 #[test]
 fn what_the_system_made_since_is_left() {
-    for condition in [Condition::Bitflip, Condition::Truncate, Condition::Remove] {
+    for condition in [
+        &faults::bitflip::FAULT,
+        &faults::truncate::FAULT,
+        &faults::remove::FAULT,
+    ] {
         let ground = Ground::new(condition, &[]);
         fs::write(ground.file(), b"before it was struck").unwrap();
         ground.inject();
         fs::write(ground.file(), b"written since").unwrap();
-        let asked = Asked::read(condition, &Default::default()).expect("options");
-        let (done, said) = ground.run(&heal_in_run(&asked, 1));
+        let asked = condition.parse_options(&[]).expect("options");
+        let (done, said) = ground.run(
+            &condition
+                .scripted()
+                .expect("scripts")
+                .heal_in_run(&asked, 1),
+        );
         assert!(done, "{said}");
         assert!(said.contains("left as it is"), "{condition}: {said}");
         assert_eq!(fs::read(ground.file()).unwrap(), b"written since");
@@ -192,7 +208,7 @@ fn what_the_system_made_since_is_left() {
 
 #[test]
 fn without_a_file_of_that_name_nothing_is_struck() {
-    let ground = Ground::new(Condition::Remove, &["file=open-*"]);
+    let ground = Ground::new(&faults::remove::FAULT, &["file=open-*"]);
     fs::write(ground.file(), b"x").unwrap();
     let (done, said) = ground.run(&ground.scripts.inject);
     assert!(
@@ -206,7 +222,7 @@ fn without_a_file_of_that_name_nothing_is_struck() {
 /// A number that an earlier run left is not struck over: its notes are what heals it.
 #[test]
 fn notes_of_an_earlier_fault_are_not_overwritten() {
-    let ground = Ground::new(Condition::Remove, &[]);
+    let ground = Ground::new(&faults::remove::FAULT, &[]);
     fs::write(ground.file(), b"x").unwrap();
     ground.inject();
     let (done, said) = ground.run(&ground.scripts.inject);
@@ -216,7 +232,7 @@ fn notes_of_an_earlier_fault_are_not_overwritten() {
 
 /// A node that owns its clock, whatever the machine of the test does; the clock and the services that keep it are stand-ins.
 fn own_clock(options: &[&str]) -> Ground {
-    let mut ground = Ground::new(Condition::Clock, options);
+    let mut ground = Ground::new(&faults::clock::FAULT, options);
     let path = |name: &str| ground.folder.path().join(name).display().to_string();
     let (offset, active) = (path("offset"), path("active"));
     fs::write(&active, "").expect("the stand-in");
@@ -383,17 +399,20 @@ impl Process {
     /// Where the clock is shared, whatever the machine of the test does.
     fn new(options: &[&str]) -> Self {
         let child = Command::new("sleep").arg("300").spawn().expect("sleep");
-        let mut ground = Ground::new(Condition::Clock, options);
+        let mut ground = Ground::new(&faults::clock::FAULT, options);
         let agent = ground.folder.path().join("agent");
         fs::write(&agent, harness_lab::agent_image()).expect("the agent");
         fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).expect("the agent");
-        let given = parse_options(Condition::Clock, options).expect("options");
+        let condition = &faults::clock::FAULT;
+        let asked = condition.parse_options(options).expect("options");
         let place = Place {
             process: Some(child.id()),
             ..Place::default()
         };
-        let asked = Asked::read(Condition::Clock, &given).expect("options");
-        ground.scripts = scripts(&asked, 1, &place);
+        ground.scripts = condition
+            .scripted()
+            .expect("scripts")
+            .scripts(&asked, 1, &place);
         // What starts the scripts here is no agent.
         let inject = &ground.scripts.inject;
         let ours = inject.replace("/proc/$PPID/exe", &agent.display().to_string());

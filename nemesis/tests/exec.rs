@@ -5,13 +5,13 @@ mod support;
 
 use std::{sync::Arc, time::Duration};
 
-use harness_core::{
-    fault::{Step, fold},
-    meta::Plan,
-};
-use harness_nemesis::exec::{
-    Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Stage,
-    heal_everything, heal_ledger,
+use harness_core::fault::{Step, fold};
+use harness_nemesis::{
+    exec::{
+        Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Stage,
+        heal_everything, heal_ledger,
+    },
+    plan::{ParseError, Schedule, parse},
 };
 use support::{Mood, Sim, SimClock, plan, planned};
 use tokio::{
@@ -19,7 +19,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-async fn prepared(sim: &Sim, plan: &Plan) -> Arc<Executor> {
+async fn prepared(sim: &Sim, plan: &Schedule) -> Arc<Executor> {
     let executor = Executor::prepare(sim.setup(), plan).await;
     Arc::new(executor.unwrap_or_else(|error| panic!("refused: {error}")))
 }
@@ -622,7 +622,7 @@ async fn what_stops_after_it_was_given_up_on_is_started_at_the_end() {
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_done_is_refused_before_the_run() {
     let cut = plan(vec![planned(1, 0, "partition:one", 1, 5)]);
-    let refusal = async |sim: &Sim, plan: &Plan| {
+    let refusal = async |sim: &Sim, plan: &Schedule| {
         Executor::prepare(sim.setup(), plan)
             .await
             .err()
@@ -676,14 +676,14 @@ async fn what_cannot_be_done_is_refused_before_the_run() {
             .expect("a refusal")
             .starts_with("n2 did not answer")
     );
-    for bad in ["clocks:one", "kill:halves"] {
-        assert!(
-            refusal(&sim, &plan(vec![planned(1, 0, bad, 1, 5)]))
-                .await
-                .expect("a refusal")
-                .contains("fault 1 of the plan")
-        );
-    }
+    assert!(matches!(
+        parse("clocks:one"),
+        Err(ParseError::UnknownKind { .. })
+    ));
+    assert!(matches!(
+        parse("kill:halves"),
+        Err(ParseError::BadTarget { .. })
+    ));
     let mut other = cut.clone();
     other.faults[0].order.pop();
     assert!(

@@ -8,9 +8,12 @@ use std::{sync::Arc, time::Duration};
 
 use harness_core::{
     fault::{FaultRecord, Heal, fold},
-    meta::{FunctionEntry, Moment, OperationPhase, PlannedFault, Trigger},
+    meta::{FunctionEntry, Moment, OperationPhase, Trigger},
 };
-use harness_nemesis::exec::{Executor, FINAL_HEAL_LIMIT, Outcome, PhaseEvent, PrepareError, Stage};
+use harness_nemesis::{
+    exec::{Executor, FINAL_HEAL_LIMIT, Outcome, PhaseEvent, PrepareError, Stage},
+    plan::Planned,
+};
 use support::{Mood, RUN, Sim, plan, planned};
 use tokio::{
     sync::{broadcast, watch},
@@ -29,8 +32,8 @@ struct Scene {
 }
 
 /// In force for ten seconds once it struck; `after` is the operation that is waited for first.
-fn waiting(id: u32, what: &str, nth: u64, after: Option<&str>) -> PlannedFault {
-    PlannedFault {
+fn waiting(id: u32, what: &str, nth: u64, after: Option<&str>) -> Planned {
+    Planned {
         trigger: Some(Trigger::Function(FunctionEntry {
             name: RUN.to_owned(),
             nth,
@@ -48,7 +51,7 @@ async fn a_moment() {
     sleep(Duration::from_millis(20)).await;
 }
 
-async fn scene_on(sim: Sim, faults: Vec<PlannedFault>) -> Scene {
+async fn scene_on(sim: Sim, faults: Vec<Planned>) -> Scene {
     let told = broadcast::Sender::new(16);
     let mut setup = sim.setup();
     let phases = Arc::new(Told::new(told.clone()));
@@ -70,7 +73,7 @@ async fn scene_on(sim: Sim, faults: Vec<PlannedFault>) -> Scene {
     }
 }
 
-async fn scene(faults: Vec<PlannedFault>) -> Scene {
+async fn scene(faults: Vec<Planned>) -> Scene {
     scene_on(Sim::new(5), faults).await
 }
 

@@ -9,12 +9,12 @@ use std::{
 };
 
 use harness_lab::agent_image;
-use harness_nemesis::plan::{
-    Asked, Condition,
-    condition::{
-        options::parse_options,
-        script::{Lack, Look, NOTES, Place, Scripts, check, lack, look, scripts},
+use harness_nemesis::{
+    fault::{
+        Fault,
+        script::{Lack, Look, NOTES, Place, Scripts, lack, look},
     },
+    faults,
 };
 
 struct Ground {
@@ -55,10 +55,12 @@ impl Ground {
         }
     }
 
-    fn scripts(&self, condition: Condition, options: &[&str]) -> Scripts {
-        let given = parse_options(condition, options).expect("options");
-        let asked = Asked::read(condition, &given).expect("options");
-        scripts(&asked, 1, &self.place())
+    fn scripts(&self, condition: &Fault, options: &[&str]) -> Scripts {
+        let asked = condition.parse_options(options).expect("options");
+        condition
+            .scripted()
+            .expect("scripts")
+            .scripts(&asked, 1, &self.place())
     }
 
     /// A script with the folder as `$0`.
@@ -78,8 +80,15 @@ impl Ground {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    fn lack(&self, condition: Condition) -> Option<Lack> {
-        lack(&self.run(&check(condition, &self.place())))
+    fn lack(&self, condition: &Fault) -> Option<Lack> {
+        lack(
+            &self.run(
+                &condition
+                    .scripted()
+                    .expect("scripts")
+                    .check_script(&self.place()),
+            ),
+        )
     }
 
     fn has_notes(&self) -> bool {
@@ -99,12 +108,12 @@ impl Drop for Ground {
 #[test]
 fn what_has_no_layer_is_told_with_the_mend() {
     let ground = Ground::bare();
-    for condition in [Condition::IoError, Condition::LoseWrites] {
+    for condition in [&faults::io_error::FAULT, &faults::lose_writes::FAULT] {
         let lack = ground.lack(condition).expect("there is no layer");
         assert_eq!(lack.reason, "there is no layer over the data folder");
         assert!(lack.mend.is_some_and(|mend| mend.contains("--data-layer")));
     }
-    assert_eq!(Ground::new().lack(Condition::IoError), None);
+    assert_eq!(Ground::new().lack(&faults::io_error::FAULT), None);
 }
 
 #[test]
@@ -131,7 +140,7 @@ fn each_kind_of_work_fails_as_asked_and_passes_again() {
             "ENOSPC (No space left on device): a write;",
         ),
     ] {
-        let scripts = ground.scripts(Condition::IoError, options);
+        let scripts = ground.scripts(&faults::io_error::FAULT, options);
         ground.run(&scripts.inject);
         match look(&ground.run(&scripts.observe)) {
             Look::Seen(text) => assert!(text.contains(expected), "{options:?}: {text}"),
@@ -154,7 +163,7 @@ fn each_kind_of_work_fails_as_asked_and_passes_again() {
 #[test]
 fn what_was_lost_is_told_file_by_file() {
     let ground = Ground::new();
-    let scripts = ground.scripts(Condition::LoseWrites, &[]);
+    let scripts = ground.scripts(&faults::lose_writes::FAULT, &[]);
     let said = ground.run(&scripts.inject);
     assert_eq!(said, "nothing was un-synced: no byte is lost\n");
     assert_eq!(
@@ -202,7 +211,7 @@ fn what_was_lost_is_told_file_by_file() {
 fn a_layer_that_ended_is_replaced_by_the_heal() {
     let ground = Ground::new();
     fs::write(ground.data().join("file"), b"text").expect("it is written");
-    let scripts = ground.scripts(Condition::IoError, &["ops=write"]);
+    let scripts = ground.scripts(&faults::io_error::FAULT, &["ops=write"]);
     ground.run(&scripts.inject);
     let all = fs::read_dir("/proc").expect("processes");
     let layer = all.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
@@ -218,7 +227,9 @@ fn a_layer_that_ended_is_replaced_by_the_heal() {
         "kill -9 {}; while [ -e /proc/{}/exe ]; do sleep 0.05; done",
         layer[0], layer[0]
     ));
-    let lack = ground.lack(Condition::IoError).expect("it does not answer");
+    let lack = ground
+        .lack(&faults::io_error::FAULT)
+        .expect("it does not answer");
     assert!(lack.reason.contains("does not answer"), "{lack:?}");
     let said = ground.run(&scripts.heal);
     assert!(
@@ -229,7 +240,7 @@ fn a_layer_that_ended_is_replaced_by_the_heal() {
         fs::read(ground.data().join("file")).expect("it is there"),
         b"text"
     );
-    assert_eq!(ground.lack(Condition::IoError), None);
+    assert_eq!(ground.lack(&faults::io_error::FAULT), None);
     // The system and its layer were removed meanwhile.
     ground.run(&scripts.inject);
     ground.run("umount \"$0\" && rm -r \"$0.layer\"");

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use harness_nemesis::plan::{
-    Cut, Effect, Facts, Kind, ResolveError, Resolved, Target,
-    parse::parse_target,
-    resolve::{majority, minority, minority_third, resolve},
+use harness_nemesis::{
+    fault::Fault,
+    faults,
+    plan::parse::parse_target,
+    target::{
+        Target, Targets,
+        cut::Cut,
+        resolve::{Facts, ResolveError, Resolved, majority, minority, minority_third},
+    },
 };
 use proptest::prelude::*;
 
@@ -15,7 +20,7 @@ fn names(count: usize) -> Vec<String> {
 
 /// Order n3 n1 n5 n2 n4; n1 n2 n3 vote.
 fn five(
-    kind: Kind,
+    kind: &'static Fault,
     target: &str,
     leader: Option<usize>,
     voters: Option<&[usize]>,
@@ -28,8 +33,7 @@ fn five(
         subject: None,
         members: None,
     };
-    resolve(
-        kind,
+    kind.resolve(
         &parse_target(kind, target).expect("a target"),
         &[2, 0, 4, 1, 3],
         &facts,
@@ -136,7 +140,9 @@ fn partitions_mean_what_help_says() {
         ("n5+n1", None, None, "partition: n1 n5 | n2 n3 n4"),
     ] {
         assert_eq!(
-            five(Kind::Partition, target, leader, voters).unwrap().label,
+            five(&faults::partition::FAULT, target, leader, voters)
+                .unwrap()
+                .label,
             label
         );
     }
@@ -172,9 +178,9 @@ fn process_faults_mean_what_help_says() {
         ),
         ("n4+n2", None, None, "kill n4+n2: n2 n4", vec![3, 1]),
     ] {
-        let resolved = five(Kind::Kill, target, leader, voters).unwrap();
+        let resolved = five(&faults::kill::FAULT, target, leader, voters).unwrap();
         assert_eq!(resolved.label, label);
-        assert_eq!(resolved.effect, Effect::Nodes(nodes.clone()));
+        assert!(resolved.cut.is_empty());
         assert_eq!(resolved.nodes, nodes);
     }
 }
@@ -182,15 +188,15 @@ fn process_faults_mean_what_help_says() {
 #[test]
 fn what_means_nobody_is_said() {
     assert!(matches!(
-        five(Kind::Kill, "minority", None, Some(&[1])),
+        five(&faults::kill::FAULT, "minority", None, Some(&[1])),
         Err(ResolveError::Nobody { .. })
     ));
     assert!(matches!(
-        five(Kind::Kill, "n7", None, None),
+        five(&faults::kill::FAULT, "n7", None, None),
         Err(ResolveError::NoSuchNode(_))
     ));
     assert_eq!(
-        five(Kind::Kill, "random", None, None),
+        five(&faults::kill::FAULT, "random", None, None),
         Err(ResolveError::NotDrawn)
     );
     let nodes = names(3);
@@ -202,13 +208,17 @@ fn what_means_nobody_is_said() {
         members: None,
     };
     for order in [&[0_u32, 1][..], &[0, 1, 1], &[0, 1, 3], &[0, 1, 2, 3]] {
-        let error = resolve(Kind::Partition, &Target::Halves, order, &facts).unwrap_err();
+        let error = faults::partition::FAULT
+            .resolve(&Target::Halves, order, &facts)
+            .unwrap_err();
         assert!(
             matches!(error, ResolveError::OtherNodes { .. }),
             "{order:?}"
         );
     }
-    let not_offered = resolve(Kind::Kill, &Target::Halves, &[0, 1, 2], &facts).unwrap_err();
+    let not_offered = faults::kill::FAULT
+        .resolve(&Target::Halves, &[0, 1, 2], &facts)
+        .unwrap_err();
     assert!(matches!(not_offered, ResolveError::NotOffered { .. }));
     let one = names(1);
     let facts = Facts {
@@ -218,9 +228,11 @@ fn what_means_nobody_is_said() {
         subject: None,
         members: None,
     };
-    for target in Target::mix(Kind::Partition, 15) {
+    for target in Target::mix(Targets::Sides, 15) {
         assert!(
-            resolve(Kind::Partition, &target, &[0], &facts).is_err(),
+            faults::partition::FAULT
+                .resolve(&target, &[0], &facts)
+                .is_err(),
             "{target}"
         );
     }
@@ -228,7 +240,7 @@ fn what_means_nobody_is_said() {
 
 #[test]
 fn a_leader_out_of_the_lab_is_an_unknown_one() {
-    let resolved = five(Kind::Kill, "leader", Some(9), Some(&[0, 1, 2])).unwrap();
+    let resolved = five(&faults::kill::FAULT, "leader", Some(9), Some(&[0, 1, 2])).unwrap();
     assert_eq!(resolved.label, "kill leader: n3 (leader unknown, took n3)");
 }
 
@@ -239,35 +251,35 @@ fn members_come_first() {
     // Order n3 n1 n5 n2 n4; n1, n2 and n4 are members.
     let members: &[usize] = &[0, 1, 3];
     for (kind, target, voters, label) in [
-        (Kind::Kill, "one", None, "kill one: n1"),
-        (Kind::Kill, "all", None, "kill all: n1 n2 n4"),
+        (&faults::kill::FAULT, "one", None, "kill one: n1"),
+        (&faults::kill::FAULT, "all", None, "kill all: n1 n2 n4"),
         (
-            Kind::Pause,
+            &faults::pause::FAULT,
             "nodes:majority",
             None,
             "pause nodes:majority: n1 n2",
         ),
         (
-            Kind::Kill,
+            &faults::kill::FAULT,
             "minority",
             None,
             "kill minority: n1 (voters unknown, all members counted as voters)",
         ),
-        (Kind::Kill, "n5", None, "kill n5: n5"),
+        (&faults::kill::FAULT, "n5", None, "kill n5: n5"),
         (
-            Kind::Partition,
+            &faults::partition::FAULT,
             "one",
             None,
             "partition one: n1 | n2 n3 n4 n5",
         ),
         (
-            Kind::Partition,
+            &faults::partition::FAULT,
             "halves",
             None,
             "partition halves: n1 n2 | n3 n4 n5",
         ),
         (
-            Kind::Partition,
+            &faults::partition::FAULT,
             "majority",
             Some(&[0_usize, 3][..]),
             "partition majority: n1 n4 | n2 n3 n5",
@@ -281,7 +293,7 @@ fn members_come_first() {
             subject: None,
         };
         let target = parse_target(kind, target).expect("a target");
-        let resolved = resolve(kind, &target, &[2, 0, 4, 1, 3], &facts).unwrap();
+        let resolved = kind.resolve(&target, &[2, 0, 4, 1, 3], &facts).unwrap();
         assert_eq!(resolved.label, label);
     }
     let nobody = Facts {
@@ -291,8 +303,10 @@ fn members_come_first() {
         members: Some(&[]),
         subject: None,
     };
-    let target = parse_target(Kind::Kill, "one").expect("a target");
-    let resolved = resolve(Kind::Kill, &target, &[2, 0, 4, 1, 3], &nobody).unwrap();
+    let target = parse_target(&faults::kill::FAULT, "one").expect("a target");
+    let resolved = faults::kill::FAULT
+        .resolve(&target, &[2, 0, 4, 1, 3], &nobody)
+        .unwrap();
     assert_eq!(
         resolved.label,
         "kill one: n3 (no member is known, all nodes counted as members)"
@@ -320,12 +334,9 @@ fn cut_of(target: &Target, order: &[u32], voters: &[usize], leader: Option<usize
         subject: None,
         members: None,
     };
-    match resolve(Kind::Partition, target, order, &facts) {
-        Ok(Resolved {
-            effect: Effect::Cut(cut),
-            ..
-        }) => Some(cut),
-        Ok(other) => panic!("a partition that strikes processes: {other:?}"),
+    match faults::partition::FAULT.resolve(target, order, &facts) {
+        Ok(Resolved { cut, .. }) if !cut.is_empty() => Some(cut),
+        Ok(other) => panic!("a partition that cuts nothing: {other:?}"),
         Err(ResolveError::Nobody { .. }) => None,
         Err(error) => panic!("{target}: {error}"),
     }
@@ -352,7 +363,7 @@ proptest! {
     #[test]
     fn every_cut_is_symmetric_and_among_nodes((order, voters, leader) in labs()) {
         let count = order.len();
-        for target in Target::mix(Kind::Partition, 15) {
+        for target in Target::mix(Targets::Sides, 15) {
             let Some(cut) = cut_of(&target, &order, &voters, leader) else {
                 // Less than half of one or two voters is nobody; all voters may be all nodes' majority side.
                 prop_assert!(voters.len() < 3, "{target}");
@@ -403,7 +414,7 @@ proptest! {
         let count = order.len();
         let vote = |side: &BTreeSet<usize>| voters.iter().filter(|voter| side.contains(voter)).count();
         for (word, expected) in [("majority", majority(voters.len())), ("minority", minority(voters.len()))] {
-            let target = parse_target(Kind::Partition, word).unwrap();
+            let target = parse_target(&faults::partition::FAULT, word).unwrap();
             let Some(cut) = cut_of(&target, &order, &voters, leader) else { continue };
             let sides: BTreeSet<_> = (0..count).map(|node| view(&cut, node, count)).collect();
             prop_assert_eq!(sides.len(), 2);

@@ -8,9 +8,12 @@ use std::{sync::Arc, time::Duration};
 
 use harness_core::{
     fault::fold,
-    meta::{Moment, OperationPhase, Plan, PlannedFault, Trigger},
+    meta::{Moment, OperationPhase, Trigger},
 };
-use harness_nemesis::exec::{Executor, Outcome, PhaseEvent, PrepareError};
+use harness_nemesis::{
+    exec::{Executor, Outcome, PhaseEvent, PrepareError},
+    plan::{Planned, Schedule},
+};
 use support::{Sim, plan, planned};
 use tokio::{
     sync::{broadcast, watch},
@@ -26,15 +29,8 @@ struct Scene {
     running: tokio::task::JoinHandle<Outcome>,
 }
 
-fn waiting(
-    id: u32,
-    what: &str,
-    from_s: u64,
-    to_s: u64,
-    moment: Moment,
-    delay_ms: u64,
-) -> PlannedFault {
-    PlannedFault {
+fn waiting(id: u32, what: &str, from_s: u64, to_s: u64, moment: Moment, delay_ms: u64) -> Planned {
+    Planned {
         trigger: Some(Trigger::Phase(OperationPhase {
             f: "join".to_owned(),
             moment,
@@ -44,7 +40,7 @@ fn waiting(
     }
 }
 
-async fn scene(plan: &Plan) -> Scene {
+async fn scene(plan: &Schedule) -> Scene {
     let sim = Sim::new(5);
     let told = broadcast::Sender::new(16);
     let mut setup = sim.setup();

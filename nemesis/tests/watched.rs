@@ -13,7 +13,7 @@ use std::{
 use async_trait::async_trait;
 use harness_core::{
     fault::{FaultRecord, fold},
-    meta::{Moment, Plan, PlannedFault, Trigger},
+    meta::{Moment, Trigger},
     trigger::{FaultMoment, FaultStep},
     view::{Member, MemberState, Reading, Source},
 };
@@ -27,6 +27,7 @@ use harness_lab::{
 use harness_nemesis::{
     exec::{Executor, Outcome, PhaseEvent, PrepareError, Setup},
     plan::parse_trigger,
+    plan::{Planned, Schedule},
 };
 use serde_json::{Value, json};
 use support::{Sim, plan, planned};
@@ -144,7 +145,7 @@ fn setup(sim: &Sim, said: &Said) -> Setup {
     setup
 }
 
-async fn scene(plan: &Plan) -> Scene {
+async fn scene(plan: &Schedule) -> Scene {
     let (sim, said) = (Sim::new(5), Said::default());
     let told = broadcast::Sender::new(16);
     let mut setup = setup(&sim, &said);
@@ -178,9 +179,9 @@ impl Scene {
     }
 }
 
-fn waiting(id: u32, lane: u32, what: &str, trigger: &str) -> PlannedFault {
+fn waiting(id: u32, lane: u32, what: &str, trigger: &str) -> Planned {
     let trigger = parse_trigger(trigger).unwrap_or_else(|error| panic!("{error}"));
-    PlannedFault {
+    Planned {
         trigger: trigger.with_delay(0),
         ..planned(id, lane, what, 0, 10)
     }
@@ -389,7 +390,7 @@ async fn what_is_never_seen_is_in_the_ledger() {
             sim.reason(1)
         );
     }
-    let step = PlannedFault {
+    let step = Planned {
         trigger: Some(Trigger::Fault(with(7, FaultMoment::Observed, 0))),
         ..planned(1, 0, "kill:n1", 0, 10)
     };
@@ -431,11 +432,11 @@ async fn what_cannot_be_watched_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_begins_and_ends_with_another() {
-    let cut = PlannedFault {
+    let cut = Planned {
         until: Some(with(1, FaultMoment::Observed, 4_000)),
         ..planned(1, 0, "partition:n1", 5, 60)
     };
-    let kill = PlannedFault {
+    let kill = Planned {
         trigger: Some(Trigger::Fault(with(0, FaultMoment::Observed, 2_000))),
         until: Some(with(0, FaultMoment::Healed, 3_000)),
         ..planned(2, 1, "kill:subject", 0, 50)
@@ -460,7 +461,7 @@ async fn a_fault_begins_and_ends_with_another() {
 #[tokio::test(start_paused = true)]
 async fn another_member_is_struck_than_the_one_that_is() {
     let first = planned(1, 0, "stop:n3", 1, 20);
-    let second = PlannedFault {
+    let second = Planned {
         trigger: Some(Trigger::Fault(with(0, FaultMoment::Asked, 100))),
         order: vec![2, 4, 0, 1, 3],
         ..planned(2, 1, "stop:other", 0, 10)

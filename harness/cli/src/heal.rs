@@ -21,7 +21,7 @@ use harness_lab::{
 use harness_nemesis::exec::{
     Clock, HealReport, Ledger, SystemClock, heal_everything, heal_ledger, purge,
 };
-use harness_run::{conduct::capabilities, ledger::LedgerWriter};
+use harness_run::ledger::LedgerWriter;
 use harness_workloads::systems::{self, System};
 use serde_json::Value;
 
@@ -203,8 +203,7 @@ async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<Connection>),
         .filter_map(|fault| fault.connections)
         .flatten()
         .collect();
-    let can = system_of(&Header::of(&bytes).config, &lab.nodes)
-        .map(|system| capabilities(system.handles()));
+    let can = system_of(&Header::of(&bytes).config, &lab.nodes).map(|system| system.handles());
     let report = heal_ledger(&lines, &lab.nodes, &ledger, &clock, can.as_ref()).await;
     Ok((report, connections))
 }

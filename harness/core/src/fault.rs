@@ -87,6 +87,9 @@ pub struct Intent {
     /// Whether the system's process does not run on these nodes until the heal; absent in ledgers written before it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeps_node_down: Option<bool>,
+    /// The number of its colour and pattern in plots, if its kind has a fixed one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hatch: Option<u8>,
     /// Of a partition, the pairs of nodes that it separates; absent in ledgers written before they were recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Vec<Connection>>,
@@ -166,6 +169,9 @@ pub struct FaultRecord {
     /// Whether the system's process does not run on these nodes from when the fault was observed until its heal.
     #[serde(default)]
     pub keeps_node_down: bool,
+    /// See [`Intent::hatch`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hatch: Option<u8>,
     /// Of a partition, the pairs of nodes that it separates; none if they were not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Vec<Connection>>,
@@ -312,6 +318,7 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
                 keeps_node_down: intent
                     .keeps_node_down
                     .unwrap_or_else(|| KEPT_NODES_DOWN.contains(&kind)),
+                hatch: intent.hatch,
                 connections: intent.connections.clone(),
                 heals: intent.heals.clone(),
                 intended_ns: line.time_ns,

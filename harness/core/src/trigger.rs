@@ -1,5 +1,5 @@
-//! What a fault of a plan waits for besides a phase of an operation and a function's entry: things that are watched on the
-//! nodes, and other faults. How they stand in `plan.json`:
+//! What a planned fault waits for: an operation, a function, something watched on the nodes, or
+//! another fault. Examples from `plan.json`:
 //!
 //! ```json
 //! {"on":"watch","log":{"pattern":"became leader"},"nth":1,"node":"n2"}
@@ -14,10 +14,96 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 pub use crate::frame::watch::FileEvent;
-use crate::{
-    meta::OperationPhase,
-    view::{Member, MemberState, Role, Source},
-};
+use crate::view::{Member, MemberState, Role, Source};
+
+/// What a fault waits for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "on", rename_all = "kebab-case")]
+pub enum Trigger {
+    /// An operation of a kind comes to a phase.
+    Phase(OperationPhase),
+    /// A function of the system's program is entered on the node that is struck.
+    Function(FunctionEntry),
+    /// Something that is watched on the nodes.
+    Watch(Watch),
+    /// A step of a fault of another lane.
+    Fault(FaultStep),
+}
+
+/// A phase of an operation, and a delay.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct OperationPhase {
+    /// The operation's kind, such as `join`.
+    pub f: String,
+    /// Which phase.
+    pub moment: Moment,
+    /// How long after it, milliseconds.
+    pub delay_ms: u64,
+}
+
+/// An entry of a function: `{"on":"function","name":"main.run","nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FunctionEntry {
+    /// The function's name as the program has it; with `@0xADDRESS` where several are called so.
+    pub name: String,
+    /// Which entry on that node, from 1, counted from when the function is watched.
+    pub nth: u64,
+    /// From when on it is watched; none: from the fault's own time on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<OperationPhase>,
+}
+
+impl FunctionEntry {
+    /// The name without the path of its package: `cluster.Join`.
+    #[must_use]
+    pub fn short_name(&self) -> &str {
+        let end = self.name.find('(').unwrap_or(self.name.len());
+        let start = self.name[..end].rfind('/').map_or(0, |slash| slash + 1);
+        &self.name[start..]
+    }
+}
+
+impl fmt::Display for OperationPhase {
+    /// For people: `a join that is invoked, then 300 ms`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let moment = match self.moment {
+            Moment::Invoked => "is invoked",
+            Moment::Completed => "completes",
+        };
+        write!(f, "a {} that {moment}", self.f)?;
+        match self.delay_ms {
+            0 => Ok(()),
+            delay_ms => write!(f, ", then {delay_ms} ms"),
+        }
+    }
+}
+
+impl fmt::Display for Trigger {
+    /// For people, after `waits for`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Phase(phase) => phase.fmt(f),
+            Self::Function(entry) => {
+                if let Some(after) = &entry.after {
+                    write!(f, "{after}, then ")?;
+                }
+                write!(f, "entry {} of {}", entry.nth, entry.name)
+            }
+            Self::Watch(watch) => watch.fmt(f),
+            Self::Fault(step) => step.fmt(f),
+        }
+    }
+}
+
+/// A phase of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Moment {
+    /// Its invocation was recorded.
+    Invoked,
+    /// Its completion was, whatever it is.
+    Completed,
+}
 
 /// Something that is watched, where, and which time it counts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -15,6 +15,7 @@ use harness_core::{
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
 use harness_lab::{Exec, Node, TransportError};
+use harness_nemesis::{fault::Exit, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
 
@@ -270,33 +271,16 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &Causes<'_>) 
         let healed = fault
             .healed_ns
             .map_or(u64::MAX, |healed| started_wall_ns.saturating_add(healed));
-        let by = |end: u64| wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= asked && wall_ns <= end;
-        let until_healed = by(healed.saturating_add(EXPLAIN_SLACK_NS));
-        let soon = by(asked.saturating_add(STOP_SLACK_NS));
+        let exit = Exit {
+            code: exit.code,
+            by_sigkill: exit.signal == Some(SIGKILL),
+            by_sigterm: exit.signal == Some(SIGTERM),
+            before_healed: wall_ns <= healed.saturating_add(EXPLAIN_SLACK_NS),
+            during_shutdown: wall_ns <= asked.saturating_add(STOP_SLACK_NS),
+        };
         fault.nodes.iter().any(|name| name == node)
-            && match fault.kind.as_str() {
-                // SIGTERM ends one that does not listen for it yet, and the heal of a stop that does not end kills the process. What the
-                // heal has started and gives up by itself is no part of it.
-                "stop" | "restart" => {
-                    let by_itself = exit.code.is_some_and(|code| code != 0)
-                        && wall_ns > healed.saturating_add(EXPLAIN_SLACK_NS);
-                    let asked = matches!(exit.signal, Some(SIGKILL | SIGTERM));
-                    (exit.code.is_some() || asked) && !by_itself && soon
-                }
-                // Its limit may end the process at the kernel's hand.
-                "memory" => exit.signal == Some(SIGKILL) && until_healed,
-                // The process is killed before the file is damaged and before it is put back; one that says what it found and
-                // exits is no crash. What gives up by a signal of its own is.
-                "bitflip" | "truncate" | "remove" => {
-                    (exit.signal == Some(SIGKILL) || exit.code.is_some()) && until_healed
-                }
-                // A machine that goes down ends what runs, in order or not.
-                "reboot" => in_order && soon,
-                // A process that is frozen has not ended.
-                "pause" => false,
-                // The others that keep a node down kill its process; what was wiped is ended once more before it joins.
-                _ => fault.keeps_node_down && exit.signal == Some(SIGKILL) && until_healed,
-            }
+            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= asked
+            && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
     })
 }
 
@@ -387,12 +371,10 @@ mod tests {
     use super::*;
 
     fn fault(kind: &str, asked_ns: u64, healed_ns: u64) -> FaultRecord {
-        let known = harness_nemesis::plan::Kind::from_word(kind);
         FaultRecord {
             id: 1,
             kind: kind.to_owned(),
             nodes: vec!["n1".to_owned()],
-            keeps_node_down: known.is_some_and(|kind| kind.keeps_node_down()),
             intended_ns: asked_ns,
             asked_ns: Some(asked_ns),
             healed_ns: Some(healed_ns),

@@ -17,10 +17,7 @@ use std::{
 
 use harness_core::meta::Outage;
 use harness_lab::{Node, TransportError};
-use harness_nemesis::{
-    exec::{Live as Faults, Stage},
-    plan::Kind,
-};
+use harness_nemesis::exec::{Live as Faults, Stage};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep, timeout},
@@ -202,7 +199,7 @@ impl Shared {
             return;
         };
         for fault in faults.snapshot() {
-            if fault.kind != Kind::Reboot {
+            if !fault.kind.boots_node {
                 continue;
             }
             let struck = |node: &&Pulse| fault.nodes.contains(&node.name);

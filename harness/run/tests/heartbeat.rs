@@ -16,7 +16,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::{
-    meta::{Meta, Plan, ProcessExit},
+    meta::{Meta, ProcessExit},
     seed::Seed,
     verdict::{CheckResult, Verdict, VerdictFile},
 };
@@ -24,6 +24,7 @@ use harness_lab::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, Node, NodeStream, Output, TransportError,
     capability::LogFiles, transport::Transport,
 };
+use harness_nemesis::plan::Schedule;
 use harness_run::{
     cancel::Cancel,
     check::{Limits, judge},
@@ -294,7 +295,7 @@ impl Bench {
                 ..Meta::default()
             },
             workload,
-            plan: Plan::default(),
+            plan: Schedule::default(),
             seed: Seed(1),
             concurrency: 3,
             rate: Some(100.0),

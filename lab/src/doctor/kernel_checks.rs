@@ -15,6 +15,57 @@ use crate::{
     host::{self, QUICK},
 };
 
+/// Something that only some faults need of a kernel. Each fault lists its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KernelFeature {
+    Netem,
+    Htb,
+    Numgen,
+    LoopDevices,
+    Fuse,
+    ProcessClock,
+    Uprobes,
+    Bpf,
+}
+
+impl KernelFeature {
+    /// The name of its check.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Netem => NETEM.name,
+            Self::Htb => HTB.name,
+            Self::Numgen => NUMGEN.name,
+            Self::LoopDevices => "loop devices",
+            Self::Fuse => "FUSE",
+            Self::ProcessClock => "process clocks",
+            Self::Uprobes => "uprobes",
+            Self::Bpf => "bpf",
+        }
+    }
+
+    /// Tries it on this machine's kernel, which containers share. Changes nothing.
+    #[must_use]
+    pub fn check(self) -> Check {
+        match self {
+            Self::Netem => netem(),
+            Self::Htb => in_namespace(&HTB),
+            Self::Numgen => in_namespace(&NUMGEN),
+            Self::LoopDevices => loop_devices(),
+            Self::Fuse => fuse(),
+            Self::ProcessClock => process_clock(),
+            Self::Uprobes => uprobe(),
+            Self::Bpf => bpf(),
+        }
+    }
+
+    /// Whether the agent's relay provides it here, because the kernel does not.
+    #[must_use]
+    pub fn is_relayed(self) -> bool {
+        self == Self::Netem && kernel_netem().status != Status::Pass && relay().is_ok()
+    }
+}
+
 pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     vec![
         overlay(subject.state.root()),
@@ -36,8 +87,8 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
         }),
         in_namespace(&NFTABLES),
         netem(),
-        htb(),
-        numgen(),
+        in_namespace(&HTB),
+        in_namespace(&NUMGEN),
         loop_devices(),
         fuse(),
         cgroup(),
@@ -58,19 +109,20 @@ fn netem() -> Check {
     match relay() {
         Ok(()) => Check::pass(
             &kernel.name,
-            format!("{NETEM_FAULTS}, by a relay of the agent: the kernel has no sch_netem"),
+            format!(
+                "{}, by a relay of the agent: the kernel has no sch_netem",
+                NETEM.detail
+            ),
         ),
         // Who may not try the one may not try the other.
         Err(_) if !rustix::process::geteuid().is_root() => kernel,
         Err(why) => Check::warn(
             &kernel.name,
             format!("{}; nor can the agent relay packets: {why}", kernel.detail),
-            "the faults slow, duplicate, reorder and corrupt are not offered (loss and rate are); take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat",
+            "take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat",
         ),
     }
 }
-
-const NETEM_FAULTS: &str = "the faults slow, duplicate, reorder and corrupt";
 
 fn kernel_netem() -> Check {
     in_namespace(&NETEM)
@@ -88,17 +140,6 @@ fn relay() -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-/// Of these faults those that the agent does here, in user space, because the kernel cannot.
-#[must_use]
-pub fn by_relay<'a>(wanted: &[&'a str]) -> Vec<&'a str> {
-    let of_netem = |fault: &&&str| OF_FAULTS[0].1.contains(*fault);
-    let concerned: Vec<&str> = wanted.iter().filter(of_netem).copied().collect();
-    if concerned.is_empty() || kernel_netem().status == Status::Pass || relay().is_err() {
-        return Vec::new();
-    }
-    concerned
-}
-
 /// Partitions.
 pub(super) const NFTABLES: Trial = Trial {
     name: "nftables",
@@ -114,7 +155,7 @@ pub(super) const NETEM: Trial = Trial {
     module: Some("sch_netem"),
     script: "ip link set dev lo up && tc qdisc add dev lo root netem delay 1ms",
     without: Status::Warn,
-    detail: NETEM_FAULTS,
+    detail: "delaying and altering packets",
     mend: "sudo harness doctor",
 };
 
@@ -124,17 +165,9 @@ pub(super) const HTB: Trial = Trial {
     module: Some("sch_htb"),
     script: "ip link set dev lo up && tc qdisc add dev lo root htb",
     without: Status::Warn,
-    detail: "the fault rate",
-    mend: "the fault rate is not offered; take a kernel with sch_htb",
+    detail: "limiting bandwidth",
+    mend: "take a kernel with sch_htb",
 };
-
-fn htb() -> Check {
-    in_namespace(&HTB)
-}
-
-fn numgen() -> Check {
-    in_namespace(&NUMGEN)
-}
 
 /// Packets that are lost by chance.
 pub(super) const NUMGEN: Trial = Trial {
@@ -142,78 +175,41 @@ pub(super) const NUMGEN: Trial = Trial {
     module: Some("nft_numgen"),
     script: "printf 'table inet harness {\n chain out {\n type filter hook output priority 0;\n ip daddr 192.0.2.1 numgen random mod 100 < 30 counter drop\n }\n}\n' | nft -f -",
     without: Status::Warn,
-    detail: "the fault loss",
-    mend: "the fault loss is not offered; take a kernel with nft_numgen",
+    detail: "dropping packets at random",
+    mend: "take a kernel with nft_numgen",
 };
-
-/// Names of faults.
-type Faults = &'static [&'static str];
-
-/// What stands between a kernel and faults by their names. `@fn=` is every fault that strikes at a function's entry.
-const OF_FAULTS: [(fn() -> Check, Faults); 7] = [
-    (netem, &["slow", "duplicate", "reorder", "corrupt"]),
-    (htb, &["rate"]),
-    (numgen, &["loss"]),
-    (fuse, &["io-error", "lose-writes"]),
-    (process_clock, &["clock"]),
-    (uprobe, &["@fn="]),
-    (bpf, &["@fn="]),
-];
-
-/// Of these faults those that this kernel, which is also that of nodes that are containers here, does not offer, or of which that could
-/// not be found out: with the check that says why. Changes nothing.
-#[must_use]
-pub fn without_faults<'a>(wanted: &[&'a str]) -> Vec<(Vec<&'a str>, Check)> {
-    let concerned = OF_FAULTS.iter().filter_map(|(check, faults)| {
-        let of: Vec<&str> = wanted
-            .iter()
-            .copied()
-            .filter(|fault| faults.contains(fault))
-            .collect();
-        (!of.is_empty()).then(|| (of, check()))
-    });
-    concerned
-        .filter(|(_, check)| check.status != Status::Pass)
-        .collect()
-}
 
 /// Data folders of limited size are files that are mounted.
 fn loop_devices() -> Check {
-    const NAME: &str = "loop devices";
+    const NAME: &str = KernelFeature::LoopDevices.name();
     let devices = fs::read_to_string("/proc/devices").unwrap_or_default();
     let there = devices
         .lines()
         .any(|line| line.split_whitespace().nth(1) == Some("loop"));
     if there || is_loadable("loop") {
-        return Check::pass(
-            NAME,
-            "run --data-size, and with it the faults disk-full and slow-io",
-        );
+        return Check::pass(NAME, "run --data-size");
     }
     Check::warn(
         NAME,
         "this kernel has none",
-        "run --data-size does not work, and the faults disk-full and slow-io are offered only where a small file system is mounted on the data folder; take a kernel with loop devices",
+        "run --data-size does not work; mount a small file system on the data folder, or take a kernel with loop devices",
     )
 }
 
 /// A layer over a data folder is a file system of ours.
 fn fuse() -> Check {
-    const NAME: &str = "FUSE";
+    const NAME: &str = KernelFeature::Fuse.name();
     let known = fs::read_to_string("/proc/filesystems").unwrap_or_default();
     let there = known
         .lines()
         .any(|line| line.split_whitespace().last() == Some("fuse"));
     if there || is_loadable("fuse") {
-        return Check::pass(
-            NAME,
-            "run --data-layer, and with it the faults io-error and lose-writes",
-        );
+        return Check::pass(NAME, "run --data-layer");
     }
     Check::warn(
         NAME,
         "this kernel has none",
-        "run --data-layer does not work, and the faults io-error and lose-writes are not offered; take a kernel with FUSE",
+        "run --data-layer does not work; take a kernel with FUSE",
     )
 }
 
@@ -360,20 +356,17 @@ fn cgroup() -> Check {
 
 /// The agent tries it here as it does on a node, on a child of its own; it is run from memory.
 fn process_clock() -> Check {
-    const NAME: &str = "process clocks";
+    const NAME: &str = KernelFeature::ProcessClock.name();
     let tried = agent_in_memory().and_then(|agent| {
         let script = format!("exec /proc/self/fd/{} clock-check", agent.as_raw_fd());
         host::run("/bin/sh", &["-c", &script], QUICK).map_err(|error| error.to_string())
     });
     match tried {
-        Ok(_) => Check::pass(
-            NAME,
-            "the fault clock in containers: one process's is shifted",
-        ),
+        Ok(_) => Check::pass(NAME, "shifting the clock of one process in a container"),
         Err(why) => Check::warn(
             NAME,
             why,
-            "the fault clock is offered only where a node owns its clock; take x86-64, and a kernel whose root may write the memory of processes (proc_mem.force_override=ptrace)",
+            "only a node that owns its clock can have it shifted; take x86-64, and a kernel whose root may write the memory of processes (proc_mem.force_override=ptrace)",
         ),
     }
 }
@@ -389,7 +382,7 @@ fn agent_in_memory() -> Result<OwnedFd, String> {
 }
 
 fn uprobe() -> Check {
-    const NAME: &str = "uprobes";
+    const NAME: &str = KernelFeature::Uprobes.name();
     match fs::read_to_string("/sys/bus/event_source/devices/uprobe/type") {
         Ok(kind) => Check::pass(
             NAME,
@@ -404,7 +397,7 @@ fn uprobe() -> Check {
 }
 
 fn bpf() -> Check {
-    const NAME: &str = "bpf";
+    const NAME: &str = KernelFeature::Bpf.name();
     let lockdown = fs::read_to_string("/sys/kernel/security/lockdown").unwrap_or_default();
     if lockdown.contains("[confidentiality]") {
         let mend = "boot without lockdown=confidentiality";

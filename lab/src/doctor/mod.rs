@@ -17,7 +17,7 @@ mod machines;
 
 use std::path::Path;
 
-pub use kernel_checks::{by_relay, without_faults};
+pub use kernel_checks::KernelFeature;
 pub use machines::{CLOCK_SERVICES, SystemNeeds};
 
 use serde::{Deserialize, Serialize};
@@ -169,13 +169,8 @@ mod tests {
             .into_iter()
             .find(netem)
             .unwrap();
-        let told = without_faults(&["kill", "corrupt", "slow"]);
-        if doctor.status == Status::Pass {
-            assert_eq!(told, []);
-        } else {
-            assert_eq!(told, [(vec!["corrupt", "slow"], doctor)]);
-        }
-        assert_eq!(without_faults(&["kill", "partition"]), []);
+        assert_eq!(KernelFeature::Netem.check(), doctor);
+        assert_eq!(KernelFeature::Netem.name(), doctor.name);
     }
 
     #[test]

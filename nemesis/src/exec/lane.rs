@@ -1,262 +1,317 @@
-//! A lane: its faults one after the other, each at its time or when what it waits for has come.
+//! Runs the faults of one lane, one after the other. [`Runner::run_fault`] is the life of one fault.
 
 use std::{io, sync::Arc, time::Duration};
 
 use harness_core::{
-    meta::{FunctionEntry, Trigger},
-    trigger::Watch,
+    fault::{NEVER_FIRED, Step},
+    meta::Trigger,
 };
 use tokio::{
     sync::{broadcast, watch},
-    time::{Instant, sleep_until},
+    time::Instant,
 };
 
 use super::{
-    Done, LANE_HEAL_LIMIT, Outcome, Skipped, WIPE_HEAL_LIMIT,
-    function::Met,
-    one::{Fault, Inner, Planned, cancelled},
-    wait::{self, Fired, Listening, StepEvent},
-    watched::Saw,
+    context::{Context, OpenFault},
+    crash_point::{self, ProbeOutcome},
+    live::Stage,
+    wait::{self, Cue, StepEvent, cancelled},
+    watched::{self, WatchOutcome},
 };
-use crate::plan::Kind;
+use crate::{
+    cluster::{action::State, report::Undone},
+    fault::{Fault, Observation},
+    plan::Planned,
+};
 
-/// Why a lane begins no more faults.
 const INTERRUPTED: &str = "the run was interrupted";
 
-/// A fault that was begun.
-struct Begun {
-    fault: Arc<Fault>,
-    /// Whether it waited for something: then it is on from when it struck.
-    waited: bool,
-    /// Whether what it waited for has come.
-    fired: bool,
+/// A fault of the plan as done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Done {
+    /// Its number in the ledger.
+    pub fault: u32,
+    /// Its number in the plan.
+    pub planned: u32,
+    pub kind: &'static Fault,
+    /// Whether it was seen to hold.
+    pub observed: bool,
+    /// Whether its lane saw it undone. If not, the final heal tries again.
+    pub healed: bool,
 }
 
-pub(super) async fn run_lane(
-    inner: Arc<Inner>,
-    faults: Vec<Planned>,
-    mut steps: broadcast::Receiver<StepEvent>,
+/// A fault of the plan that was not begun.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skipped {
+    /// Its number in the plan.
+    pub planned: u32,
+    pub reason: String,
+}
+
+/// What became of a plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// What was begun, by number in the ledger.
+    pub done: Vec<Done>,
+    /// What was not, by number in the plan.
+    pub skipped: Vec<Skipped>,
+    /// What went wrong with the harness itself: exit code 255.
+    pub problems: Vec<String>,
+}
+
+pub(super) struct Runner {
+    context: Arc<Context>,
+    /// Load time 0.
     began: Instant,
-    mut cancel: watch::Receiver<bool>,
-) -> Outcome {
-    let mut outcome = Outcome::default();
-    let mut stop: Option<String> = None;
-    let mut fired = false;
-    let mut watched_in_vain = None;
-    for planned in &faults {
-        let at = |ms: u64| began + Duration::from_millis(ms);
-        if stop.is_none() && !wait_until(at(planned.fault.inject_ms), &mut cancel).await {
-            stop = Some(INTERRUPTED.to_owned());
+    cancel: watch::Receiver<bool>,
+    steps: broadcast::Receiver<StepEvent>,
+    /// Why the lane begins no more faults.
+    stopped: Option<String>,
+    /// Whether the trigger of any of its faults has fired.
+    fired: bool,
+    outcome: Outcome,
+}
+
+/// What follows an attempt at a fault.
+enum Next {
+    Fault,
+    /// The operation did not reach the crash point: try the same fault during the next one.
+    Operation,
+}
+
+impl Runner {
+    /// Listens to the other lanes from now on.
+    pub fn new(context: &Arc<Context>, began: Instant, cancel: watch::Receiver<bool>) -> Self {
+        Self {
+            context: Arc::clone(context),
+            began,
+            cancel,
+            steps: context.steps.subscribe(),
+            stopped: None,
+            fired: false,
+            outcome: Outcome::default(),
         }
-        let begun = match &stop {
-            Some(_) => None,
-            None => match begin(&inner, planned, &mut steps, &mut outcome, &mut cancel).await {
-                Ok(Some(begun)) => Some(begun),
-                Ok(None) => {
-                    watched_in_vain = None;
-                    stop = Some(match (&planned.fault.trigger, fired) {
-                        // Said in the ledger once a lane: nothing of what was asked for has happened.
-                        (Some(trigger), false) => inner.never_fired(planned, trigger).await,
-                        _ => INTERRUPTED.to_owned(),
-                    });
-                    None
-                }
-                Err(error) => {
-                    let reason = format!("the ledger cannot be written: {error}");
-                    inner.journal.problem(reason.clone());
-                    stop = Some(reason);
-                    None
-                }
-            },
-        };
-        let Some(begun) = begun else {
-            outcome.skipped.push(Skipped {
-                planned: planned.fault.id,
-                reason: stop.clone().unwrap_or_default(),
-            });
-            continue;
-        };
-        fired |= begun.fired;
-        watched_in_vain = planned
-            .fault
-            .trigger
-            .as_ref()
-            .map(|trigger| (planned, trigger));
-        let times = &planned.fault;
-        let until = match begun.waited {
-            false => at(times.heal_ms),
-            true => {
-                let on_ms = times.heal_ms.saturating_sub(times.inject_ms);
-                Instant::now() + Duration::from_millis(on_ms)
+    }
+
+    pub async fn run(mut self, faults: Vec<Planned>) -> Outcome {
+        let mut last_waiting = None;
+        for planned in &faults {
+            let due = self.began + Duration::from_millis(planned.inject_ms);
+            if self.stopped.is_some() || !wait::until(due, &mut self.cancel).await {
+                self.skip(planned, INTERRUPTED.to_owned());
+                continue;
+            }
+            match self.run_when_triggered(planned).await {
+                Ok(()) => last_waiting = Some(planned),
+                Err(error) => self.skip(planned, self.report_ledger_error(&error)),
+            }
+            // The next fault waits only for what happens from now on.
+            self.steps = self.context.steps.subscribe();
+        }
+        // The ledger says once for a lane that none of its triggers fired.
+        if let Some(planned) = last_waiting
+            && let Some(why) = self.never_fired(planned)
+        {
+            match self.context.record_intent(planned, None).await {
+                Ok(fault) => self.context.record_observation(&fault, Err(why)).await,
+                Err(error) => drop(self.report_ledger_error(&error)),
+            }
+        }
+        self.outcome
+    }
+
+    async fn run_when_triggered(&mut self, planned: &Planned) -> io::Result<()> {
+        while let Some(cue) = self.wait_for_trigger(planned).await {
+            if !matches!(
+                planned.trigger,
+                Some(Trigger::Fault(_) | Trigger::Function(_))
+            ) {
+                // Only steps from now on can end the fault.
+                self.steps = self.context.steps.subscribe();
+            }
+            if let Next::Fault = self.run_fault(planned, cue).await? {
+                return Ok(());
+            }
+        }
+        let why = self.never_fired(planned);
+        self.skip(planned, why.unwrap_or_else(|| INTERRUPTED.to_owned()));
+        Ok(())
+    }
+
+    /// The life of one fault. Once its intent is on disk it is healed, whatever fails in between.
+    async fn run_fault(&mut self, planned: &Planned, mut cue: Cue) -> io::Result<Next> {
+        let context = Arc::clone(&self.context);
+
+        // Resolve the target, record how to heal it, and arm the guards with that.
+        let resolved = context.resolve(planned, cue.subject()).await;
+        let fault = context
+            .record_intent(planned, resolved.as_ref().ok())
+            .await?;
+        let armed = context.arm_guards(&fault).await;
+
+        // Inject and observe, at once or when the process reaches a crash point.
+        let (observation, probe) = match (resolved, armed, planned.entry()) {
+            (Err(why), ..) | (_, Err(why), Some(_)) => (Err(why), ProbeOutcome::NotArmed),
+            (_, _, Some(entry)) => {
+                crash_point::inject(&context, &fault, entry, &mut cue, &mut self.cancel).await
+            }
+            (_, armed, None) => {
+                let triggered = cue.fired.take().map(|fired| fired.triggered);
+                context.record_injection(&fault, triggered).await;
+                let observation = self.inject_and_observe(&fault, armed).await;
+                (observation, ProbeOutcome::NotArmed)
             }
         };
-        let mut cancelled = cancel.clone();
-        let healing = async {
-            match &times.until {
-                // What it waits for may have happened while this fault was injected.
-                Some(step) => drop(wait::stepped(step, &mut steps, &mut cancelled).await),
+        drop(cue); // It may still be delaying an operation.
+        context.record_observation(&fault, observation).await;
+        self.fired |= planned.entry().is_none() || probe == ProbeOutcome::Hit;
+
+        // Wait.
+        let missed = probe == ProbeOutcome::NotHit && !*self.cancel.borrow();
+        if !missed {
+            self.wait_for_end(planned).await;
+        }
+
+        // Heal, and record the result.
+        let undone = heal(&context, &fault, Instant::now() + planned.kind.heal_limit).await;
+        context.record_heal(&fault, &undone).await;
+        let (id, healed) = (fault.head.id, undone.troubles.is_empty());
+        self.outcome.done.push(Done {
+            fault: id,
+            planned: planned.id,
+            kind: planned.kind,
+            observed: fault.is_observed(),
+            healed,
+        });
+        if missed {
+            return Ok(Next::Operation);
+        }
+        if !healed {
+            // The next fault of the lane would overlap this one.
+            self.stopped
+                .get_or_insert(format!("fault {id} could not be healed"));
+        }
+        Ok(Next::Fault)
+    }
+
+    /// `None` if the run was cancelled first. For a crash point this waits only for its operation.
+    async fn wait_for_trigger(&mut self, planned: &Planned) -> Option<Cue> {
+        let cancel = &mut self.cancel;
+        if let Some(Trigger::Fault(step)) = &planned.trigger {
+            return wait::stepped(step, &mut self.steps, cancel)
+                .await
+                .map(Cue::of);
+        }
+        loop {
+            let cue = match planned.phase() {
+                Some(phase) => Cue::at_phase(phase, self.context.listen(planned)?, cancel).await?,
+                None => Cue::default(),
+            };
+            let Some(watch) = planned.watch() else {
+                return Some(cue);
+            };
+            match watched::wait_for(&self.context, watch, cue, cancel).await {
+                WatchOutcome::Seen(fired) => return Some(Cue::of(fired)),
+                WatchOutcome::Cancelled => return None,
+                WatchOutcome::Over => {}
+            }
+        }
+    }
+
+    async fn inject_and_observe(
+        &mut self,
+        fault: &OpenFault,
+        armed: Result<(), String>,
+    ) -> Observation {
+        armed?;
+        let method = fault.injection.kind.method;
+        let both = async {
+            let mut evidence = method.inject(&fault.injection).await?;
+            evidence.extend(method.observe(&fault.injection).await?);
+            Ok(evidence)
+        };
+        tokio::select! {
+            observation = both => observation,
+            () = cancelled(&mut self.cancel) => Err(format!("{INTERRUPTED} before it was seen to hold")),
+        }
+    }
+
+    /// Waits until the fault's time is over, another lane ends it, or the run is cancelled.
+    async fn wait_for_end(&mut self, planned: &Planned) {
+        let on_ms = planned.heal_ms.saturating_sub(planned.inject_ms);
+        let end = match planned.trigger {
+            Some(_) => Instant::now() + Duration::from_millis(on_ms),
+            None => self.began + Duration::from_millis(planned.heal_ms),
+        };
+        let mut cancel = self.cancel.clone();
+        let ended_by_other = async {
+            match &planned.until {
+                // The step may have happened during the injection; it is still queued then.
+                Some(step) => drop(wait::stepped(step, &mut self.steps, &mut cancel).await),
                 None => std::future::pending().await,
             }
         };
         let goes_on = tokio::select! {
             biased;
-            goes_on = wait_until(until, &mut cancel) => goes_on,
-            () = healing => true,
+            goes_on = wait::until(end, &mut self.cancel) => goes_on,
+            () = ended_by_other => true,
         };
         if !goes_on {
-            stop = Some(INTERRUPTED.to_owned());
+            self.stopped = Some(INTERRUPTED.to_owned());
         }
-        let done = finish(&inner, planned, &begun.fault).await;
-        if !done.healed {
-            // On top of a fault that is stuck, another one of the lane would overlap it.
-            stop = stop.or(Some(format!("fault {} could not be healed", done.fault)));
-        }
-        outcome.done.push(done);
-        // The next fault waits for what happens from now on.
-        steps = inner.steps.subscribe();
     }
-    if let (false, Some((planned, trigger))) = (fired, watched_in_vain) {
-        inner.never_fired(planned, trigger).await;
-    }
-    outcome
-}
 
-/// Heals it, and says what became of it.
-async fn finish(inner: &Inner, planned: &Planned, fault: &Fault) -> Done {
-    let limit = match planned.kind {
-        Kind::Wipe => WIPE_HEAL_LIMIT,
-        Kind::Condition(condition) if condition.is_damage() => WIPE_HEAL_LIMIT,
-        _ => LANE_HEAL_LIMIT,
-    };
-    let undone = inner.heal(fault, Instant::now() + limit).await;
-    Done {
-        fault: fault.head.id,
-        planned: planned.fault.id,
-        kind: planned.kind,
-        observed: fault.is_held(),
-        healed: undone.troubles.is_empty(),
+    /// Skips this fault and stops the lane. An earlier reason to stop takes precedence.
+    fn skip(&mut self, planned: &Planned, reason: String) {
+        self.outcome.skipped.push(Skipped {
+            planned: planned.id,
+            reason: self.stopped.get_or_insert(reason).clone(),
+        });
+    }
+
+    /// The reason to record if the lane has waited in vain so far.
+    fn never_fired(&self, planned: &Planned) -> Option<String> {
+        let trigger = planned.trigger.as_ref().filter(|_| !self.fired)?;
+        Some(format!("{NEVER_FIRED}: it waited for {trigger}"))
+    }
+
+    fn report_ledger_error(&self, error: &io::Error) -> String {
+        let reason = format!("the ledger cannot be written: {error}");
+        self.context.journal.problem(reason.clone());
+        reason
     }
 }
 
-/// Waits for what it waits for, and injects it; none if it was cancelled before.
-async fn begin(
-    inner: &Inner,
-    planned: &Planned,
-    steps: &mut broadcast::Receiver<StepEvent>,
-    outcome: &mut Outcome,
-    cancel: &mut watch::Receiver<bool>,
-) -> io::Result<Option<Begun>> {
-    let fired = match (&planned.fault.trigger, &inner.phases) {
-        (Some(Trigger::Function(entry)), _) => {
-            return at_function(inner, planned, entry, outcome, cancel).await;
-        }
-        (Some(Trigger::Phase(phase)), Some(phases)) => {
-            let mut listening = inner.told(planned, phases);
-            match wait::fired(phase, &mut listening.told, cancel).await {
-                Some(fired) => Some(fired),
-                None => return Ok(None),
-            }
-        }
-        (Some(Trigger::Watch(watch)), _) => match at_watch(inner, planned, watch, cancel).await {
-            Some(fired) => Some(fired),
-            None => return Ok(None),
-        },
-        (Some(Trigger::Fault(step)), _) => match wait::stepped(step, steps, cancel).await {
-            Some(fired) => Some(fired),
-            None => return Ok(None),
-        },
-        _ => None,
-    };
-    if !matches!(planned.fault.trigger, Some(Trigger::Fault(_))) {
-        // What ends it is what happens from now on.
-        *steps = inner.steps.subscribe();
+/// Heals a fault and confirms that, by the deadline. Can be repeated if it fails.
+pub(super) async fn heal(context: &Context, fault: &OpenFault, deadline: Instant) -> Undone {
+    let (injection, id) = (&fault.injection, fault.head.id);
+    let method = injection.kind.method;
+    // A node that hangs must leave time to heal the others, so the recheck gets only a quarter.
+    let now = Instant::now();
+    let recheck_by = now + deadline.saturating_duration_since(now) / 4;
+    if fault.begin_heal()
+        && fault.is_observed()
+        && let Some(why) = method.lapsed(injection, recheck_by).await
+    {
+        // It is unknown for how long it was in effect, so it earns no coverage.
+        let reason = format!("it held no more when it was to be healed: {why}");
+        tracing::warn!(fault = id, %reason, "a fault counts for nothing");
+        context.record_observation(fault, Err(reason)).await;
     }
-    let fault = inner.inject(planned, fired.as_ref(), cancel).await?;
-    Ok(Some(Begun {
-        fault,
-        waited: fired.is_some(),
-        fired: true,
-    }))
-}
-
-/// Waits for what is watched; where that is during an operation only, and it was not seen, for the next operation. None if it was
-/// cancelled before.
-async fn at_watch(
-    inner: &Inner,
-    planned: &Planned,
-    watch: &Watch,
-    cancel: &mut watch::Receiver<bool>,
-) -> Option<Fired> {
-    loop {
-        let after = watch.after.as_ref().zip(inner.phases.as_ref());
-        let saw = match after {
-            None => {
-                let never = std::future::pending();
-                inner.watched(watch, None, None, never, cancel).await
-            }
-            Some((phase, phases)) => {
-                let Listening { mut told, hold } = inner.told(planned, phases);
-                let first = wait::fired(phase, &mut told, cancel).await?;
-                let subject = first.subject.clone();
-                let over = wait::over(phase, subject.as_deref(), &mut told);
-                inner.watched(watch, Some(&first), hold, over, cancel).await
-            }
-        };
-        match saw {
-            Saw::Seen(fired) => return Some(fired),
-            Saw::Cancelled => return None,
-            Saw::Over => {}
-        }
+    context.live.stage(id, Stage::Healing);
+    context.journal.note(&fault.head, Step::HealAsked).await;
+    if injection.nodes.is_empty() {
+        return Undone::default();
     }
-}
-
-/// Watches a function until it is entered. Where it is watched during an operation only and was not entered, that is recorded, and
-/// the next operation is waited for.
-async fn at_function(
-    inner: &Inner,
-    planned: &Planned,
-    entry: &FunctionEntry,
-    outcome: &mut Outcome,
-    cancel: &mut watch::Receiver<bool>,
-) -> io::Result<Option<Begun>> {
-    loop {
-        let after = entry.after.as_ref().zip(inner.phases.as_ref());
-        let (met, fault) = match after {
-            None => {
-                let never = std::future::pending();
-                inner
-                    .inject_at(planned, entry, (None, None), never, cancel)
-                    .await?
-            }
-            Some((phase, phases)) => {
-                let Listening { mut told, hold } = inner.told(planned, phases);
-                let Some(fired) = wait::fired(phase, &mut told, cancel).await else {
-                    return Ok(None);
-                };
-                let subject = fired.subject.clone();
-                let over = wait::over(phase, subject.as_deref(), &mut told);
-                inner
-                    .inject_at(planned, entry, (Some(&fired), hold), over, cancel)
-                    .await?
-            }
-        };
-        if met != Met::Never || *cancel.borrow() {
-            return Ok(Some(Begun {
-                fault,
-                waited: true,
-                fired: matches!(met, Met::Struck | Met::Unseen),
-            }));
-        }
-        let done = finish(inner, planned, &fault).await;
-        outcome.done.push(done);
+    if let Some(never_hit) = crash_point::disarm(fault, deadline).await {
+        return never_hit;
     }
-}
-
-/// Waits for an instant; false if it was cancelled before.
-async fn wait_until(until: Instant, cancel: &mut watch::Receiver<bool>) -> bool {
-    tokio::select! {
-        biased;
-        () = cancelled(cancel) => false,
-        () = sleep_until(until) => true,
-    }
+    let mut undone = method.heal(injection, deadline).await;
+    let processes = &context.cluster.processes;
+    undone.extend(
+        processes
+            .heal(id, State::Frozen, fault.frozen(), deadline)
+            .await,
+    );
+    undone
 }

@@ -1,16 +1,16 @@
-//! The faults in force now, for whoever shows progress.
+//! The faults in force, for the progress display and the heartbeat.
 
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use crate::plan::Kind;
+use crate::fault::Fault;
 
 /// How far a fault is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// The nodes are told, and it has not been seen to hold yet.
+    /// Not observed yet.
     Injecting,
     /// A function is watched, and was not entered yet.
     Armed,
@@ -18,7 +18,6 @@ pub enum Stage {
     Holding,
     /// It was not seen to hold, and may hold all the same.
     Unseen,
-    /// The nodes are told to undo it.
     Healing,
     /// Undoing it failed.
     Stuck,
@@ -29,8 +28,7 @@ pub enum Stage {
 pub struct InForce {
     /// Its number in this run.
     pub fault: u32,
-    /// Its kind.
-    pub kind: Kind,
+    pub kind: &'static Fault,
     /// For people: `partition leader: n2 | n1 n3 n4 n5`.
     pub label: String,
     /// The nodes that it is injected into, by name.

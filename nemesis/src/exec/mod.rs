@@ -1,43 +1,25 @@
-//! Doing it: faults injected into real nodes, journalled, watched and healed.
+//! Executes a schedule on real nodes.
 //!
-//! 1. Before a fault is injected its heal is on disk; whoever has the ledger can heal ([`replay`]).
-//! 2. A fault counts only once it was *seen* to hold; one that was not is recorded as that.
-//! 3. Lanes run at the same time and compose: what one heals, another may still hold.
-//! 4. Cancelling ends waiting, not healing: each lane heals what it holds before it ends.
-//! 5. Healing is bounded in time. What did not answer is reported, never passed over.
+//! 1. The heal of a fault is on disk before it is injected, so the ledger alone can heal it ([`replay`]).
+//! 2. A fault counts only once it was observed; otherwise the ledger says why not.
+//! 3. Lanes run concurrently: what one heals, another may still hold.
+//! 4. Cancelling ends waiting, not healing.
+//! 5. Healing has a deadline, and reports every node that did not answer.
 //! 6. A node without our marker is never touched.
 //!
-//! The use, in this order: [`Executor::prepare`] before the run begins (it refuses what cannot be
-//! done), [`Executor::run`] when load begins, [`Executor::final_heal`] whatever happened.
+//! Call [`Executor::prepare`] before the run, [`Executor::run`] when the load begins, and
+//! [`Executor::final_heal`] whatever happened.
 
-mod again;
-mod anew;
-mod condition;
-mod each;
-mod function;
-mod guard;
-mod journal;
+mod context;
+mod crash_point;
 mod lane;
 mod live;
-pub mod marker;
-mod network;
-mod offer;
-mod one;
-mod ports;
-mod prepare;
-mod process;
-mod reach;
 pub mod replay;
-mod report;
-mod together;
-mod transfer;
 mod wait;
 mod watched;
-mod wipe;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use harness_core::meta::Plan;
 use harness_lab::{BoxFuture, Node};
 use tokio::{
     sync::watch,
@@ -45,92 +27,40 @@ use tokio::{
     time::Instant,
 };
 
-use self::{
-    guard::Guards,
-    journal::Journal,
-    lane::run_lane,
-    one::{Inner, Planned},
-    process::Processes,
-    reach::Connections,
-    report::Undone,
-};
+use self::{context::Context, lane::Runner};
 pub use self::{
-    guard::{DEFAULT_LEASE, GuardSetting, MIN_LEASE},
+    context::Setup,
+    lane::{Done, Outcome, Skipped},
     live::{InForce, Live, Stage},
-    offer::{Offer, offers},
-    ports::{Capabilities, Clock, Ledger, Members, NemesisEvent, NemesisLog, SystemClock},
-    prepare::PrepareError,
     replay::{heal_everything, heal_ledger, purge},
-    report::{Cause, FaultHeal, HealReport, NodeHeal, Trouble},
     wait::{Held, Hold, PhaseEvent, Phases},
 };
-use crate::{plan::Kind, points::Functions};
+pub use crate::{
+    cluster::{
+        action::Members,
+        guard::{DEFAULT_LEASE, GuardSetting, MIN_LEASE},
+        journal::{Clock, Ledger, NemesisEvent, NemesisLog, SystemClock},
+        report::{Cause, FaultHeal, HealReport, NodeHeal, Trouble},
+    },
+    error::PrepareError,
+    fault::{LANE_HEAL_LIMIT, WIPE_HEAL_LIMIT},
+};
+use crate::{
+    cluster::{
+        guard::stand_down,
+        node::{assert_ours, check_each},
+        reach::Connections,
+    },
+    fault::{Fault, Offer, script::Lack},
+    plan::{Planned, Schedule},
+};
 
-/// How long a lane tries to undo its fault before it gives up and leaves that to the final heal.
-pub const LANE_HEAL_LIMIT: Duration = Duration::from_secs(30);
-/// The same for a node that was wiped: it is removed, made ready and joined anew.
-pub const WIPE_HEAL_LIMIT: Duration = Duration::from_secs(90);
 /// How long the final heal should be given.
 pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// What an executor works with.
-pub struct Setup {
-    /// The lab's nodes, in the order that the plan was made for.
-    pub nodes: Vec<Node>,
-    /// What the system can do.
-    pub can: Capabilities,
-    /// Where faults are journalled.
-    pub ledger: Arc<dyn Ledger>,
-    /// Where the nemesis' events go.
-    pub log: Arc<dyn NemesisLog>,
-    /// The times that are written down.
-    pub clock: Arc<dyn Clock>,
-    /// Who tells phases of operations, for faults that wait for one.
-    pub phases: Option<Arc<dyn Phases>>,
-    /// Who watches functions of the system's program, for faults that wait for one to be entered.
-    pub functions: Arc<dyn Functions>,
-    /// How the nodes guard themselves against our death; none: not at all.
-    pub guard: Option<GuardSetting>,
-}
-
-/// A fault of the plan as done.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
-    /// Its number in the ledger.
-    pub fault: u32,
-    /// Its number in the plan.
-    pub planned: u32,
-    /// Its kind.
-    pub kind: Kind,
-    /// Whether it was seen to hold.
-    pub observed: bool,
-    /// Whether its lane saw it undone. If not, the final heal tries again.
-    pub healed: bool,
-}
-
-/// A fault of the plan that was not begun.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Skipped {
-    /// Its number in the plan.
-    pub planned: u32,
-    /// Why.
-    pub reason: String,
-}
-
-/// What became of a plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
-    /// What was begun, by number in the ledger.
-    pub done: Vec<Done>,
-    /// What was not, by number in the plan.
-    pub skipped: Vec<Skipped>,
-    /// What went wrong with the harness itself: exit code 255.
-    pub problems: Vec<String>,
-}
-
 /// Injects and heals the faults of one run.
 pub struct Executor {
-    inner: Arc<Inner>,
+    context: Arc<Context>,
     lanes: BTreeMap<u32, Vec<Planned>>,
     /// Renews the leases of the nodes' guards, as long as this lives.
     renewing: Option<AbortHandle>,
@@ -145,51 +75,39 @@ impl Drop for Executor {
 }
 
 impl Executor {
-    /// Checks that the plan can be done on these nodes, without changing anything on them.
-    ///
-    /// # Errors
-    /// If it cannot; the first thing that stands in the way, with its mend.
-    pub fn prepare(setup: Setup, plan: &Plan) -> BoxFuture<'_, Result<Self, PrepareError>> {
+    /// Checks that the schedule can be executed on these nodes, without injecting anything.
+    pub fn prepare(setup: Setup, plan: &Schedule) -> BoxFuture<'_, Result<Self, PrepareError>> {
         Box::pin(Self::prepare_plan(setup, plan))
     }
 
-    async fn prepare_plan(setup: Setup, plan: &Plan) -> Result<Self, PrepareError> {
-        let lanes = prepare::lanes(&setup, plan).await?;
-        let needs_connections = |planned: &Planned| {
-            let condition = planned.kind.condition();
-            planned.kind == Kind::Partition || condition.is_some_and(|kind| kind.is_network())
-        };
-        let connections = match lanes.values().flatten().any(needs_connections) {
+    async fn prepare_plan(setup: Setup, plan: &Schedule) -> Result<Self, PrepareError> {
+        check(&setup, &plan.faults).await?;
+        let connections = match plan.faults.iter().any(|planned| planned.kind.needs.traffic) {
             true => Connections::measure(&setup.nodes, setup.can.peer_port).await,
             false => Connections::default(),
         };
-        let processes = Processes::new(setup.nodes.clone(), setup.can.clone());
-        let journal = Arc::new(Journal::new(setup.ledger, setup.log, setup.clock));
-        let guards = Guards::new(setup.guard, setup.nodes.clone(), Arc::clone(&journal));
-        let renewing = guards.renew();
-        let inner = Inner::new(
-            setup.nodes,
-            processes,
-            guards,
-            setup.can,
-            (setup.phases, setup.functions),
-            (Arc::new(connections), journal),
-        );
-        let first = lanes.values().filter_map(|faults| faults.first());
-        for planned in first.filter(|planned| planned.fault.inject_ms == 0) {
-            inner.listen(planned);
+        let context = Arc::new(Context::new(setup, connections));
+        let mut lanes: BTreeMap<u32, Vec<Planned>> = BTreeMap::new();
+        for planned in &plan.faults {
+            lanes.entry(planned.lane).or_default().push(planned.clone());
+        }
+        for faults in lanes.values_mut() {
+            faults.sort_by_key(|planned| planned.inject_ms);
+            if faults[0].inject_ms == 0 {
+                context.listen_early(&faults[0]);
+            }
         }
         Ok(Self {
-            inner: Arc::new(inner),
+            renewing: context.cluster.guards.renew(),
+            context,
             lanes,
-            renewing,
         })
     }
 
-    /// The faults in force, for whoever shows progress.
+    /// The faults in force, for the progress display.
     #[must_use]
     pub fn live(&self) -> Arc<Live> {
-        Arc::clone(&self.inner.live)
+        Arc::clone(&self.context.live)
     }
 
     /// Does the plan; load time 0 is the instant of this call. Returns when every lane is through or,
@@ -202,21 +120,14 @@ impl Executor {
     async fn run_plan(&self, cancel: watch::Receiver<bool>) -> Outcome {
         let began = Instant::now();
         let mut running = JoinSet::new();
-        // All listen before the first may speak.
-        let lanes: Vec<_> = self
+        // Every lane subscribes to the others before the first one starts.
+        let runners: Vec<_> = self
             .lanes
             .values()
-            .map(|faults| (faults, self.inner.steps.subscribe()))
+            .map(|_| Runner::new(&self.context, began, cancel.clone()))
             .collect();
-        for (faults, steps) in lanes {
-            let inner = Arc::clone(&self.inner);
-            running.spawn(run_lane(
-                inner,
-                faults.clone(),
-                steps,
-                began,
-                cancel.clone(),
-            ));
+        for (runner, faults) in runners.into_iter().zip(self.lanes.values()) {
+            running.spawn(runner.run(faults.clone()));
         }
         let mut outcome = Outcome::default();
         while let Some(ended) = running.join_next().await {
@@ -232,7 +143,9 @@ impl Executor {
         }
         outcome.done.sort_by_key(|done| done.fault);
         outcome.skipped.sort_by_key(|skipped| skipped.planned);
-        outcome.problems.extend(self.inner.journal.take_problems());
+        outcome
+            .problems
+            .extend(self.context.journal.take_problems());
         outcome
     }
 
@@ -244,15 +157,14 @@ impl Executor {
     }
 
     async fn heal_open(&self, limit: Duration) -> HealReport {
-        self.inner.network.close();
-        self.inner.processes.close();
-        self.inner.conditions.close();
+        self.context.cluster.close();
         let deadline = Instant::now() + limit;
         let mut healing = JoinSet::new();
-        for fault in self.inner.open() {
-            let inner = Arc::clone(&self.inner);
+        for fault in self.context.open_faults() {
+            let context = Arc::clone(&self.context);
             healing.spawn(async move {
-                let undone = inner.heal(&fault, deadline).await;
+                let undone = lane::heal(&context, &fault, deadline).await;
+                context.record_heal(&fault, &undone).await;
                 (fault.head.clone(), undone)
             });
         }
@@ -271,11 +183,91 @@ impl Executor {
                 Err(error) => report.problems.push(format!("a heal broke off: {error}")),
             }
         }
-        let late: Undone = self.inner.processes.restart_late_stops(deadline).await;
+        let processes = &self.context.cluster.processes;
+        let late = processes.restart_late_stops(deadline).await;
         report.add(&late);
         report.faults.sort_by_key(|fault| fault.fault);
         report.nodes.sort_by(|a, b| a.node.cmp(&b.node));
-        report.problems.extend(self.inner.journal.take_problems());
+        report.problems.extend(self.context.journal.take_problems());
         report
     }
+}
+
+/// Refuses faults that cannot work with this system or on these nodes.
+async fn check(setup: &Setup, faults: &[Planned]) -> Result<(), PrepareError> {
+    if faults.is_empty() {
+        return Ok(());
+    }
+    let mut kinds = Vec::new();
+    for planned in faults {
+        check_planned(setup, planned)?;
+        if !kinds.contains(&planned.kind) {
+            kinds.push(planned.kind);
+        }
+    }
+    check_each(&setup.nodes, |node| check_node(node, setup.guard.is_some())).await?;
+    for kind in kinds {
+        kind.method.check(&setup.nodes).await?;
+        check_offers(setup, kind, faults).await?;
+    }
+    crash_point::check(setup, faults).await?;
+    watched::check(setup, faults).await
+}
+
+/// The checks that need no node.
+fn check_planned(setup: &Setup, planned: &Planned) -> Result<(), PrepareError> {
+    let (id, kind) = (planned.id, planned.kind.name);
+    let (drawn_for, nodes) = (planned.order.len(), setup.nodes.len());
+    if drawn_for != nodes {
+        let detail = format!("it is for {drawn_for} nodes, and there are {nodes}");
+        return Err(PrepareError::Plan { id, detail });
+    }
+    let missing = planned.kind.missing(&setup.can, planned.entry().is_some());
+    if !missing.is_empty() {
+        return Err(PrepareError::Missing { kind, missing });
+    }
+    if planned.kind.changes_membership && setup.members.is_some() {
+        return Err(PrepareError::WipeAmongChanges { kind });
+    }
+    if planned.phase().is_some() && setup.phases.is_none() {
+        let detail = "it waits for an operation, and this run reports none".to_owned();
+        return Err(PrepareError::Plan { id, detail });
+    }
+    Ok(())
+}
+
+async fn check_node(node: Node, guarded: bool) -> Result<(), PrepareError> {
+    assert_ours(&node).await?;
+    // A guard that a killed controller left behind must not act during this run.
+    if guarded && let Err(detail) = stand_down(&node, false).await {
+        let node = node.name.to_string();
+        return Err(PrepareError::NoGuard { node, detail });
+    }
+    Ok(())
+}
+
+/// Every node that one of the fault's targets may select has to support it.
+async fn check_offers(
+    setup: &Setup,
+    fault: &'static Fault,
+    faults: &[Planned],
+) -> Result<(), PrepareError> {
+    let kind = fault.name;
+    for (node, offer) in fault.offers(&setup.nodes, &setup.can).await {
+        let selects = |planned: &Planned| planned.kind == fault && planned.target.may_select(&node);
+        match offer {
+            _ if !faults.iter().any(selects) => {}
+            Offer::Offered(_) => {}
+            Offer::Lacking(Lack { reason, mend }) => {
+                return Err(PrepareError::NotOffered {
+                    kind,
+                    node,
+                    reason,
+                    mend,
+                });
+            }
+            Offer::Unknown(detail) => return Err(PrepareError::Unasked { kind, node, detail }),
+        }
+    }
+    Ok(())
 }

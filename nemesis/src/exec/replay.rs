@@ -1,14 +1,13 @@
-//! Healing without the run: from its ledger, after the controller was killed, or from nothing.
+//! Healing outside a run: from its ledger after the controller was killed, or without one.
 //!
-//! 1. Only open faults are undone, by the scripts in their intents. They are idempotent, so it does
-//!    no harm if the fault was never injected or has been healed by somebody else.
-//! 2. Nodes are healed at the same time, a node's scripts one after the other in the ledger's order.
-//! 3. A partition counts as healed when our table is gone and the nodes connect to each other again, as they did before the load; where
-//!    an older ledger does not say how, at SSH's port. A process fault counts as healed when its script succeeded.
-//! 4. A node without our marker is left alone and reported.
-//! 5. A node whose data a fault took away or damaged is let in again by its cluster, where it is known what the system can do. Where that does
-//!    not work, the fault stays open and says what is left.
-//! 6. The nodes' guards are told first to let go, so that no script runs twice at the same time; what they healed is recorded.
+//! - The guards stand down first, so no script runs twice at once. What they healed is recorded.
+//! - Open faults are healed by the scripts in their intents, which are idempotent. Nodes are healed
+//!   concurrently, the scripts of one node in the ledger's order.
+//! - A partition is healed once our table is gone and the nodes connect as they did before the
+//!   load; at the SSH port if an older ledger does not say how.
+//! - A node that lost data joins its cluster again if the system's capabilities are known.
+//!   Otherwise the fault stays open and says what is left.
+//! - A node without our marker is left alone and reported.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,23 +16,25 @@ use std::{
 };
 
 use harness_core::fault::{Connection, FaultRecord, LedgerLine, Step, fold};
-use harness_lab::{BoxFuture, Exec, ExitStatus, Node, provider::ssh::AGENT_FOLDERS};
+use harness_lab::{
+    BoxFuture, Exec, ExitStatus, Node, capability::Capabilities, provider::ssh::AGENT_FOLDERS,
+};
 use tokio::time::Instant;
 
-use super::{
-    each::each,
-    guard::{evidence, stand_down},
-    marker::assert_ours,
-    network::{failed, has_table, remove_table, run},
-    ports::{Capabilities, Clock, Ledger},
-    reach::{Way, look, pairs_of, reach, tell_apart},
-    report::{FaultHeal, HealReport, Trouble, Undone, is_data_alone, reason},
-    wipe::{TOO_MANY, let_in_again},
-};
-use crate::plan::{
-    Kind,
-    condition::script::{DATA_LEFT, heal_leftovers, is_heal},
-    nft,
+use crate::{
+    cluster::{
+        guard::{evidence, stand_down},
+        journal::{Clock, Ledger},
+        network::{has_table, remove_table},
+        nft,
+        node::{assert_ours, each, failed, run},
+        reach::{Way, look, note_unconnected, pairs_of, reach},
+        rejoin::{TOO_MANY, let_in_again},
+        report::{FaultHeal, HealReport, Trouble, Undone, is_data_alone, reason},
+    },
+    fault::script::{DATA_LEFT, heal_leftovers, is_heal},
+    faults,
+    target::Targets,
 };
 
 /// How long one script may take: starting a system may take a while.
@@ -46,7 +47,7 @@ const REACH_LIMIT: Duration = Duration::from_secs(15);
 const PERHAPS_LIMIT: Duration = Duration::from_secs(3);
 /// How heals of older ledgers say that a damaged file was changed since.
 const LEFT_CHANGED: &str = "is left as it is";
-/// How much of what a script said stands in messages, in characters.
+/// How much of a script's output appears in messages.
 const SAID_CHARS: usize = 80;
 
 /// One script, and which faults it undoes.
@@ -127,8 +128,8 @@ async fn heal_recorded(
     report
 }
 
-/// Law 6. What guards healed of the open faults, by fault. A guard that cannot be asked is on a node that cannot be healed
-/// either, and that is told then.
+/// Makes the guards stand down, and returns what they healed of the open faults. An unreachable
+/// node is reported later, by its heal.
 async fn healed_alone(
     lines: &[LedgerLine],
     open: &[FaultRecord],
@@ -157,7 +158,8 @@ async fn healed_alone(
             None => continue,
         };
         for healed in healed {
-            // Faults are numbered anew in each run: what was healed before this one was intended was of another.
+            // Fault numbers repeat between runs: a heal from before this intent belongs to another
+            // run.
             let begun = lines.iter().any(|line| {
                 let begun_ns = i64::try_from(line.wall_ns).unwrap_or(i64::MAX);
                 let intends = matches!(line.step, Step::Intend(_));
@@ -308,7 +310,7 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
                     faults: vec![fault.id],
                     script: heal.script.clone(),
                     is_partition: heal.script == nft::HEAL,
-                    wipes: fault.kind == Kind::Wipe.as_str(),
+                    wipes: faults::named(&fault.kind).is_some_and(|kind| kind.changes_membership),
                 }),
             }
         }
@@ -316,7 +318,7 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
     by_node
 }
 
-/// Law 2. What was done for each fault.
+/// Runs the heal scripts. Returns the results by fault.
 async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, Undone> {
     let mut all: BTreeMap<u32, Undone> = BTreeMap::new();
     let mut tasks = Vec::new();
@@ -370,7 +372,7 @@ async fn heal_node(node: Node, jobs: Vec<Job>) -> Vec<(Vec<u32>, Result<String, 
     done
 }
 
-/// Runs the heal of a fault; what it said.
+/// Runs a heal script and returns its output.
 async fn undo(node: &Node, script: &str) -> Result<String, Trouble> {
     let name = node.name.as_str();
     let undoing = Exec::shell(script).timeout(SCRIPT_TIMEOUT);
@@ -414,7 +416,8 @@ async fn heal_one(node: &Node, job: &Job) -> Result<String, Trouble> {
     Ok("table inet harness is gone".to_owned())
 }
 
-/// Law 3. Where a ledger does not say which pairs a partition separated, all nodes that it struck are to connect.
+/// Waits until the separated pairs connect. If the ledger lists none, all pairs of the partition's
+/// nodes have to.
 async fn see_partitions_healed(
     open: &[FaultRecord],
     nodes: &[Node],
@@ -422,7 +425,10 @@ async fn see_partitions_healed(
 ) -> BTreeMap<u32, Undone> {
     let deadline = Instant::now() + REACH_LIMIT;
     let mut jobs = Vec::new();
-    for fault in open.iter().filter(|f| f.kind == Kind::Partition.as_str()) {
+    for fault in open {
+        if faults::named(&fault.kind).is_none_or(|kind| kind.targets != Targets::Sides) {
+            continue;
+        }
         let failed = |name: &str| {
             let undone = so_far.get(&fault.id);
             undone.is_some_and(|undone| undone.troubles.iter().any(|t| t.node == name))
@@ -443,7 +449,7 @@ async fn see_partitions_healed(
         let nodes = nodes.to_vec();
         jobs.push((fault.id, async move {
             let mut undone = reach(&nodes, &ways, deadline).await;
-            tell_apart(&nodes, &apart, &mut undone);
+            note_unconnected(&nodes, &apart, &mut undone);
             undone
         }));
     }
@@ -479,7 +485,7 @@ async fn append(
     }
 }
 
-/// In the order of names, each thing said once.
+/// Sorts by node and removes duplicates.
 fn tidy(report: &mut HealReport) {
     report.nodes.sort_by(|a, b| a.node.cmp(&b.node));
     for node in &mut report.nodes {

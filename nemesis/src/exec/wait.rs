@@ -1,7 +1,7 @@
-//! What a fault waits for before it strikes: phases of operations, as the recorder tells them.
+//! Triggers that wait for a phase of an operation or a step of another fault.
 //!
-//! A fault waits from the moment at which its lane is free; what happened before does not set it off. Whoever tells
-//! phases may be faster than a lane reads: what is lost then is said, and the next one that fits is taken.
+//! A fault listens from the moment at which its lane is free. If the lane lags behind the events,
+//! the loss is logged and the next matching event is taken.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,8 +14,6 @@ use tokio::{
     sync::{broadcast, oneshot, watch},
     time::{Instant, sleep_until},
 };
-
-use super::one::cancelled;
 
 /// A phase of an operation that was just recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,18 +70,18 @@ impl Held {
     }
 }
 
-/// Who tells phases of operations.
+/// The source of phases of operations.
 pub trait Phases: Send + Sync {
     /// From now on.
     fn subscribe(&self) -> broadcast::Receiver<PhaseEvent>;
-    /// From now on; and the first operation of this kind that is told is not begun before the hold is dropped, for a while.
+    /// Also delays the next operation of this kind until the hold is dropped, for a limited time.
     fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, Hold);
 }
 
 /// Phases that a fault hears, and what keeps the operation back that it waits for.
 #[derive(Debug)]
 pub(super) struct Listening {
-    pub(super) told: broadcast::Receiver<PhaseEvent>,
+    pub(super) events: broadcast::Receiver<PhaseEvent>,
     pub(super) hold: Option<Hold>,
 }
 
@@ -92,12 +90,12 @@ impl Listening {
     pub(super) fn new(phases: &Arc<dyn Phases>, during: Option<&OperationPhase>) -> Self {
         match during {
             Some(phase) if phase.moment == Moment::Invoked && phase.delay_ms == 0 => {
-                let (told, hold) = phases.subscribe_and_hold(&phase.f);
+                let (events, hold) = phases.subscribe_and_hold(&phase.f);
                 let hold = Some(hold);
-                Self { told, hold }
+                Self { events, hold }
             }
             _ => Self {
-                told: phases.subscribe(),
+                events: phases.subscribe(),
                 hold: None,
             },
         }
@@ -112,9 +110,9 @@ pub(super) struct Fired {
 }
 
 /// Waits for a phase, and then for its delay; none if it was cancelled before.
-pub(super) async fn fired(
+async fn fired(
     phase: &OperationPhase,
-    told: &mut broadcast::Receiver<PhaseEvent>,
+    events: &mut broadcast::Receiver<PhaseEvent>,
     cancel: &mut watch::Receiver<bool>,
 ) -> Option<Fired> {
     let OperationPhase {
@@ -126,7 +124,7 @@ pub(super) async fn fired(
     let event = tokio::select! {
         biased;
         () = cancelled(cancel) => return None,
-        event = next(told, fits) => event,
+        event = next(events, fits) => event,
     };
     let delay = Duration::from_millis(*delay_ms);
     let of = event
@@ -152,14 +150,14 @@ pub(super) async fn fired(
 /// Waits for a step of another lane's fault, and then for its delay; none if it was cancelled before.
 pub(super) async fn stepped(
     step: &FaultStep,
-    told: &mut broadcast::Receiver<StepEvent>,
+    events: &mut broadcast::Receiver<StepEvent>,
     cancel: &mut watch::Receiver<bool>,
 ) -> Option<Fired> {
     let fits = |event: &StepEvent| event.lane == step.lane && event.step == step.step;
     let event = tokio::select! {
         biased;
         () = cancelled(cancel) => return None,
-        event = next(told, fits) => event,
+        event = next(events, fits) => event,
     };
     let delay = Duration::from_millis(step.delay_ms);
     let fired = Fired {
@@ -185,33 +183,84 @@ fn due_ns(fired_ns: u64, delay: Duration) -> u64 {
 
 /// False if it was cancelled before.
 async fn pause(delay: Duration, cancel: &mut watch::Receiver<bool>) -> bool {
-    let due = Instant::now() + delay;
+    until(Instant::now() + delay, cancel).await
+}
+
+/// What a trigger has seen so far.
+#[derive(Default)]
+pub(super) struct Cue {
+    pub fired: Option<Fired>,
+    /// Delays the operation until a probe or watch is in place.
+    pub hold: Option<Hold>,
+    /// The kind of the operation that was invoked, and the events since.
+    running: Option<(String, broadcast::Receiver<PhaseEvent>)>,
+}
+
+impl Cue {
+    pub fn of(fired: Fired) -> Self {
+        Self {
+            fired: Some(fired),
+            ..Self::default()
+        }
+    }
+
+    /// Waits for a phase of an operation; `None` if the run was cancelled first.
+    pub async fn at_phase(
+        phase: &OperationPhase,
+        listening: Listening,
+        cancel: &mut watch::Receiver<bool>,
+    ) -> Option<Self> {
+        let Listening { mut events, hold } = listening;
+        Some(Self {
+            fired: Some(fired(phase, &mut events, cancel).await?),
+            hold,
+            running: (phase.moment == Moment::Invoked).then(|| (phase.f.clone(), events)),
+        })
+    }
+
+    pub fn subject(&self) -> Option<&str> {
+        self.fired.as_ref()?.subject.as_deref()
+    }
+
+    /// Describes an event that followed this one.
+    pub fn followed_by(&self, what: &str) -> String {
+        match &self.fired {
+            Some(first) => format!("{}, then {what}", first.triggered.what),
+            None => what.to_owned(),
+        }
+    }
+
+    /// Waits until the invoked operation completes; forever if there is none. Cancel safe.
+    pub async fn operation_completed(&mut self) {
+        let (Some((f, events)), Some(fired)) = (&mut self.running, &self.fired) else {
+            return std::future::pending().await;
+        };
+        next(events, |event| {
+            *event.f == **f && event.subject == fired.subject && event.moment == Moment::Completed
+        })
+        .await;
+    }
+}
+
+/// Waits for an instant; false if the run was cancelled first.
+pub(super) async fn until(instant: Instant, cancel: &mut watch::Receiver<bool>) -> bool {
     tokio::select! {
         biased;
         () = cancelled(cancel) => false,
-        () = sleep_until(due) => true,
+        () = sleep_until(instant) => true,
     }
 }
 
-/// Waits until the operation that came to this phase has completed; for ever if it had done so.
-pub(super) async fn over(
-    phase: &OperationPhase,
-    subject: Option<&str>,
-    told: &mut broadcast::Receiver<PhaseEvent>,
-) {
-    if phase.moment == Moment::Completed {
-        return std::future::pending().await;
+/// Waits until the run is cancelled; forever if the sender is gone.
+pub(super) async fn cancelled(cancel: &mut watch::Receiver<bool>) {
+    if cancel.wait_for(|cancelled| *cancelled).await.is_err() {
+        std::future::pending::<()>().await;
     }
-    let fits = |event: &PhaseEvent| {
-        let same = *event.f == *phase.f && event.subject.as_deref() == subject;
-        same && event.moment == Moment::Completed
-    };
-    next(told, fits).await;
 }
 
-async fn next<T: Clone>(told: &mut broadcast::Receiver<T>, fits: impl Fn(&T) -> bool) -> T {
+async fn next<T: Clone>(events: &mut broadcast::Receiver<T>, fits: impl Fn(&T) -> bool) -> T {
     loop {
-        match told.recv().await {
+        match events.recv().await {
             Ok(event) if fits(&event) => return event,
             Ok(_) => {}
             Err(broadcast::error::RecvError::Lagged(lost)) => {

@@ -1,10 +1,9 @@
-//! Waiting for what is watched on the nodes: lines of logs, files, queries, views.
+//! Triggers that watch the nodes: log lines, files, queries and views.
 //!
-//! 1. Logs and files are watched by the nodes' agents, which tell; queries and sources of membership are asked again and again,
-//!    because nothing tells: what they show began at some time since the answer before, and that much is said as the bound.
-//! 2. What is watched on several nodes fires with the first of them.
-//! 3. A watch that is lost, with its agent or its connection, begins again; what happened in between is missed, and that is said in
-//!    our own log.
+//! - Agents report log lines and files. Queries and views are polled, so their time is known only
+//!   to within one poll, which is recorded as the error bound.
+//! - A watch on several nodes fires with the first of them.
+//! - A watch that is lost with its agent or connection is started again; the gap is logged.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -20,7 +19,7 @@ use harness_core::{
 };
 use harness_lab::{
     Node, TransportError,
-    capability::{Cost, Place, Query, Sources},
+    capability::{Capabilities, Cost, Place, Query, Sources},
     watch::{WatchRequest, WatchTarget},
 };
 use regex_lite::Regex;
@@ -32,12 +31,13 @@ use tokio::{
 };
 
 use super::{
-    PrepareError, Setup,
-    each::each,
-    one::{Inner, Planned, cancelled},
-    ports::{Capabilities, Clock},
-    report::with_sources,
-    wait::{Fired, Hold},
+    context::{Context, Setup},
+    wait::{Cue, Fired, Hold, cancelled},
+};
+use crate::{
+    cluster::{journal::Clock, node::each, report::with_sources},
+    error::PrepareError,
+    plan::Planned,
 };
 
 /// How long trying a watch on all nodes may take before the run begins.
@@ -48,11 +48,11 @@ const REARM_PAUSE: Duration = Duration::from_millis(250);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 /// How long an answer may take.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// Characters of a line or an answer that are told, at most.
-const TOLD_CHARS: usize = 160;
+/// How much of a line or an answer is recorded.
+const SHOWN_CHARS: usize = 160;
 
 /// What waiting came to.
-pub(super) enum Saw {
+pub(super) enum WatchOutcome {
     /// It was seen.
     Seen(Fired),
     /// What it was watched during was over first.
@@ -96,20 +96,17 @@ fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchReques
 }
 
 /// Refuses what cannot be watched here, by trying it. Changes nothing on the nodes.
-pub(super) async fn check(
-    setup: &Setup,
-    planned: impl Iterator<Item = &Planned>,
-) -> Result<(), PrepareError> {
+pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
     let mut tried: Vec<&Watch> = Vec::new();
     let mut jobs = Vec::new();
     for planned in planned {
         let Some(watch) = planned.watch() else {
             continue;
         };
-        if let Some(missing) = setup.can.missing_to_watch(&watch.what) {
+        if let Some(missing) = missing_to_watch(&setup.can, &watch.what) {
             let missing = vec![missing];
             return Err(PrepareError::Missing {
-                kind: planned.kind,
+                kind: planned.kind.name,
                 missing,
             });
         }
@@ -117,7 +114,7 @@ pub(super) async fn check(
             continue;
         }
         tried.push(watch);
-        let id = planned.fault.id;
+        let id = planned.id;
         check_view(setup, id, &watch.what)?;
         for node in &setup.nodes {
             let meant = watch.node.as_ref();
@@ -144,6 +141,16 @@ pub(super) async fn check(
         }
     }
     Ok(())
+}
+
+fn missing_to_watch(can: &Capabilities, what: &Watched) -> Option<&'static str> {
+    let (name, there) = match what {
+        Watched::Log { .. } => ("logs to follow", can.log_files.is_some()),
+        Watched::File { .. } => ("data folder to watch", can.data.is_some()),
+        Watched::Query(_) => ("answers to queries", can.query.is_some()),
+        Watched::View { .. } => ("sources of membership to read", can.sources.is_some()),
+    };
+    (!there).then_some(name)
 }
 
 fn check_view(setup: &Setup, id: u32, what: &Watched) -> Result<(), PrepareError> {
@@ -179,122 +186,122 @@ async fn begin(
     }
 }
 
-impl Inner {
-    /// Waits until it is seen. `over` is when to give up; `first` what happened before, if it waited for something else first,
-    /// which is held back until it is watched.
-    pub(super) async fn watched(
-        &self,
-        watch: &Watch,
-        first: Option<&Fired>,
-        hold: Option<Hold>,
-        over: impl Future<Output = ()>,
-        cancel: &mut watch::Receiver<bool>,
-    ) -> Saw {
-        let nodes = self.watched_nodes(watch, first);
-        let mut looking = self.look(watch, &nodes, hold);
-        let seen = async {
-            loop {
-                match looking.join_next().await {
-                    Some(Ok(sighting)) => return sighting,
-                    Some(Err(error)) => tracing::error!(%error, "a watch broke off"),
-                    None => return std::future::pending().await,
+/// Watches until it is seen, or until the operation of `cue` completes.
+pub(super) async fn wait_for(
+    context: &Context,
+    watch: &Watch,
+    mut cue: Cue,
+    cancel: &mut watch::Receiver<bool>,
+) -> WatchOutcome {
+    let nodes = watched_nodes(&context.cluster.nodes, watch, cue.fired.as_ref());
+    let mut looking = start_watching(context, watch, &nodes, cue.hold.take());
+    let seen = async {
+        loop {
+            match looking.join_next().await {
+                Some(Ok(sighting)) => return sighting,
+                Some(Err(error)) => tracing::error!(%error, "a watch broke off"),
+                None => return std::future::pending().await,
+            }
+        }
+    };
+    let sighting = tokio::select! {
+        biased;
+        () = cancelled(cancel) => return WatchOutcome::Cancelled,
+        sighting = seen => sighting,
+        () = cue.operation_completed() => return WatchOutcome::Over,
+    };
+    WatchOutcome::Seen(Fired {
+        triggered: Triggered {
+            what: cue.followed_by(&sighting.what),
+            fired_ns: sighting.fired_ns,
+            due_ns: sighting.fired_ns,
+            bound_ns: sighting.bound_ns,
+        },
+        subject: cue.subject().map(str::to_owned).or(sighting.subject),
+    })
+}
+
+/// Where it is watched: on the node that it names; else, where an operation came first, and what it leaves is on a node, on the
+/// one that the operation is about; else everywhere.
+fn watched_nodes(nodes: &[Node], watch: &Watch, first: Option<&Fired>) -> Vec<Node> {
+    let of_one_node = match &watch.what {
+        Watched::Log { .. } | Watched::File { .. } => true,
+        Watched::Query(_) | Watched::View { .. } => false,
+    };
+    let subject = first.and_then(|first| first.subject.as_ref());
+    let name = watch.node.as_ref().or(subject.filter(|_| of_one_node));
+    let meant = |node: &&Node| name.is_none_or(|name| node.name.as_str() == name);
+    nodes.iter().filter(meant).cloned().collect()
+}
+
+fn start_watching(
+    context: &Context,
+    watch: &Watch,
+    nodes: &[Node],
+    hold: Option<Hold>,
+) -> JoinSet<Sighting> {
+    let mut looking = JoinSet::new();
+    let hold = hold.map(Arc::new);
+    match &watch.what {
+        Watched::Log { .. } | Watched::File { .. } => {
+            for node in nodes {
+                if let Some(request) = request(&context.cluster.can, watch, node) {
+                    let clock = context.journal.clock();
+                    looking.spawn(follow(node.clone(), request, clock, hold.clone()));
                 }
             }
-        };
-        let sighting = tokio::select! {
-            biased;
-            () = cancelled(cancel) => return Saw::Cancelled,
-            sighting = seen => sighting,
-            () = over => return Saw::Over,
-        };
-        let before = first.map_or_else(String::new, |first| {
-            format!("{}, then ", first.triggered.what)
-        });
-        let first_subject = first.and_then(|first| first.subject.clone());
-        Saw::Seen(Fired {
-            triggered: Triggered {
-                what: format!("{before}{}", sighting.what),
-                fired_ns: sighting.fired_ns,
-                due_ns: sighting.fired_ns,
-                bound_ns: sighting.bound_ns,
-            },
-            subject: first_subject.or(sighting.subject),
-        })
-    }
-
-    /// Where it is watched: on the node that it names; else, where an operation came first, and what it leaves is on a node, on the
-    /// one that the operation is about; else everywhere.
-    fn watched_nodes(&self, watch: &Watch, first: Option<&Fired>) -> Vec<Node> {
-        let of_one_node = match &watch.what {
-            Watched::Log { .. } | Watched::File { .. } => true,
-            Watched::Query(_) | Watched::View { .. } => false,
-        };
-        let subject = first.and_then(|first| first.subject.as_ref());
-        let name = watch.node.as_ref().or(subject.filter(|_| of_one_node));
-        let meant = |node: &&Node| name.is_none_or(|name| node.name.as_str() == name);
-        self.nodes.iter().filter(meant).cloned().collect()
-    }
-
-    fn look(&self, watch: &Watch, nodes: &[Node], hold: Option<Hold>) -> JoinSet<Sighting> {
-        let mut looking = JoinSet::new();
-        let hold = hold.map(Arc::new);
-        match &watch.what {
-            Watched::Log { .. } | Watched::File { .. } => {
-                for node in nodes {
-                    if let Some(request) = request(&self.can, watch, node) {
-                        let clock = self.journal.clock();
-                        looking.spawn(follow(node.clone(), request, clock, hold.clone()));
-                    }
-                }
+        }
+        Watched::Query(Predicate::Sql(statement)) => {
+            if let Some(can) = &context.cluster.can.query {
+                let ask = Statement {
+                    can: Arc::clone(can),
+                    nodes: nodes.to_vec(),
+                    statement: statement.clone(),
+                };
+                looking.spawn(ask_until(ask, context.journal.clock()));
             }
-            Watched::Query(Predicate::Sql(statement)) => {
-                if let Some(can) = &self.can.query {
-                    let ask = Statement {
+        }
+        Watched::Query(Predicate::Http { path, pattern }) => {
+            for node in nodes {
+                if let Some(can) = &context.cluster.can.query {
+                    let ask = Get {
                         can: Arc::clone(can),
-                        nodes: nodes.to_vec(),
-                        statement: statement.clone(),
+                        node: node.clone(),
+                        path: path.clone(),
+                        // It was read when the plan was made.
+                        pattern: pattern.as_ref().and_then(|text| Regex::new(text).ok()),
                     };
-                    looking.spawn(ask_until(ask, self.journal.clock()));
+                    looking.spawn(ask_until(ask, context.journal.clock()));
                 }
             }
-            Watched::Query(Predicate::Http { path, pattern }) => {
-                for node in nodes {
-                    if let Some(can) = &self.can.query {
-                        let ask = Get {
+        }
+        Watched::View {
+            source,
+            member,
+            state,
+        } => {
+            let member = context
+                .cluster
+                .nodes
+                .iter()
+                .find(|node| node.name.as_str() == member);
+            if let (Some(can), Some(member)) = (&context.cluster.can.sources, member) {
+                for place in cheap_places(can.places(), *source) {
+                    for node in nodes {
+                        let ask = Look {
                             can: Arc::clone(can),
                             node: node.clone(),
-                            path: path.clone(),
-                            // It was read when the plan was made.
-                            pattern: pattern.as_ref().and_then(|text| Regex::new(text).ok()),
+                            place,
+                            member: member.clone(),
+                            state: *state,
                         };
-                        looking.spawn(ask_until(ask, self.journal.clock()));
-                    }
-                }
-            }
-            Watched::View {
-                source,
-                member,
-                state,
-            } => {
-                let member = self.nodes.iter().find(|node| node.name.as_str() == member);
-                if let (Some(can), Some(member)) = (&self.can.sources, member) {
-                    for place in cheap_places(can.places(), *source) {
-                        for node in nodes {
-                            let ask = Look {
-                                can: Arc::clone(can),
-                                node: node.clone(),
-                                place,
-                                member: member.clone(),
-                                state: *state,
-                            };
-                            looking.spawn(ask_until(ask, self.journal.clock()));
-                        }
+                        looking.spawn(ask_until(ask, context.journal.clock()));
                     }
                 }
             }
         }
-        looking
     }
+    looking
 }
 
 /// The places of a source; costly ones only if there are no others.
@@ -306,8 +313,8 @@ fn cheap_places(places: &[Place], source: Source) -> Vec<Place> {
     if cheap.is_empty() { costly } else { cheap }
 }
 
-fn told(text: &str) -> String {
-    text.chars().take(TOLD_CHARS).collect()
+fn clip(text: &str) -> String {
+    text.chars().take(SHOWN_CHARS).collect()
 }
 
 /// Watches by a node's agent.
@@ -332,7 +339,7 @@ async fn follow(
     };
     let what = match &request.what {
         WatchTarget::Log { .. } => {
-            format!("{:?} in {} of {}", told(&hit.text), hit.path, node.name)
+            format!("{:?} in {} of {}", clip(&hit.text), hit.path, node.name)
         }
         WatchTarget::File { event, .. } => {
             format!("{} {} on {}", hit.path, event.as_str(), node.name)
@@ -369,15 +376,15 @@ pub(super) async fn on_our_clock(
 
 /// Something that is asked again and again.
 #[async_trait::async_trait]
-trait Asked: Send + Sync {
+trait Poll: Send + Sync {
     /// What was seen, if it holds now.
     async fn ask(&self) -> Option<String>;
 
-    /// Whom it is about.
+    /// The node that it is about.
     fn subject(&self) -> Option<String>;
 }
 
-async fn ask_until(asked: impl Asked + 'static, clock: Arc<dyn Clock>) -> Sighting {
+async fn ask_until(asked: impl Poll + 'static, clock: Arc<dyn Clock>) -> Sighting {
     let mut before_ns = None;
     loop {
         let asked_ns = clock.run_ns();
@@ -402,7 +409,7 @@ struct Statement {
 }
 
 #[async_trait::async_trait]
-impl Asked for Statement {
+impl Poll for Statement {
     async fn ask(&self) -> Option<String> {
         let answer = self.can.sql(&self.nodes, &self.statement, ASK_LIMIT).await;
         let value = answer.ok()??;
@@ -416,8 +423,8 @@ impl Asked for Statement {
         holds.then(|| {
             format!(
                 "{:?} gave {}",
-                told(&self.statement),
-                told(&value.to_string())
+                clip(&self.statement),
+                clip(&value.to_string())
             )
         })
     }
@@ -438,7 +445,7 @@ struct Get {
 }
 
 #[async_trait::async_trait]
-impl Asked for Get {
+impl Poll for Get {
     async fn ask(&self) -> Option<String> {
         let answer = self.can.get(&self.node, &self.path, ASK_LIMIT).await;
         let (status, body) = answer.ok()?;
@@ -452,7 +459,7 @@ impl Asked for Get {
                 "{} of {} answered {status} {:?}",
                 self.path,
                 self.node.name,
-                told(found)
+                clip(found)
             )
         })
     }
@@ -471,7 +478,7 @@ struct Look {
 }
 
 #[async_trait::async_trait]
-impl Asked for Look {
+impl Poll for Look {
     async fn ask(&self) -> Option<String> {
         let reading = self.can.read(&self.node, &self.place, ASK_LIMIT);
         // A place may keep no deadline.
@@ -482,7 +489,7 @@ impl Asked for Look {
                 continue;
             };
             let found = members.iter().find(|listed| is(listed, &self.member));
-            // Who is in no cluster lists nobody, which tells of no member.
+            // A node outside the cluster has an empty list, which says nothing about the member.
             if self.state.is(found) && !members.is_empty() {
                 let label = reading
                     .label

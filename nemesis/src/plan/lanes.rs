@@ -30,8 +30,9 @@
 use std::fmt;
 
 use harness_core::{
-    meta::{self, Plan, PlannedFault},
+    meta,
     seed::Seed,
+    suggest::nearest,
     trigger::{FaultMoment, FaultStep},
 };
 use harness_lab::yaml::{Document, Step, YamlError};
@@ -42,11 +43,11 @@ use serde::{
 };
 
 use super::{
-    nearest,
-    parse::{self, MAX_LANES},
+    parse::{self, Lane, MAX_LANES},
+    phase::range_ms,
+    planned::{Planned, Schedule},
     schedule::{DEFAULT_OFF_MS, DEFAULT_ON_MS, MAX_FAULTS, MIN_ON_MS, MIN_SEEN_MS, drawn_target},
-    target::Lane,
-    trigger::{WaitsFor, range_ms},
+    trigger::WaitsFor,
 };
 
 /// Characters of a lane's name, at most.
@@ -94,7 +95,6 @@ fn wrong(
 /// A lane with its schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedLane {
-    /// Its name.
     pub name: String,
     /// What it does to whom, and what each of its faults waits for.
     pub lane: Lane,
@@ -124,7 +124,6 @@ pub enum Start {
 pub struct With {
     /// The other lane.
     pub lane: u32,
-    /// Its name.
     pub name: String,
     /// Which step.
     pub when: FaultMoment,
@@ -230,7 +229,7 @@ pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
         })
         .collect();
     let lanes = lanes?;
-    no_circle(&document, &lanes)?;
+    refuse_cycle(&document, &lanes)?;
     Ok(LaneFile { document, lanes })
 }
 
@@ -375,7 +374,7 @@ impl Reader<'_> {
 }
 
 /// Refuses lanes that begin with each other.
-fn no_circle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlError> {
+fn refuse_cycle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlError> {
     for (number, lane) in lanes.iter().enumerate() {
         let (mut at, mut way) = (lane, vec![lane.name.as_str()]);
         while let Start::With(with) = &at.start {
@@ -402,7 +401,7 @@ pub fn schedule_lanes(
     file: &LaneFile,
     nodes: &[&str],
     load_ms: u64,
-) -> Result<Plan, YamlError> {
+) -> Result<Schedule, YamlError> {
     let mut faults = Vec::new();
     for (at, lane) in (0_u32..).zip(&file.lanes) {
         let wrong = |field: &str, reason: String| {
@@ -426,25 +425,11 @@ pub fn schedule_lanes(
         }
         faults.extend(of_lane);
     }
-    faults.sort_by_key(|fault: &PlannedFault| (fault.inject_ms, fault.lane));
-    for (id, fault) in (1_u32..).zip(&mut faults) {
-        fault.id = id;
-    }
-    Ok(Plan {
-        format_version: meta::FORMAT_VERSION,
-        seed: seed.0,
-        faults,
-    })
+    Ok(Schedule::new(seed, faults))
 }
 
 /// The faults of one lane, still without their numbers.
-fn faults_of(
-    seed: Seed,
-    at: u32,
-    named: &NamedLane,
-    nodes: usize,
-    load_ms: u64,
-) -> Vec<PlannedFault> {
+fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64) -> Vec<Planned> {
     let name = &named.name;
     let times = seed.stream(&format!("nemesis/lane/{name}"));
     let targets = seed.stream(&format!("targets/lane/{name}"));
@@ -488,12 +473,12 @@ fn faults_of(
         let mut order: Vec<u32> = (0_u32..).take(nodes).collect();
         order.shuffle(&mut targets.draw(number));
         let end_ms = inject_ms.saturating_add(duration_ms);
-        faults.push(PlannedFault {
+        faults.push(Planned {
             id: 0,
             lane: at,
-            kind: named.lane.kind.to_string(),
+            kind: named.lane.kind,
             options: named.lane.options.clone(),
-            target: drawn_target(&times, &named.lane, nodes, number).to_string(),
+            target: drawn_target(&times, &named.lane, nodes, number),
             inject_ms,
             // What waits is on for as long as it says, from when it strikes; the end of the load ends it anyhow.
             heal_ms: match trigger {

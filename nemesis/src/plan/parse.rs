@@ -5,11 +5,11 @@
 //! ```text
 //! nemesis = "none" | part { "," part }
 //! part    = kind { option } [ ":" target ] [ "@" trigger ]      without a target: random
-//! kind    = "partition" | "kill" | "stop" | "pause" | …      one of Kind::ALL, among them those of Condition::ALL
-//! option  = "/" name "=" value                      see [`super::condition`]
+//! kind    = "partition" | "kill" | "stop" | "pause" | …      one of faults::ALL
+//! option  = "/" name "=" value                      see fault::options
 //! target  = word | group { "|" group }      several groups: partition only
 //!         | ( "mute:" | "deaf:" ) ( word | group )    one direction: partition only
-//! word    = one of Kind::words, such as "leader" or "nodes:majority"
+//! word    = one of Targets::words, such as "leader" or "nodes:majority"
 //! group   = node { "+" node }
 //! node    = a name without any of  , : | + = @  and white space
 //! trigger = see [`super::trigger`]
@@ -21,21 +21,50 @@
 //! lab, so [`check_nodes`] is a second step; a mistyped word is found there, as a node that
 //! does not exist.
 
-use std::collections::BTreeMap;
+use std::fmt;
 
+use harness_core::suggest::nearest;
 use thiserror::Error;
 
-use super::{
-    condition::options::{OptionError, parse_options},
-    nearest,
-    target::{Kind, Lane, Selector, Target},
-    trigger::{TriggerError, WaitsFor, parse_trigger},
+use super::trigger::{TriggerError, WaitsFor, parse_trigger};
+use crate::{
+    fault::{
+        AtFunction, Fault,
+        options::{OptionError, Options, enumerate},
+    },
+    faults,
+    target::{Selector, Target, Targets},
 };
 
 /// Most parts that one `--nemesis` may have.
 pub const MAX_LANES: usize = 16;
 /// What separates names, and so cannot be in one.
 const RESERVED: [char; 6] = [',', ':', '|', '+', '=', '@'];
+
+/// One kind of fault with its target: what one part of `--nemesis` asks for. Faults of one lane
+/// never overlap each other; lanes do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lane {
+    pub kind: &'static Fault,
+    /// What was chosen about it, by name.
+    pub options: Options,
+    pub target: Target,
+    /// What each of its faults waits for; none: its time alone.
+    pub trigger: Option<WaitsFor>,
+}
+
+impl fmt::Display for Lane {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.target {
+            Target::Random => write!(f, "{}{}", self.kind, self.options)?,
+            target => write!(f, "{}{}:{target}", self.kind, self.options)?,
+        }
+        match &self.trigger {
+            Some(trigger) => write!(f, "@{trigger}"),
+            None => Ok(()),
+        }
+    }
+}
 
 /// What is wrong with a value of `--nemesis`. Each message names the part and what is possible.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -50,7 +79,6 @@ pub enum ParseError {
         value: String,
         /// Which part, from 1.
         number: usize,
-        /// What may stand there.
         possible: String,
     },
     /// More than [`MAX_LANES`] parts.
@@ -70,27 +98,20 @@ pub enum ParseError {
     /// A kind that does not exist.
     #[error("no fault is called {word:?} (in {part:?}){hint}; there are {possible}")]
     UnknownKind {
-        /// What was written.
         word: String,
-        /// Where.
         part: String,
         /// `; did you mean …?`, or nothing.
         hint: String,
-        /// What may stand there.
         possible: String,
     },
     /// A target that this kind cannot have, or that nobody can.
     #[error("{kind} cannot have the target {target:?} ({reason}){hint}; targets are {possible}")]
     BadTarget {
-        /// The kind.
-        kind: Kind,
-        /// What was written.
+        kind: &'static Fault,
         target: String,
-        /// Why not.
         reason: String,
         /// `; did you mean …?`, or nothing.
         hint: String,
-        /// What may stand there.
         possible: String,
     },
     /// A trigger that is none.
@@ -103,31 +124,20 @@ pub enum ParseError {
     #[error(
         "{part:?} strikes the node that an operation is about, and waits for none; write which, as in {part}@join+300ms"
     )]
-    NoSubject {
-        /// Where.
-        part: String,
-    },
+    NoSubject { part: String },
     /// A fault that cannot strike at a function's entry.
     #[error("{part:?} cannot strike where a function is entered ({reason})")]
-    AtFunction {
-        /// Where.
-        part: String,
-        /// Why not.
-        reason: &'static str,
-    },
+    AtFunction { part: String, reason: String },
     /// A word that is neither a target nor a node of the lab.
     #[error(
         "{word:?} (in {part:?}) is neither a target of {kind} nor a node{hint}; targets are {possible}; nodes are {nodes}"
     )]
     UnknownNode {
-        /// What was written.
         word: String,
-        /// Where.
         part: String,
-        /// The kind.
-        kind: Kind,
+        kind: &'static Fault,
         /// `; did you mean …?`, or nothing.
-        hint: String,
+        hint: Box<str>,
         /// Which words may stand there.
         possible: String,
         /// Which nodes may stand there.
@@ -136,9 +146,7 @@ pub enum ParseError {
     /// A trigger that names a node that is none.
     #[error("{part:?} waits for {word:?}, which is no node; nodes are {nodes}")]
     WatchedNode {
-        /// What was written.
         word: String,
-        /// Where.
         part: String,
         /// Which nodes there are.
         nodes: String,
@@ -146,7 +154,6 @@ pub enum ParseError {
     /// The lab has too few nodes for that target.
     #[error("{part:?} needs at least {least} nodes, and there are {nodes}")]
     TooFewNodes {
-        /// Where.
         part: String,
         /// How many it needs.
         least: usize,
@@ -157,10 +164,7 @@ pub enum ParseError {
     #[error(
         "{part:?} names every node as one group, so that nobody is left to be cut from; write groups as in n1+n2|n3"
     )]
-    NobodyLeft {
-        /// Where.
-        part: String,
-    },
+    NobodyLeft { part: String },
 }
 
 /// Reads a value of `--nemesis`. No lane means no faults.
@@ -217,20 +221,11 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
     };
     let mut pieces = word.split('/');
     let word = pieces.next().unwrap_or_default();
-    let Some(kind) = Kind::from_word(word) else {
+    let Some(kind) = faults::named(word) else {
         return Err(unknown_kind(word, part));
     };
     let pieces: Vec<&str> = pieces.collect();
-    let options = match (kind.condition(), pieces.first()) {
-        (Some(condition), _) => parse_options(condition, &pieces)?,
-        (None, None) => BTreeMap::new(),
-        (None, Some(piece)) => {
-            return Err(ParseError::Option(OptionError::HasNone {
-                kind: kind.to_string(),
-                text: (*piece).to_owned(),
-            }));
-        }
-    };
+    let options = kind.parse_options(&pieces)?;
     let target = match target {
         Some(text) => parse_target(kind, text)?,
         None => Target::Random,
@@ -253,22 +248,19 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
 }
 
 /// Whether that fault can strike at a function's entry, where the process is frozen or killed.
-fn check_entry(kind: Kind, target: &Target, part: &str) -> Result<(), ParseError> {
-    let wrong = |reason| {
+fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), ParseError> {
+    let wrong = |reason: &str| {
         Err(ParseError::AtFunction {
             part: part.to_owned(),
-            reason,
+            reason: reason.to_owned(),
         })
     };
-    if kind == Kind::Stop {
-        return wrong(
-            "a process that is frozen there does not act upon being asked to stop; use kill, pause or partition",
-        );
-    }
-    if !matches!(kind, Kind::Kill | Kind::Pause | Kind::Partition) {
-        return wrong(
-            "the signal that is sent there can only kill or freeze; use kill, pause or partition",
-        );
+    if let AtFunction::Refused(why) = kind.at_function {
+        let usable = faults::ALL
+            .iter()
+            .filter(|other| !matches!(other.at_function, AtFunction::Refused(_)));
+        let names: Vec<&str> = usable.map(|other| other.name).collect();
+        return wrong(&format!("{why}; use {}", enumerate(&names, "or")));
     }
     match target.selector() {
         Some(Selector::One | Selector::Leader | Selector::Subject) => Ok(()),
@@ -279,13 +271,13 @@ fn check_entry(kind: Kind, target: &Target, part: &str) -> Result<(), ParseError
 
 fn unknown_kind(word: &str, part: &str) -> ParseError {
     let hint = if let Some((kind, target)) = word.split_once('=')
-        && Kind::from_word(kind).is_some()
+        && faults::named(kind).is_some()
     {
         format!("; did you mean \"{kind}:{target}\"?")
     } else if word.contains(['|', '+']) {
         "; nodes of one group are joined by +, as in partition:n1+n2|n3, because a comma begins the next fault".to_owned()
     } else {
-        hint(nearest(word, Kind::ALL.map(Kind::as_str)))
+        hint(nearest(word, names()))
     };
     ParseError::UnknownKind {
         word: word.to_owned(),
@@ -295,9 +287,10 @@ fn unknown_kind(word: &str, part: &str) -> ParseError {
     }
 }
 
-/// Reads the target of a kind, as in a plan or after the colon on the command line.
-pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
+/// Reads the target of a kind, as after the colon on the command line.
+pub fn parse_target(kind: &'static Fault, text: &str) -> Result<Target, ParseError> {
     let word_or_groups = kind
+        .targets
         .words()
         .iter()
         .find(|target| target.to_string() == text)
@@ -306,7 +299,7 @@ pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
         return Ok(target);
     }
     let bad = |reason: &str| {
-        let words: Vec<String> = kind.words().iter().map(Target::to_string).collect();
+        let words: Vec<String> = kind.targets.words().iter().map(Target::to_string).collect();
         ParseError::BadTarget {
             kind,
             target: text.to_owned(),
@@ -315,8 +308,9 @@ pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
             possible: possible_targets(kind),
         }
     };
-    if Kind::ALL.iter().any(|other| {
+    if faults::ALL.iter().any(|other| {
         other
+            .targets
             .words()
             .iter()
             .any(|target| target.to_string() == text)
@@ -328,7 +322,7 @@ pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
         ("deaf:", Target::Deaf),
     ] {
         if let Some(rest) = text.strip_prefix(prefix) {
-            if kind != Kind::Partition {
+            if kind.targets != Targets::Sides {
                 return Err(bad("only a partition has a direction"));
             }
             return match parse_target(kind, rest)? {
@@ -357,9 +351,9 @@ pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
         }
         groups.push(names.into_iter().map(str::to_owned).collect::<Vec<_>>());
     }
-    match (groups.len(), kind) {
+    match (groups.len(), kind.targets) {
         (1, _) => Ok(Target::Nodes(Selector::List(groups.swap_remove(0)))),
-        (_, Kind::Partition) => Ok(Target::Groups(groups)),
+        (_, Targets::Sides) => Ok(Target::Groups(groups)),
         _ => Err(bad("only a partition has groups; join nodes by +")),
     }
 }
@@ -367,7 +361,7 @@ pub fn parse_target(kind: Kind, text: &str) -> Result<Target, ParseError> {
 /// Whether the lanes can be had with these nodes: named ones exist, and there are enough.
 pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
     for lane in lanes {
-        let least = lane.target.least_nodes(lane.kind);
+        let least = lane.target.least_nodes(lane.kind.targets);
         if nodes.len() < least {
             return Err(ParseError::TooFewNodes {
                 part: lane.to_string(),
@@ -396,7 +390,7 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
                 return Err(unknown_node(name, lane, nodes));
             }
         }
-        let one_group = lane.target.selector().is_some() && lane.kind == Kind::Partition;
+        let one_group = lane.target.selector().is_some() && lane.kind.targets == Targets::Sides;
         if one_group && named.len() == nodes.len() {
             return Err(ParseError::NobodyLeft {
                 part: lane.to_string(),
@@ -407,7 +401,13 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
 }
 
 fn unknown_node(name: &str, lane: &Lane, nodes: &[&str]) -> ParseError {
-    let words: Vec<String> = lane.kind.words().iter().map(Target::to_string).collect();
+    let words: Vec<String> = lane
+        .kind
+        .targets
+        .words()
+        .iter()
+        .map(Target::to_string)
+        .collect();
     // Names such as n1 and n9 are all near each other, so only words are worth a suggestion there.
     let near = nearest(
         name,
@@ -420,7 +420,7 @@ fn unknown_node(name: &str, lane: &Lane, nodes: &[&str]) -> ParseError {
         word: name.to_owned(),
         part: lane.to_string(),
         kind: lane.kind,
-        hint: hint(near),
+        hint: hint(near).into(),
         possible: words.join(", "),
         nodes: nodes.join(", "),
     }
@@ -431,203 +431,23 @@ fn hint(near: Option<&str>) -> String {
         .unwrap_or_default()
 }
 
+fn names() -> impl Iterator<Item = &'static str> {
+    faults::ALL.iter().map(|fault| fault.name)
+}
+
 fn possible_kinds() -> String {
-    let kinds = Kind::ALL.map(Kind::as_str).join(", ");
+    let kinds = names().collect::<Vec<_>>().join(", ");
     format!("{kinds}, none")
 }
 
-fn possible_targets(kind: Kind) -> String {
-    let words: Vec<String> = kind.words().iter().map(Target::to_string).collect();
-    let explicit = match kind {
-        Kind::Partition => "or nodes as in n1+n2 or n1+n2|n3",
+fn possible_targets(kind: &'static Fault) -> String {
+    let words: Vec<String> = kind.targets.words().iter().map(Target::to_string).collect();
+    let explicit = match kind.targets {
+        Targets::Sides => "or nodes as in n1+n2 or n1+n2|n3",
         _ => "or nodes as in n1+n2",
     };
     format!("{}, {explicit}", words.join(", "))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::target::Count;
-
-    fn list(names: &[&str]) -> Vec<String> {
-        names.iter().map(|name| (*name).to_owned()).collect()
-    }
-
-    #[test]
-    fn what_can_be_written_is_read_and_written_back() {
-        let cases = [
-            ("partition", Kind::Partition, Target::Random),
-            (
-                "partition:leader",
-                Kind::Partition,
-                Target::Nodes(Selector::Leader),
-            ),
-            (
-                "partition:majorities-ring",
-                Kind::Partition,
-                Target::MajoritiesRing,
-            ),
-            (
-                "kill:minority",
-                Kind::Kill,
-                Target::Nodes(Selector::Minority(Count::Voters)),
-            ),
-            (
-                "stop:nodes:majority",
-                Kind::Stop,
-                Target::Nodes(Selector::Majority(Count::Nodes)),
-            ),
-            ("pause:all", Kind::Pause, Target::Nodes(Selector::All)),
-            (
-                "kill:n1+n2",
-                Kind::Kill,
-                Target::Nodes(Selector::List(list(&["n1", "n2"]))),
-            ),
-            (
-                "partition:n1+n2|n3+n4+n5",
-                Kind::Partition,
-                Target::Groups(vec![list(&["n1", "n2"]), list(&["n3", "n4", "n5"])]),
-            ),
-        ];
-        for (text, kind, target) in cases {
-            let trigger = None;
-            let lane = Lane {
-                kind,
-                options: BTreeMap::new(),
-                target,
-                trigger,
-            };
-            assert_eq!(parse(text), Ok(vec![lane]), "{text}");
-            assert_eq!(parse(text).unwrap()[0].to_string(), text);
-        }
-        for text in [
-            "partition:mute:n1+n2",
-            "restart:minority",
-            "reboot:leader@join+1ms..5ms",
-            "wipe:one",
-            "leader-transfer:n2+n3",
-            "partition:deaf:minority",
-            "partition:mute:subject@join",
-            "kill:subject@join+300ms",
-            "partition@remove.done",
-            "stop:n1+n2@join+0ms..1500ms",
-            "kill:subject@join/fn=github.com/lxc/lxd/lxd/cluster.Join",
-            "pause:leader@fn=main.(*App).run.func1#2",
-            "partition:mute:n4@remove.done+1ms..5ms/fn=main.run@0x4010",
-            "loss",
-            "loss/share=30%:leader@join+1ms",
-            "bitflip/at=10%/file=open-*/kill=no:n1+n2",
-            "clock/by=-2s:subject@remove.done",
-        ] {
-            assert_eq!(parse(text).unwrap()[0].to_string(), text);
-        }
-        assert_eq!(parse("none"), Ok(vec![]));
-        assert_eq!(parse(" partition , kill:one ").unwrap().len(), 2);
-    }
-
-    #[test]
-    fn every_word_reads_back() {
-        for kind in Kind::ALL {
-            for target in kind.words() {
-                assert_eq!(parse_target(kind, &target.to_string()).as_ref(), Ok(target));
-                assert!(kind.offers(target) && !target.meaning(kind).is_empty());
-            }
-        }
-    }
-
-    #[test]
-    fn what_is_wrong_is_named_with_what_is_possible() {
-        for (text, fragments) in [
-            (
-                "",
-                &["part 1", "partition, kill, stop, pause, ", "clock, none"][..],
-            ),
-            ("kill,,stop", &["part 2", "\"kill,,stop\""]),
-            ("kill,none", &["none alone"]),
-            (
-                "partitoin:leader",
-                &["\"partitoin\"", "did you mean \"partition\"?", "kill"],
-            ),
-            ("partition=leader", &["did you mean \"partition:leader\"?"]),
-            ("partition:n1,n2|n3", &["\"n2|n3\"", "joined by +"]),
-            ("kill:mute:n1", &["only a partition has a direction"]),
-            ("partition:mute:halves", &["only nodes can be mute"]),
-            ("partition:mute:n1|n2", &["only nodes can be mute"]),
-            ("partition:deaf:subject", &["waits for none"]),
-            ("kill:halves", &["only other faults", "minority"]),
-            ("partition:all", &["only other faults", "bridge"]),
-            ("kill:n1|n2", &["only a partition has groups"]),
-            ("kill:n1++n2", &["name is missing"]),
-            ("kill:n1+n1", &["n1 is in it twice"]),
-            ("kill:", &["name is missing"]),
-            (
-                "kill:subject",
-                &["waits for none", "kill:subject@join+300ms"],
-            ),
-            ("kill@join+3", &["no unit"]),
-            ("kill:subject@fn=main.run", &["waits for none"]),
-            ("kill@fn=main.run", &["watched on one node"]),
-            ("kill:n1+n2@fn=main.run", &["watched on one node"]),
-            ("partition:halves@fn=main.run", &["watched on one node"]),
-            ("stop:n1@fn=main.run", &["asked to stop", "use kill"]),
-            (
-                "reboot:n1@fn=main.run",
-                &["only kill or freeze", "use kill"],
-            ),
-            ("wipe:all", &["only other faults", "minority"]),
-            ("leader-transfer:leader", &["only other faults", "one"]),
-            (
-                "loss/shar=3%",
-                &["loss has no option \"shar\"", "did you mean \"share\"?"],
-            ),
-            ("loss/share=0%", &["share=0%", "1% to 100%"]),
-            ("rate/1mbit", &["\"1mbit\" is no option", "rate/bw=256kbit"]),
-            ("rate/bw=1mbit/bw=2mbit", &["bw twice"]),
-            ("kill/bw=1mbit:one", &["kill has no options"]),
-            ("los/share=3%", &["\"los\""]),
-            ("memory:halves", &["only other faults"]),
-            ("fds:n1@fn=main.run", &["use kill, pause or partition"]),
-            (
-                "kill:nodes:majoritty",
-                &["did you mean \"nodes:majority\"?"],
-            ),
-        ] {
-            let message = parse(text).unwrap_err().to_string().replace('`', "");
-            for fragment in fragments {
-                assert!(message.contains(fragment), "{text}: {message}");
-            }
-        }
-        assert!(matches!(
-            parse(&"kill,".repeat(20)),
-            Err(ParseError::TooMany { .. })
-        ));
-    }
-
-    #[test]
-    fn nodes_are_checked_once_they_are_known() {
-        let nodes = ["n1", "n2", "n3"];
-        let check = |text: &str, nodes: &[&str]| check_nodes(&parse(text).unwrap(), nodes);
-        assert_eq!(check("partition:n1|n2+n3,kill:n3", &nodes), Ok(()));
-        assert_eq!(check("kill:n1+n2+n3", &nodes), Ok(()));
-        let message = check("partition:leadr", &nodes).unwrap_err().to_string();
-        assert!(message.contains("did you mean \"leader\"?"), "{message}");
-        assert!(message.contains("nodes are n1, n2, n3"), "{message}");
-        assert!(matches!(
-            check("kill:n1+n9", &nodes),
-            Err(ParseError::UnknownNode { .. })
-        ));
-        assert!(matches!(
-            check("partition:n1+n2+n3", &nodes),
-            Err(ParseError::NobodyLeft { .. })
-        ));
-        assert!(matches!(
-            check("partition:bridge", &nodes[..2]),
-            Err(ParseError::TooFewNodes { least: 3, .. })
-        ));
-        assert!(matches!(
-            check("partition", &nodes[..1]),
-            Err(ParseError::TooFewNodes { least: 2, .. })
-        ));
-    }
-}
+mod tests;

@@ -13,18 +13,16 @@
 //! 6. Faults of a lane with a trigger begin to wait when they would otherwise strike, the first at once; how long after what they
 //!    wait for they strike is drawn for each.
 
-use harness_core::{
-    meta::{self, Plan, PlannedFault},
-    seed::{Seed, Stream},
-};
+use harness_core::seed::{Seed, Stream};
 use rand::{Rng, seq::SliceRandom};
 use thiserror::Error;
 
 use super::{
-    parse::{ParseError, check_nodes},
-    target::{Kind, Lane, Target},
+    parse::{Lane, ParseError, check_nodes},
+    planned::{Planned, Schedule},
     trigger::WaitsFor,
 };
+use crate::target::Target;
 
 /// How long a fault is on unless told otherwise, in milliseconds.
 pub const DEFAULT_ON_MS: u64 = 10_000;
@@ -125,7 +123,7 @@ pub fn schedule(
     lanes: &[Lane],
     nodes: &[&str],
     timing: Timing,
-) -> Result<Plan, ScheduleError> {
+) -> Result<Schedule, ScheduleError> {
     check_nodes(lanes, nodes).map_err(|error| ScheduleError::Target(Box::new(error)))?;
     if timing.on_ms < MIN_ON_MS {
         return Err(ScheduleError::OnTooShort {
@@ -146,7 +144,7 @@ pub fn schedule(
         return Err(ScheduleError::TooMany);
     }
     let mut faults = Vec::new();
-    let mut seen: Vec<Kind> = Vec::new();
+    let mut seen = Vec::new();
     for (at, lane) in (0_u32..).zip(lanes) {
         seen.push(lane.kind);
         let nth = seen.iter().filter(|kind| **kind == lane.kind).count();
@@ -160,15 +158,7 @@ pub fn schedule(
         }
         faults.extend(of_lane);
     }
-    faults.sort_by_key(|fault| (fault.inject_ms, fault.lane));
-    for (id, fault) in (1_u32..).zip(&mut faults) {
-        fault.id = id;
-    }
-    Ok(Plan {
-        format_version: meta::FORMAT_VERSION,
-        seed: seed.0,
-        faults,
-    })
+    Ok(Schedule::new(seed, faults))
 }
 
 /// The faults of one lane, still without their numbers. `nth`: which lane of its kind, from 1.
@@ -179,7 +169,7 @@ fn lane_faults(
     nth: usize,
     nodes: usize,
     timing: Timing,
-) -> Vec<PlannedFault> {
+) -> Vec<Planned> {
     let name = match nth {
         1 => lane.kind.to_string(),
         nth => format!("{}/{nth}", lane.kind),
@@ -197,12 +187,12 @@ fn lane_faults(
         let number = faults.len() as u64;
         let mut order: Vec<u32> = (0_u32..).take(nodes).collect();
         order.shuffle(&mut targets.draw(number));
-        faults.push(PlannedFault {
+        faults.push(Planned {
             id: 0,
             lane: at,
-            kind: lane.kind.to_string(),
+            kind: lane.kind,
             options: lane.options.clone(),
-            target: drawn_target(&times, lane, nodes, number).to_string(),
+            target: drawn_target(&times, lane, nodes, number),
             inject_ms,
             heal_ms: inject_ms.saturating_add(timing.on_ms).min(timing.load_ms),
             order,
@@ -241,7 +231,7 @@ pub(super) fn drawn_target(times: &Stream, lane: &Lane, nodes: usize, number: u6
     if lane.target != Target::Random {
         return lane.target.clone();
     }
-    let mut mix = Target::mix(lane.kind, nodes);
+    let mut mix = Target::mix(lane.kind.targets, nodes);
     let count = mix.len() as u64;
     mix.shuffle(&mut times.draw(DRAW_START + 1 + number / count));
     // The mix is never empty: every kind has `one`.
@@ -251,13 +241,17 @@ pub(super) fn drawn_target(times: &Stream, lane: &Lane, nodes: usize, number: u6
 
 #[cfg(test)]
 mod tests {
+    use harness_core::meta::{Plan, PlannedFault};
+
     use super::*;
-    use crate::plan::parse::{parse, parse_target};
+    use crate::{faults, plan::parse::parse};
 
     const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 
     fn plan(seed: u64, nemesis: &str, timing: Timing) -> Plan {
-        schedule(Seed(seed), &parse(nemesis).unwrap(), &NODES, timing).unwrap()
+        schedule(Seed(seed), &parse(nemesis).unwrap(), &NODES, timing)
+            .unwrap()
+            .to_plan()
     }
 
     fn of_kind(plan: &Plan, kind: &str) -> Vec<PlannedFault> {
@@ -366,12 +360,12 @@ mod tests {
                 load_ms: 60_000,
             },
         );
-        for kind in [Kind::Partition, Kind::Kill] {
-            let mix: Vec<String> = Target::mix(kind, NODES.len())
+        for kind in [&faults::partition::FAULT, &faults::kill::FAULT] {
+            let mix: Vec<String> = Target::mix(kind.targets, NODES.len())
                 .iter()
                 .map(Target::to_string)
                 .collect();
-            let faults = of_kind(&plan, kind.as_str());
+            let faults = of_kind(&plan, kind.name);
             for round in faults.chunks_exact(mix.len()) {
                 let mut drawn: Vec<_> = round.iter().map(|f| f.target.clone()).collect();
                 drawn.sort();
@@ -457,8 +451,7 @@ mod tests {
                     let mut sorted = fault.order.clone();
                     sorted.sort_unstable();
                     proptest::prop_assert_eq!(sorted, vec![0, 1, 2, 3, 4]);
-                    let kind = Kind::from_word(&fault.kind).unwrap();
-                    proptest::prop_assert_ne!(parse_target(kind, &fault.target).unwrap(), Target::Random);
+                    proptest::prop_assert_ne!(&fault.target, &Target::Random);
                 }
             }
             proptest::prop_assert!(plan.faults.iter().zip(1..).all(|(fault, id)| fault.id == id));

@@ -15,15 +15,16 @@
 use std::fmt;
 
 use harness_core::{
+    suggest::nearest,
     trigger::{FileEvent, Predicate, Shown, Watch, Watched},
     view::Source,
 };
 use regex_lite::Regex;
 
-use super::{
-    nearest,
-    trigger::{MAX_ENTRY, Phase},
-};
+use super::phase::Phase;
+
+/// The highest entry of a function, or occurrence of an event, that can be waited for.
+pub const MAX_ENTRY: u64 = 1_000_000_000;
 
 /// The words that begin a trigger of this kind.
 pub(super) const WORDS: [&str; 4] = ["log", "file", "query", "view"];
@@ -33,7 +34,6 @@ pub const MAX_TEXT_BYTES: usize = 1024;
 /// What is watched, as on the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Watching {
-    /// What.
     pub what: Watched,
     /// On which node; none: on every node.
     pub node: Option<String>,

@@ -20,11 +20,11 @@ mod xz;
 
 use std::{collections::HashMap, fmt};
 
+use harness_core::suggest::nearest;
 use regex::Regex;
 use serde::Serialize;
 use thiserror::Error;
 
-use crate::plan::nearest;
 use elf::Elf;
 
 /// Bytes at a function's entry that are kept, so that whoever arms a probe can see that it is the same file.

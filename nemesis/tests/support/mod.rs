@@ -22,12 +22,12 @@ use harness_core::{
         message::Clock as Clock2,
         signal::{SignalEnd, SignalName, SignalRequest},
     },
-    meta::{Plan, PlannedFault},
 };
 use harness_lab::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, Node, NodeName, NodeStream, Output, Transport,
     TransportError,
     agent::Agent,
+    capability::Capabilities,
     probe::{
         Fire, Keep, Probe, ProbeArmed, ProbeDriver, ProbeEnd, ProbeError, ProbeHit, ProbeMethod,
         ProbeSignal,
@@ -35,8 +35,10 @@ use harness_lab::{
     watch::{WatchHit, WatchRequest, Watches, Watching},
 };
 use harness_nemesis::{
-    exec::{Capabilities, Clock, GuardSetting, Ledger, Members, NemesisEvent, NemesisLog, Setup},
-    plan::condition::script::{NOTES, is_heal},
+    exec::{Clock, GuardSetting, Ledger, Members, NemesisEvent, NemesisLog, Setup},
+    fault::script::{NOTES, is_heal},
+    faults,
+    plan::{Planned, Schedule, parse::parse_target},
     points::{Functions, Point, PointError},
     symbols::{Function, Origin, SymbolError},
 };
@@ -72,6 +74,8 @@ pub struct SimNode {
     pub newest: Option<u32>,
     /// How often it booted.
     pub boots: u32,
+    /// How long it is unreachable when it boots.
+    pub boot_time: Duration,
     /// Whether it lost its data.
     pub wiped: bool,
     /// What its guard was told last, and what it healed.
@@ -183,6 +187,7 @@ impl Sim {
             frozen: false,
             newest: Some(100 + u32::try_from(at).expect("few nodes")),
             boots: 0,
+            boot_time: Duration::ZERO,
             wiped: false,
             guarded: Vec::new(),
             healed: Vec::new(),
@@ -241,6 +246,7 @@ impl Sim {
         let system = Arc::new(SimSystem(self.clone()));
         Setup {
             nodes: self.nodes(),
+            members: None,
             can: Capabilities {
                 start: Some(system.clone()),
                 stop: Some(system.clone()),
@@ -253,7 +259,6 @@ impl Sim {
                 peer_port: Some(PEER_PORT),
                 data: Some(system.clone()),
                 leader: Some(system),
-                members: None,
                 ..Capabilities::default()
             },
             ledger: Arc::new(self.clone()),
@@ -377,7 +382,7 @@ impl Sim {
     /// The same where only these are members, and a node's data were wiped as often as the world says.
     pub fn setup_with_members(&self, members: &[&str]) -> Setup {
         let mut setup = self.setup();
-        setup.can.members = Some(Arc::new(SimMembers {
+        setup.members = Some(Arc::new(SimMembers {
             sim: self.clone(),
             names: members.iter().map(|name| (*name).to_owned()).collect(),
         }));
@@ -492,19 +497,18 @@ impl Clock for SimClock {
 }
 
 /// A fault of a plan for five nodes, in the order n1 to n5.
-pub fn planned(id: u32, lane: u32, what: &str, from_s: u64, to_s: u64) -> PlannedFault {
-    let (kind, target) = what.split_once(':').expect("KIND:TARGET");
-    let mut pieces = kind.split('/');
-    let kind = pieces.next().unwrap_or_default();
-    let options = pieces.filter_map(|piece| piece.split_once('='));
-    let options = options
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect();
-    PlannedFault {
+pub fn planned(id: u32, lane: u32, what: &str, from_s: u64, to_s: u64) -> Planned {
+    let mut pieces = what.split(':').next().unwrap_or_default().split('/');
+    let kind = pieces.next().and_then(faults::named).expect("a fault");
+    let options = kind
+        .parse_options(&pieces.collect::<Vec<_>>())
+        .expect("options");
+    let (_, target) = what.split_once(':').expect("KIND:TARGET");
+    Planned {
         id,
         lane,
-        kind: kind.to_owned(),
-        target: target.to_owned(),
+        kind,
+        target: parse_target(kind, target).expect("a target"),
         inject_ms: from_s * 1_000,
         heal_ms: to_s * 1_000,
         order: vec![0, 1, 2, 3, 4],
@@ -514,15 +518,11 @@ pub fn planned(id: u32, lane: u32, what: &str, from_s: u64, to_s: u64) -> Planne
     }
 }
 
-pub fn plan(faults: Vec<PlannedFault>) -> Plan {
-    Plan {
-        format_version: 1,
-        seed: 0,
-        faults,
-    }
+pub fn plan(faults: Vec<Planned>) -> Schedule {
+    Schedule { seed: 0, faults }
 }
 
-/// Scripts of faults on a node's conditions, told apart as the laws of `plan::condition::script` have them.
+/// Scripts of faults on a node's conditions, told apart as the laws of `fault::script` have them.
 fn condition(world: &mut World, at: usize, name: &str, script: &str) -> Result<String, String> {
     let mood = world.nodes[at].mood;
     let fault = script.split("notes=/var/lib/harness/faults/").nth(1);
@@ -872,6 +872,14 @@ impl Agent for SimTransport {
         let node = &mut world.nodes[self.at];
         node.boots += 1;
         (node.pid, node.frozen, node.table) = (None, false, None);
+        if !node.boot_time.is_zero() {
+            node.mood = Mood::Unreachable;
+            let (sim, at, boot_time) = (self.sim.clone(), self.at, node.boot_time);
+            tokio::spawn(async move {
+                tokio::time::sleep(boot_time).await;
+                sim.mood(at, Mood::Well);
+            });
+        }
         Ok(())
     }
 }

@@ -33,7 +33,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
             .needs(),
         LabSpec::Lxc(_) | LabSpec::Lxd(_) => None,
     };
-    let checks = doctor::examine(&Subject {
+    let mut checks = doctor::examine(&Subject {
         state: &state,
         results: &args.results,
         subnet,
@@ -41,6 +41,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         lab: Some(&lab),
         system: system.as_ref(),
     });
+    harness_nemesis::catalog::name_dependent_faults(&mut checks);
     let worst = doctor::worst(&checks);
     if args.json {
         terminal::print(&json!({ "worst": worst, "checks": checks }).to_string());

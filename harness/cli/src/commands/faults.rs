@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use harness_core::exit::Exit;
 use harness_lab::{lab::Lab, provider::LabError, state::State};
 use harness_nemesis::{
-    catalog::{self, FaultInfo},
-    exec::{Offer, offers},
-    plan::Kind,
+    catalog,
+    fault::{Fault, Offer},
+    faults,
 };
-use harness_run::conduct::capabilities;
 use serde_json::{Value, json};
 
 use super::{
@@ -52,11 +51,11 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
         None => BTreeMap::new(),
         Some(lab) => super::runtime()?.block_on(ask(&lab, &args.system, &wanted))?,
     };
-    let found = |kind: Kind| found.get(&kind).unwrap_or(&Found::NotAsked);
+    let found = |name: &str| found.get(name).unwrap_or(&Found::NotAsked);
     if args.json {
         let faults: Vec<Value> = wanted
             .iter()
-            .map(|info| value(info, found(info.kind)))
+            .map(|fault| value(fault, found(fault.name)))
             .collect();
         let all = json!({
             "format_version": FORMAT_VERSION,
@@ -67,8 +66,8 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
         terminal::print(&all.to_string());
         return Ok(Exit::Valid);
     }
-    for info in &wanted {
-        terminal::print_lines(&words(info, found(info.kind)));
+    for fault in &wanted {
+        terminal::print_lines(&words(fault, found(fault.name)));
     }
     if !up {
         terminal::say("no lab is up, so that nobody knows what its nodes offer; harness lab up");
@@ -76,9 +75,9 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-fn wanted(only: &[String]) -> Result<Vec<FaultInfo>, Failure> {
+fn wanted(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
     if only.is_empty() {
-        return Ok(catalog::catalog());
+        return Ok(faults::ALL.to_vec());
     }
     let one = |word: &String| {
         // What is wrong with a name is told as it is for a run.
@@ -86,7 +85,7 @@ fn wanted(only: &[String]) -> Result<Vec<FaultInfo>, Failure> {
         let lanes = lanes.map_err(|error| Failure::usage(chain(&error)))?;
         let lane = lanes.first();
         let lane = lane.ok_or_else(|| Failure::usage("none is no fault"))?;
-        Ok(catalog::info(lane.kind))
+        Ok(lane.kind)
     };
     only.iter().map(one).collect()
 }
@@ -94,22 +93,19 @@ fn wanted(only: &[String]) -> Result<Vec<FaultInfo>, Failure> {
 async fn ask(
     lab: &Lab,
     system: &str,
-    wanted: &[FaultInfo],
-) -> Result<BTreeMap<Kind, Found>, Failure> {
-    let can = capabilities(system_handles(system, &lab.nodes)?);
+    wanted: &[&'static Fault],
+) -> Result<BTreeMap<&'static str, Found>, Failure> {
+    let can = system_handles(system, &lab.nodes)?;
     let mut all = BTreeMap::new();
-    for info in wanted {
-        let missing = can.missing(info.kind, false);
+    for fault in wanted {
+        let missing = fault.missing(&can, false);
         let found = if missing.is_empty() {
-            match info.kind.condition() {
-                None => Found::Offered(None),
-                Some(condition) => folded(offers(&lab.nodes, &can, condition).await),
-            }
+            folded(fault.offers(&lab.nodes, &can).await)
         } else {
             let reason = format!("{system} offers no {}", missing.join(" and no "));
             Found::Not(vec![("every node".to_owned(), reason)], None)
         };
-        all.insert(info.kind, found);
+        all.insert(fault.name, found);
     }
     lab.close().await;
     Ok(all)
@@ -136,8 +132,13 @@ fn folded(offers: Vec<(String, Offer)>) -> Found {
     Found::Not(reasons.into_iter().map(by_nodes).collect(), mend)
 }
 
-fn value(info: &FaultInfo, found: &Found) -> Value {
-    let options: Vec<Value> = info
+fn system_needs(fault: &Fault) -> String {
+    let names: Vec<&str> = fault.needs.system.iter().map(|need| need.name()).collect();
+    names.join(", ")
+}
+
+fn value(fault: &Fault, found: &Found) -> Value {
+    let options: Vec<Value> = fault
         .options
         .iter()
         .map(|option| {
@@ -147,8 +148,7 @@ fn value(info: &FaultInfo, found: &Found) -> Value {
             })
         })
         .collect();
-    let targets: Vec<Value> = info
-        .targets
+    let targets: Vec<Value> = catalog::targets(fault)
         .iter()
         .map(|target| json!({ "word": target.word, "meaning": target.meaning }))
         .collect();
@@ -166,38 +166,37 @@ fn value(info: &FaultInfo, found: &Found) -> Value {
         }
     };
     json!({
-        "fault": info.kind.as_str(), "summary": info.summary, "evidence": info.evidence, "heal": info.heal,
-        "needs": info.needs, "node_needs": info.node_needs, "options": options, "targets": targets,
+        "fault": fault.name, "summary": fault.summary, "evidence": fault.evidence, "heal": fault.heal,
+        "needs": system_needs(fault), "node_needs": fault.needs.node, "options": options, "targets": targets,
         "offered": offered, "way": way, "lacking": lacking, "mend": mend,
     })
 }
 
-fn words(info: &FaultInfo, found: &Found) -> String {
+fn words(fault: &Fault, found: &Found) -> String {
     let mut lines = vec![
-        format!("{}: {}", info.kind, info.summary),
-        format!("  seen:    {}", info.evidence),
-        format!("  heal:    {}", info.heal),
+        format!("{}: {}", fault.name, fault.summary),
+        format!("  seen:    {}", fault.evidence),
+        format!("  heal:    {}", fault.heal),
     ];
-    if !info.needs.is_empty() {
-        lines.push(format!("  system:  must offer {}", info.needs));
+    if !fault.needs.system.is_empty() {
+        lines.push(format!("  system:  must offer {}", system_needs(fault)));
     }
-    if !info.node_needs.is_empty() {
-        lines.push(format!("  nodes:   must have {}", info.node_needs));
+    if !fault.needs.node.is_empty() {
+        lines.push(format!("  nodes:   must have {}", fault.needs.node));
     }
-    for option in info.options {
+    for option in fault.options {
         lines.push(format!(
             "  option:  {}/{}={}  {} ({})",
-            info.kind,
+            fault.name,
             option.name,
             option.default,
             option.meaning,
             option.shape.example()
         ));
     }
-    let targets: Vec<&str> = info
-        .targets
-        .iter()
-        .map(|target| target.word.as_str())
+    let targets: Vec<String> = catalog::targets(fault)
+        .into_iter()
+        .map(|target| target.word)
         .collect();
     lines.push(format!("  targets: {}", targets.join(", ")));
     match found {

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use harness_core::{
-    membership,
-    meta::{self, Plan},
-    seed::Seed,
-};
+use harness_core::{membership, seed::Seed};
 use harness_lab::yaml::Document;
-use harness_nemesis::plan::{self, Lane, LaneFile, Selector, Timing, WaitsFor};
+use harness_nemesis::{
+    exec::PrepareError,
+    plan::{self, Lane, LaneFile, Schedule, Timing, WaitsFor},
+    target::Selector,
+};
 use harness_workloads::workload::Workload;
 
 use crate::failure::{Failure, chain};
@@ -47,11 +47,17 @@ impl FaultsAsked {
         self.file.as_ref().map(LaneFile::document)
     }
 
-    /// Refuses to wait for what the workload never does: nobody would be struck, and nobody would say so before the end.
+    /// Refuses faults that conflict with the workload, or that wait for an operation it never runs.
     pub fn fit(&self, workload: &dyn Workload) -> Result<(), Failure> {
         let operations = workload.descriptor().operations;
         let name = workload.name();
         for lane in &self.lanes {
+            if lane.kind.changes_membership && workload.membership().is_some() {
+                let error = PrepareError::WipeAmongChanges {
+                    kind: lane.kind.name,
+                };
+                return Err(Failure::usage(format!("nemesis: {error}")));
+            }
             let Some((trigger, phase)) = lane
                 .trigger
                 .as_ref()
@@ -80,13 +86,9 @@ impl FaultsAsked {
     }
 
     /// Draws the plan of one run.
-    pub fn plan(&self, seed: Seed, names: &[&str], timing: Timing) -> Result<Plan, Failure> {
+    pub fn plan(&self, seed: Seed, names: &[&str], timing: Timing) -> Result<Schedule, Failure> {
         if self.lanes.is_empty() {
-            return Ok(Plan {
-                format_version: meta::FORMAT_VERSION,
-                seed: seed.0,
-                faults: Vec::new(),
-            });
+            return Ok(Schedule::new(seed, Vec::new()));
         }
         match &self.file {
             Some(file) => plan::schedule_lanes(seed, file, names, timing.load_ms)
@@ -100,7 +102,7 @@ impl FaultsAsked {
     pub fn kinds(&self) -> Vec<String> {
         let mut kinds: Vec<String> = Vec::new();
         for lane in &self.lanes {
-            let kind = lane.kind.as_str().to_owned();
+            let kind = lane.kind.name.to_owned();
             if !kinds.contains(&kind) {
                 kinds.push(kind);
             }

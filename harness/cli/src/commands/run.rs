@@ -4,14 +4,11 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use harness_core::{
     exit::Exit,
-    meta::{self, Meta, Plan},
+    meta::{self, Meta},
     seed::Seed,
 };
 use harness_lab::{Node, lab::Lab, provider::LabSpec, state::State, yaml::YamlError};
-use harness_nemesis::{
-    exec::PrepareError,
-    plan::{Kind, Lane, Timing},
-};
+use harness_nemesis::plan::{Lane, Schedule, Timing};
 use harness_run::{
     cancel::{Cancel, Level},
     clock,
@@ -73,7 +70,7 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
         .map_err(|failure| file::with_origin(&values, failure))?;
     if session.args.dry_run {
         session.tell_configuration();
-        return Ok(session.dry_run(seed, &plan));
+        return Ok(session.dry_run(seed, &plan.to_plan()));
     }
     if let Some(spec) = &session.spec {
         lab::elevate_for(spec)?;
@@ -98,7 +95,7 @@ fn spec(config: &RunConfig, lanes: &[Lane]) -> Result<Option<LabSpec>, Failure> 
         if let Some(lane) = lanes.first() {
             return Err(Failure::usage(format!(
                 "nemesis: {} needs real nodes, and the simulated system has none; use --nemesis none",
-                lane.kind.as_str()
+                lane.kind.name
             )));
         }
         return Ok(None);
@@ -123,17 +120,10 @@ impl Session {
         args: RunArgs,
         values: Values,
         had_file: bool,
-    ) -> Result<(Self, Seed, Plan), Failure> {
+    ) -> Result<(Self, Seed, Schedule), Failure> {
         let config = RunConfig::new(values)?;
         let faults = FaultsAsked::read(&config.nemesis)?;
         faults.fit(&*config.workload)?;
-        let wipes = faults.lanes.iter().any(|lane| lane.kind == Kind::Wipe);
-        if wipes && config.workload.membership().is_some() {
-            return Err(Failure::usage(format!(
-                "nemesis: {}",
-                PrepareError::WipeAmongChanges
-            )));
-        }
         let spec = spec(&config, &faults.lanes)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let session = Self {
@@ -171,7 +161,7 @@ impl Session {
         }
     }
 
-    fn plan(&self, seed: Seed, names: &[String]) -> Result<Plan, Failure> {
+    fn plan(&self, seed: Seed, names: &[String]) -> Result<Schedule, Failure> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let timing = Timing {

@@ -35,8 +35,8 @@ use crate::{
     plot::{
         escape,
         hatch::{self, Hatch},
-        panel::{self, Row},
-        timeline,
+        layer::Row,
+        panel, timeline,
     },
 };
 

@@ -63,6 +63,8 @@ pub struct FaultRow {
     pub id: u32,
     /// Its kind.
     pub kind: String,
+    /// The look that the ledger gives its kind.
+    pub hatch: Option<u8>,
     /// A line for people.
     pub label: String,
     /// The nodes that it strikes.
@@ -213,10 +215,12 @@ impl Faults {
 
     /// The kinds, in order.
     #[must_use]
-    pub fn kinds(&self) -> Vec<&str> {
-        let mut kinds: Vec<_> = self.rows.iter().map(|row| row.kind.as_str()).collect();
-        kinds.sort_unstable();
-        kinds.dedup();
+    pub fn kinds(&self) -> BTreeMap<&str, Option<u8>> {
+        let mut kinds = BTreeMap::new();
+        for row in &self.rows {
+            let hatch = kinds.entry(row.kind.as_str()).or_insert(None);
+            *hatch = row.hatch.or(*hatch);
+        }
         kinds
     }
 
@@ -287,6 +291,7 @@ fn row(record: &FaultRecord, planned: Option<&PlannedFault>, planned_ns: Option<
         anchor: format!("fault-{}", record.id),
         id: record.id,
         kind: text::clip(&record.kind, 40),
+        hatch: record.hatch,
         label: text::clip(&record.label, text::VALUE_CHARS),
         nodes: record
             .nodes
@@ -322,6 +327,7 @@ fn only_planned(planned: &PlannedFault, at_ns: Option<u64>) -> FaultRow {
     FaultRow {
         anchor: format!("planned-{}", planned.id),
         id: planned.id,
+        hatch: None,
         label: format!("{kind} {}", text::clip(&planned.target, 80)),
         kind,
         nodes: Vec::new(),

@@ -3,11 +3,13 @@
 //! Colours are those of Okabe and Ito's palette, which stay apart for colour-blind readers
 //! (<https://jfly.uni-koeln.de/color/>); their shades for light and dark are in the style sheet, by number.
 
+use std::collections::BTreeMap;
+
 use super::escape;
 use crate::text;
 
-/// Kinds with a fixed look, in the order of the palette.
-const FIXED: [&str; 8] = [
+/// The looks of ledgers that do not record them, in the order of the palette. New kinds are not added.
+const UNRECORDED: [&str; 8] = [
     "partition",
     "kill",
     "pause",
@@ -33,15 +35,18 @@ pub struct Hatch {
     pub pattern: usize,
 }
 
-/// A look for each kind. Kinds that we do not know take what the known ones leave.
+/// A look for each kind: the one that its ledger records, or else a free one.
 #[must_use]
-pub fn hatches(kinds: &[&str]) -> Vec<Hatch> {
-    let fixed = |kind: &str| FIXED.iter().position(|known| *known == kind);
-    let taken: Vec<_> = kinds.iter().filter_map(|kind| fixed(kind)).collect();
+pub fn hatches(kinds: &BTreeMap<&str, Option<u8>>) -> Vec<Hatch> {
+    let fixed = |kind: &str| {
+        let recorded = kinds[kind].map(|hatch| usize::from(hatch) % PATTERNS);
+        recorded.or_else(|| UNRECORDED.iter().position(|known| *known == kind))
+    };
+    let taken: Vec<_> = kinds.keys().filter_map(|kind| fixed(kind)).collect();
     let mut free = (0..PATTERNS).filter(|place| !taken.contains(place)).cycle();
     let mut anchors = text::Anchors::default();
     kinds
-        .iter()
+        .keys()
         .map(|kind| {
             let place = fixed(kind).or_else(|| free.next()).unwrap_or_default();
             Hatch {
@@ -86,4 +91,24 @@ pub fn definitions(hatches: &[Hatch]) -> String {
     }
     svg.push_str("</defs></svg>");
     svg
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recorded_look_is_kept_and_other_kinds_take_free_ones() {
+        let kinds = [
+            ("kill", None),
+            ("loss", None),
+            ("new", Some(0)),
+            ("odd", Some(255)),
+        ];
+        let hues: Vec<_> = hatches(&kinds.into())
+            .iter()
+            .map(|hatch| hatch.hue)
+            .collect();
+        assert_eq!(hues, [1, 2, 0, 7]);
+    }
 }

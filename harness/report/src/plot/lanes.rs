@@ -19,8 +19,7 @@ use super::{
     chart::{draw, failed, seconds, time_ticks},
     escape,
     hatch::Hatch,
-    layer::{self, Panel},
-    panel::Row,
+    layer::{self, Panel, Row},
     strip,
 };
 use crate::{

@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 
 use super::{
+    PlotError,
     backend::{X_UNITS, Y_UNITS_PER_PX},
     escape,
     hatch::Hatch,
@@ -162,6 +163,23 @@ pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -
         (None, None) => {}
     }
     svg
+}
+
+/// A panel with its title and value axis.
+#[derive(Clone, Debug)]
+pub struct Row {
+    /// Its id: `panel-rate`.
+    pub id: String,
+    /// Its class: `values`, `strip`, `member`.
+    pub class: &'static str,
+    /// Its title; empty for a row whose gutter says it.
+    pub title: &'static str,
+    /// One sentence on how to read it.
+    pub caption: String,
+    /// What stands left of it.
+    pub gutter: String,
+    /// The panel, or why there is none.
+    pub svg: Result<String, PlotError>,
 }
 
 /// A panel: what lies behind, the geometry that stretches, what lies above.

@@ -13,7 +13,7 @@ use super::{
     chart::{Chart, draw, failed, gutter_ticks, mesh, seconds, short, ticks, time_ticks, top_of},
     hatch::Hatch,
     lanes,
-    layer::{self, Panel},
+    layer::{self, Panel, Row},
     strip,
 };
 use crate::{
@@ -39,23 +39,6 @@ const OPEN_STEP_PX: u32 = 5;
 
 /// Points that stand for more operations are drawn stronger from here on, and stronger still from there on.
 const DENSE: [u32; 2] = [2, 10];
-
-/// A panel with its title and value axis.
-#[derive(Clone, Debug)]
-pub struct Row {
-    /// Its id: `panel-rate`.
-    pub id: String,
-    /// Its class: `values`, `strip`, `member`.
-    pub class: &'static str,
-    /// Its title; empty for a row whose gutter says it.
-    pub title: &'static str,
-    /// One sentence on how to read it.
-    pub caption: String,
-    /// What stands left of it.
-    pub gutter: String,
-    /// The panel, or why there is none.
-    pub svg: Result<String, PlotError>,
-}
 
 /// All panels, from top to bottom.
 #[must_use]

@@ -5,8 +5,7 @@ use super::{
     chart::{gutter_words, plain, seconds, time_ticks},
     escape,
     hatch::Hatch,
-    layer::{self, Panel},
-    panel::Row,
+    layer::{self, Panel, Row},
 };
 use crate::{
     model::{Model, fault::FaultRow, membership::Membership},

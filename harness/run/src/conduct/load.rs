@@ -6,7 +6,7 @@ use std::{
 };
 
 use harness_nemesis::{
-    exec::{Capabilities, Executor, GuardSetting, Setup},
+    exec::{Executor, GuardSetting, Setup},
     points::Programs,
 };
 use harness_workloads::{client::Clients, workload::Load};
@@ -17,28 +17,6 @@ use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 /// How often the leader is asked for, for the live display.
 const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
-
-/// What a system can do, as the nemesis asks for it.
-#[must_use]
-pub fn capabilities(handles: harness_lab::capability::Capabilities) -> Capabilities {
-    Capabilities {
-        start: handles.start,
-        stop: handles.stop,
-        kill: handles.kill,
-        pause: handles.pause,
-        wipe: handles.wipe,
-        membership: handles.membership,
-        transfer: handles.transfer,
-        program: handles.program,
-        peer_port: handles.peer_port,
-        data: handles.data,
-        leader: handles.leader,
-        members: None,
-        log_files: handles.log_files,
-        query: handles.query,
-        sources: handles.sources,
-    }
-}
 
 impl Run<'_> {
     pub(super) async fn prepare_nemesis(
@@ -53,11 +31,10 @@ impl Run<'_> {
         if self.setting.plan.faults.is_empty() {
             return Ok(());
         }
-        let mut can = capabilities(self.setting.system.handles());
-        can.members = self.changing.as_ref().map(Changing::members);
         let setup = Setup {
             nodes: self.setting.nodes.clone(),
-            can,
+            can: self.setting.system.handles(),
+            members: self.changing.as_ref().map(Changing::members),
             ledger: Arc::new(ledger),
             log: Arc::new(recorder.clone()),
             clock: Arc::new(clock),

@@ -22,12 +22,13 @@ use std::{
 use harness_core::{
     event::Event,
     generator::BoxGenerator,
-    meta::{Meta, Phase, Plan},
+    meta::{Meta, Phase},
     seed::Seed,
 };
 use harness_lab::{BoxFuture, Node};
 use harness_nemesis::{
     exec::{Executor, HealReport, PrepareError},
+    plan::Schedule,
     points::Functions,
 };
 use harness_workloads::{
@@ -37,7 +38,6 @@ use harness_workloads::{
 };
 use thiserror::Error;
 
-pub use self::load::capabilities;
 use self::membership::Changing;
 use crate::{
     cancel::{Cancel, Level},
@@ -74,7 +74,7 @@ pub struct Setting {
     /// The workload.
     pub workload: Arc<dyn Workload>,
     /// The faults.
-    pub plan: Plan,
+    pub plan: Schedule,
     /// The seed.
     pub seed: Seed,
     /// Clients.
@@ -360,7 +360,9 @@ impl<'a> Run<'a> {
     /// From a cluster that stands to one that was loaded, broken and healed.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
         self.end_phase();
-        self.setting.folder.write_plan(&self.setting.plan)?;
+        self.setting
+            .folder
+            .write_plan(&self.setting.plan.to_plan())?;
         let clock = self.set_origin();
         let recorder = self.setting.folder.recorder(clock)?;
         self.start_heartbeat(clock);

@@ -6,11 +6,12 @@ use harness_core::{
     generator::OpSpec,
     history::Operation,
     membership::{JOIN, JoinValue, REMOVE, RemoveValue},
-    meta::{self, FunctionEntry, Plan, PlannedFault, Trigger},
+    meta::FunctionEntry,
     seed::Seed,
     sweep::{CrashPoint, FailBy, OpEnd, PointResult, Strike, SweepOp},
     verdict::Verdict,
 };
+use harness_nemesis::{faults, plan::Schedule};
 use harness_workloads::{
     judges,
     workload::{Workload, membership::Parameters},
@@ -83,40 +84,23 @@ fn bystander(cell: &Cell) -> String {
 }
 
 /// The plan of one fault at one function, on one node.
-fn plan(ask: &Ask, cell: &Cell, victim: &str, point: &CrashPoint) -> Plan {
+fn plan(ask: &Ask, cell: &Cell, victim: &str, point: &CrashPoint) -> Schedule {
     let kind = match ask.head.fault {
-        Strike::Kill => "kill",
-        Strike::PausePartition => "partition",
+        Strike::Kill => &faults::kill::FAULT,
+        Strike::PausePartition => &faults::partition::FAULT,
     };
     let on_ms = u64::try_from(ask.fault_on.as_millis()).unwrap_or(u64::MAX);
-    Plan {
-        format_version: meta::FORMAT_VERSION,
-        seed: 0,
-        faults: vec![PlannedFault {
-            id: 1,
-            lane: 0,
-            kind: kind.to_owned(),
-            target: victim.to_owned(),
-            inject_ms: 0,
-            heal_ms: on_ms,
-            order: (0..).take(cell.nodes.len()).collect(),
-            trigger: Some(Trigger::Function(FunctionEntry {
-                name: point.function.clone(),
-                nth: point.nth,
-                after: None,
-            })),
-            until: None,
-            options: std::collections::BTreeMap::new(),
-        }],
-    }
+    let entry = FunctionEntry {
+        name: point.function.clone(),
+        nth: point.nth,
+        after: None,
+    };
+    Schedule::at_function(kind, victim, entry, on_ms, cell.nodes.len())
 }
 
 /// A plan without faults.
-pub(super) fn no_faults() -> Plan {
-    Plan {
-        format_version: meta::FORMAT_VERSION,
-        ..Plan::default()
-    }
+pub(super) fn no_faults() -> Schedule {
+    Schedule::default()
 }
 
 /// Does the operation on the cluster that stands, with these faults.
@@ -124,7 +108,7 @@ pub(super) async fn conduct(
     works: &Works,
     cell: &Cell,
     name: &str,
-    plan: Plan,
+    plan: Schedule,
 ) -> Result<Done, SweepError> {
     let ask = &works.ask;
     let folder = works.runs.create(name, clock::wall_ns())?;
@@ -134,7 +118,7 @@ pub(super) async fn conduct(
         only: Some(operation(ask, cell).await?),
         ..Parameters::default()
     });
-    let faults = plan.faults.iter().map(|fault| fault.kind.clone());
+    let faults = plan.faults.iter().map(|fault| fault.kind.to_string());
     let mut meta = ask.meta.clone();
     folder.id().clone_into(&mut meta.id);
     meta.workload = kind.name().to_owned();

@@ -45,11 +45,11 @@ pub(super) fn all(needs: &SystemNeeds) -> Vec<Look> {
     looks.push(clock_service());
     looks.extend([
         trial(&NFTABLES, NFTABLES.mend),
-        trial(&NETEM, "harness faults says, once the lab is up, whether the agent does them in its place; else take a kernel with sch_netem"),
+        trial(&NETEM, "harness faults says, once the lab is up, whether the agent does it in its place; else take a kernel with sch_netem"),
         trial(&HTB, HTB.mend),
         trial(&NUMGEN, NUMGEN.mend),
-        feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "the faults io-error and lose-writes", "take a kernel with FUSE"),
-        feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "the faults disk-full and slow-io", "take a kernel with loop devices"),
+        feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "run --data-layer", "take a kernel with FUSE"),
+        feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "run --data-size", "take a kernel with loop devices"),
         feature("uprobes", "test -r /sys/bus/event_source/devices/uprobe/type", None, "crash points", "take a kernel with CONFIG_UPROBE_EVENTS, and mount /sys"),
         feature("bpf", "test -e /proc/sys/kernel/unprivileged_bpf_disabled", None, "crash points", "take a kernel with CONFIG_BPF_SYSCALL"),
     ]);

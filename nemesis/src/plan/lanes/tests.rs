@@ -1,5 +1,7 @@
 //! Files of lanes, read and planned.
 
+use harness_core::meta::{Plan, PlannedFault};
+
 use super::*;
 
 const NODES: [&str; 4] = ["n1", "n2", "n3", "n4"];
@@ -28,7 +30,9 @@ fn read(text: &str) -> Result<LaneFile, YamlError> {
 }
 
 fn plan(seed: u64, text: &str) -> Plan {
-    schedule_lanes(Seed(seed), &read(text).unwrap(), &NODES, 120_000).unwrap()
+    schedule_lanes(Seed(seed), &read(text).unwrap(), &NODES, 120_000)
+        .unwrap()
+        .to_plan()
 }
 
 fn of_lane(plan: &Plan, lane: u32) -> Vec<&PlannedFault> {

@@ -69,9 +69,9 @@ impl Session {
         for lane in &self.faults.lanes {
             terminal::print(&format!(
                 "{} {}: {}",
-                lane.kind.as_str(),
+                lane.kind.name,
                 lane.target,
-                lane.target.meaning(lane.kind)
+                lane.target.meaning(lane.kind.targets)
             ));
         }
         for lacking in offers.not_offered {

@@ -3,16 +3,19 @@
 //! Containers that the harness makes share the kernel, so nothing needs to be up to ask it. What nodes lack besides, and machines of
 //! their own, tell it only when they are up: `harness faults`.
 
-use std::fmt;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use harness_lab::{
-    doctor::{self, Check},
+    doctor::{Check, KernelFeature, Status},
     provider::LabSpec,
 };
 use harness_nemesis::plan::{Lane, WaitsFor};
 use serde_json::{Value, json};
 
-/// What the checks of the kernel call a fault that strikes at a function's entry.
+/// Stands for every fault at a crash point.
 const AT_FUNCTION: &str = "@fn=";
 
 /// Faults that are not offered, or of which nobody could tell.
@@ -34,24 +37,28 @@ pub fn offers(spec: Option<&LabSpec>, lanes: &[Lane]) -> Offers {
     if !matches!(spec, Some(LabSpec::Lxc(_))) {
         return Offers::default();
     }
-    let mut wanted: Vec<&str> = lanes.iter().map(|lane| lane.kind.as_str()).collect();
-    let at_function = |lane: &Lane| matches!(lane.trigger, Some(WaitsFor::Entry(_)));
-    if lanes.iter().any(at_function) {
-        wanted.push(AT_FUNCTION);
+    let mut users: BTreeMap<KernelFeature, BTreeSet<&str>> = BTreeMap::new();
+    for lane in lanes {
+        for feature in lane.kind.needs.kernel {
+            users.entry(*feature).or_default().insert(lane.kind.name);
+        }
+        if matches!(lane.trigger, Some(WaitsFor::Entry(_))) {
+            for feature in [KernelFeature::Uprobes, KernelFeature::Bpf] {
+                users.entry(feature).or_default().insert(AT_FUNCTION);
+            }
+        }
     }
-    wanted.sort_unstable();
-    wanted.dedup();
-    let named = |faults: Vec<&str>| faults.into_iter().map(str::to_owned).collect();
-    let without = doctor::without_faults(&wanted).into_iter();
-    Offers {
-        not_offered: without
-            .map(|(faults, why)| NotOffered {
-                faults: named(faults),
-                why,
-            })
-            .collect(),
-        by_relay: named(doctor::by_relay(&wanted)),
+    let mut offers = Offers::default();
+    for (feature, faults) in users {
+        let faults = faults.into_iter().map(str::to_owned).collect();
+        let why = feature.check();
+        if why.status != Status::Pass {
+            offers.not_offered.push(NotOffered { faults, why });
+        } else if feature.is_relayed() {
+            offers.by_relay.extend(faults);
+        }
     }
+    offers
 }
 
 impl NotOffered {

@@ -1,0 +1,208 @@
+//! What a fault can do to the system's process on one node. [`super::process`] applies it.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use async_trait::async_trait;
+use harness_lab::{
+    BoxFuture, Node,
+    capability::{Capabilities, CapabilityError, Seen},
+    probe::ProbeSignal,
+};
+use tokio::time::timeout;
+
+use super::report::with_sources;
+use crate::instant::NodeInstant;
+
+/// A capability ends by itself well before this; if it does not, the node is let go.
+pub(crate) const ACTION_LIMIT: Duration = Duration::from_secs(120);
+
+/// The workload's own account of the membership. Answers without asking a node.
+pub trait Members: Send + Sync {
+    /// Names of nodes that are members, or may be.
+    fn members(&self) -> Vec<String>;
+
+    /// How often the workload has wiped a node. If that grows while a fault holds the node down,
+    /// the heal starts nothing: the system would come back with a new identity, or join by itself.
+    fn wipings(&self, node: &str) -> u64;
+}
+
+/// The state in which a fault holds a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum State {
+    Down,
+    Frozen,
+}
+
+/// The faults that hold one process, by their numbers.
+#[derive(Default)]
+pub(crate) struct Holds {
+    pub(crate) down: BTreeSet<u32>,
+    pub(crate) frozen: BTreeSet<u32>,
+    /// The fault that took the node's data away, and is to bring it back.
+    pub(crate) wiped: Option<u32>,
+    /// Faults that found no process here: they have nothing to bring back.
+    pub(crate) found_nothing: BTreeSet<u32>,
+    /// How often the node had been wiped by the workload when it was taken down.
+    pub(crate) wipings: u64,
+    /// A SIGTERM was sent and its process was not seen to go: it may go later.
+    pub(crate) late_stop: bool,
+}
+
+impl Holds {
+    pub fn already_down(&self) -> Option<String> {
+        Some(format!("is down already, by fault {}", self.down.first()?))
+    }
+
+    pub fn already_wiped(&self) -> Option<String> {
+        let other = self.wiped?;
+        Some(format!("was wiped by fault {other}, which brings it back"))
+    }
+
+    pub fn in_state(&mut self, state: State) -> &mut BTreeSet<u32> {
+        match state {
+            State::Down => &mut self.down,
+            State::Frozen => &mut self.frozen,
+        }
+    }
+}
+
+/// The result of an action on one node.
+pub(crate) enum Applied {
+    Seen(String),
+    /// There was no process, or another fault holds it already.
+    Already(String),
+    Failed(String),
+}
+
+/// How an action reaches several nodes at one instant.
+pub(crate) enum Simultaneity {
+    None,
+    /// The agents send this signal instead of [`Action::apply`].
+    BySignal(ProbeSignal),
+    /// The command of [`Locked::stop`] waits on each node for the instant.
+    ByCommand,
+}
+
+/// What a fault does to the process of one node. Both steps run under the node's lock.
+#[async_trait]
+pub(crate) trait Action: Sync {
+    fn state(&self) -> State {
+        State::Down
+    }
+
+    fn simultaneity(&self) -> Simultaneity {
+        Simultaneity::None
+    }
+
+    /// Enters the fault as a holder. Returns the result if other holders leave nothing to apply.
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied>;
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied;
+}
+
+/// Kills or freezes the process.
+pub(crate) struct Signal(pub ProbeSignal);
+
+#[async_trait]
+impl Action for Signal {
+    fn state(&self) -> State {
+        match self.0 {
+            ProbeSignal::Kill => State::Down,
+            ProbeSignal::Stop => State::Frozen,
+        }
+    }
+
+    fn simultaneity(&self) -> Simultaneity {
+        Simultaneity::BySignal(self.0)
+    }
+
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        let paused = holds
+            .frozen
+            .first()
+            .filter(|_| self.state() == State::Frozen);
+        let paused = paused.map(|other| format!("is paused already, by fault {other}"));
+        let already = holds.already_down().or(paused);
+        holds.in_state(self.state()).insert(fault);
+        already.map(Applied::Already)
+    }
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+        let (can, node) = (process.can, process.node);
+        let result = match self.0 {
+            ProbeSignal::Kill => limited("kill", can.kill.as_ref().map(|can| can.kill(node))),
+            ProbeSignal::Stop => limited("pause", can.pause.as_ref().map(|can| can.pause(node))),
+        };
+        process.conclude(self.state(), result.await)
+    }
+}
+
+/// The process of one node, locked for one fault.
+pub(crate) struct Locked<'a> {
+    pub node: &'a Node,
+    pub can: &'a Capabilities,
+    pub fault: u32,
+    pub holds: &'a mut Holds,
+    /// How often the workload had wiped the node when it was locked.
+    pub wipings: u64,
+    pub(super) members: Option<&'a dyn Members>,
+    pub(super) when: Option<NodeInstant>,
+}
+
+impl Locked<'_> {
+    /// Stops the system gracefully, at the common instant if there is one.
+    pub async fn stop(&mut self) -> Result<Seen, String> {
+        let at_ns = self.when.map(|when| when.node_ns);
+        let stop = self.can.stop.as_ref().map(|can| can.stop(self.node, at_ns));
+        let result = limited("stop", stop).await;
+        self.holds.late_stop |= result.is_err();
+        let mut seen = result?;
+        if let (Some(when), Some(_)) = (self.when, seen.pid) {
+            seen.detail += &format!(" (clocks known to ± {} µs)", when.bound_ns / 1000);
+        }
+        Ok(seen)
+    }
+
+    /// Updates the holds by what a capability reported. After an error the action may still take effect.
+    pub fn conclude(&mut self, state: State, result: Result<Seen, String>) -> Applied {
+        match result {
+            Ok(seen) if seen.pid.is_none() => {
+                if state == State::Down {
+                    self.found_none();
+                }
+                Applied::Already(format!("no process to strike ({})", seen.detail))
+            }
+            result => {
+                self.holds.wipings = self.wipings;
+                result.map_or_else(Applied::Failed, |seen| Applied::Seen(seen.detail))
+            }
+        }
+    }
+
+    /// No process ran. The heal starts one only on a member, where it must have ended by itself.
+    pub fn found_none(&mut self) {
+        let name = self.node.name.to_string();
+        if self
+            .members
+            .is_some_and(|all| !all.members().contains(&name))
+        {
+            self.holds.down.remove(&self.fault);
+            self.holds.found_nothing.insert(self.fault);
+        }
+    }
+}
+
+/// Awaits the call of a capability, if the system has it, for at most [`ACTION_LIMIT`].
+pub(crate) async fn limited(
+    name: &str,
+    call: Option<BoxFuture<'_, Result<Seen, CapabilityError>>>,
+) -> Result<Seen, String> {
+    let call = call.ok_or_else(|| format!("the system offers no {name}"))?;
+    match timeout(ACTION_LIMIT, call).await {
+        Ok(result) => result.map_err(|error| with_sources(&error)),
+        Err(_) => Err(format!(
+            "{name} did not end within {} s",
+            ACTION_LIMIT.as_secs()
+        )),
+    }
+}

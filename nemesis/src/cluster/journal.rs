@@ -1,0 +1,192 @@
+//! Writing down what happens to a fault: in the ledger first, then in the history.
+
+use std::{
+    io,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Instant, SystemTime, UNIX_EPOCH},
+};
+
+use harness_core::{
+    event::{EventType, OpError},
+    fault::{LedgerLine, Step},
+};
+use serde_json::{Value, json};
+
+/// Where faults are journalled.
+pub trait Ledger: Send + Sync {
+    /// Appends a line and returns once it is on disk (fsync). Blocks; the executor calls it where that is allowed.
+    ///
+    /// # Errors
+    /// If it may not be on disk. An intent that is not on disk is not acted upon.
+    fn append(&self, line: &LedgerLine) -> io::Result<()>;
+}
+
+/// The times that are written down. Waiting is tokio's matter.
+pub trait Clock: Send + Sync {
+    /// Nanoseconds since the run began, monotonic.
+    fn run_ns(&self) -> u64;
+
+    /// Nanoseconds since 1970.
+    fn wall_ns(&self) -> u64;
+}
+
+/// The machine's clocks; the run began when it was made, or at the instant that was given.
+#[derive(Clone, Copy, Debug)]
+pub struct SystemClock {
+    began: Instant,
+}
+
+impl SystemClock {
+    /// For a run that began at that instant.
+    #[must_use]
+    pub fn since(began: Instant) -> Self {
+        Self { began }
+    }
+}
+
+impl Clock for SystemClock {
+    fn run_ns(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    }
+
+    fn wall_ns(&self) -> u64 {
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+        // A clock before 1970 is broken, and wall times are only for people.
+        since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
+    }
+}
+
+/// An event of the nemesis for the history. The recorder adds index, time and `Process::Nemesis`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NemesisEvent {
+    /// Always [`EventType::Info`]: lanes overlap, so that pairs of invoke and completion would not nest.
+    pub event_type: EventType,
+    /// The fault's kind, such as `partition`.
+    pub f: String,
+    /// `{"fault":1,"step":"observed","label":"partition leader: n2 | n1 n3","nodes":["n2"]}`.
+    pub value: Value,
+    /// What went wrong: kind `not-observed` or `heal-failed`.
+    pub error: Option<OpError>,
+}
+
+/// Where the nemesis' events go.
+pub trait NemesisLog: Send + Sync {
+    /// Records one, with the time of this call. Must not block.
+    fn record(&self, event: NemesisEvent);
+}
+
+/// What names a fault in every line about it.
+#[derive(Clone, Debug)]
+pub(crate) struct Head {
+    pub(crate) id: u32,
+    pub(crate) kind: &'static str,
+    pub(crate) label: String,
+    pub(crate) nodes: Vec<String>,
+}
+
+pub(crate) struct Journal {
+    ledger: Arc<dyn Ledger>,
+    log: Arc<dyn NemesisLog>,
+    clock: Arc<dyn Clock>,
+    /// So that times in the file never go back.
+    order: Arc<Mutex<()>>,
+    problems: Mutex<Vec<String>>,
+}
+
+impl Journal {
+    pub(crate) fn new(
+        ledger: Arc<dyn Ledger>,
+        log: Arc<dyn NemesisLog>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self {
+            ledger,
+            log,
+            clock,
+            order: Arc::default(),
+            problems: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn run_ns(&self) -> u64 {
+        self.clock.run_ns()
+    }
+
+    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
+        Arc::clone(&self.clock)
+    }
+
+    /// Returns once the line is on disk. The write completes even if the future is dropped.
+    pub(crate) async fn write(&self, head: &Head, step: Step) -> io::Result<()> {
+        let event = event(head, &step);
+        let (ledger, clock, order) = (
+            Arc::clone(&self.ledger),
+            Arc::clone(&self.clock),
+            Arc::clone(&self.order),
+        );
+        let fault = head.id;
+        let append = move || {
+            let _order = order.lock().unwrap_or_else(PoisonError::into_inner);
+            ledger.append(&LedgerLine {
+                fault,
+                time_ns: clock.run_ns(),
+                wall_ns: clock.wall_ns(),
+                step,
+            })
+        };
+        let written = match tokio::task::spawn_blocking(append).await {
+            Ok(written) => written,
+            Err(error) => Err(io::Error::other(error)),
+        };
+        if let Some(event) = event {
+            self.log.record(event);
+        }
+        written
+    }
+
+    /// Like `write`, where what was begun must be finished even if the ledger fails.
+    pub(crate) async fn note(&self, head: &Head, step: Step) {
+        if let Err(error) = self.write(head, step).await {
+            tracing::error!(fault = head.id, %error, "the ledger cannot be written");
+            self.problem(format!(
+                "the ledger cannot be written (fault {}): {error}",
+                head.id
+            ));
+        }
+    }
+
+    pub(crate) fn problem(&self, text: String) {
+        self.problems
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(text);
+    }
+
+    pub(crate) fn take_problems(&self) -> Vec<String> {
+        std::mem::take(&mut *self.problems.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// The history's view of a step. An intent is not in it: nothing has happened yet.
+fn event(head: &Head, step: &Step) -> Option<NemesisEvent> {
+    let (word, error) = match step {
+        Step::Intend(_) => return None,
+        Step::Triggered(_) => ("triggered", None),
+        Step::Asked => ("asked", None),
+        Step::Observed { .. } => ("observed", None),
+        Step::NotObserved { reason } => ("not-observed", Some(reason)),
+        Step::HealAsked => ("heal-asked", None),
+        Step::Healed { .. } => ("healed", None),
+        Step::HealFailed { reason, .. } => ("heal-failed", Some(reason)),
+        Step::SelfHealed { .. } => ("self-healed", None),
+    };
+    Some(NemesisEvent {
+        event_type: EventType::Info,
+        f: head.kind.to_string(),
+        value: json!({"fault": head.id, "step": word, "label": head.label, "nodes": head.nodes}),
+        error: error.map(|reason| OpError {
+            kind: word.to_owned(),
+            message: reason.clone(),
+        }),
+    })
+}

@@ -1,0 +1,109 @@
+//! The nodes of a run, and the state that overlapping faults share on them: what one fault heals,
+//! another may still hold. Nothing here knows a particular fault.
+
+pub mod action;
+pub mod guard;
+pub mod journal;
+pub mod network;
+pub mod nft;
+pub mod node;
+pub mod process;
+pub mod reach;
+pub mod rejoin;
+pub mod report;
+pub mod signal;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use harness_lab::{Node, capability::Capabilities};
+use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use self::{
+    action::Members, guard::Guards, network::Network, process::Processes, reach::Connections,
+};
+
+pub(crate) struct Cluster {
+    pub nodes: Vec<Node>,
+    pub can: Capabilities,
+    /// As measured before the load.
+    pub connections: Arc<Connections>,
+    pub network: Arc<Network>,
+    pub processes: Arc<Processes>,
+    pub guards: Arc<Guards>,
+    /// One for each node; locked while a script injects or heals there.
+    pub conditions: Vec<Mutex<Conditions>>,
+    /// One for each node; locked for writing while a fault boots it.
+    boots: Vec<RwLock<()>>,
+}
+
+/// The scripted faults in force on one node, by their numbers.
+#[derive(Default)]
+pub(crate) struct Conditions {
+    /// The owner of each exclusive part of the node.
+    pub owners: BTreeMap<&'static str, u32>,
+    /// Faults begun here, with how often the node had been wiped then.
+    pub begun: BTreeMap<u32, u64>,
+    /// Those of them that killed the process and hold it down.
+    pub down: BTreeSet<u32>,
+}
+
+/// Keeps faults from booting some nodes until it is dropped.
+pub(crate) type NoBoot<'a> = Vec<RwLockReadGuard<'a, ()>>;
+
+impl Cluster {
+    pub fn new(
+        nodes: Vec<Node>,
+        can: Capabilities,
+        members: Option<Arc<dyn Members>>,
+        connections: Connections,
+        guards: Arc<Guards>,
+    ) -> Self {
+        let connections = Arc::new(connections);
+        Self {
+            network: Network::new(nodes.clone(), Arc::clone(&connections)),
+            processes: Processes::new(nodes.clone(), can.clone(), members),
+            conditions: nodes.iter().map(|_| Mutex::default()).collect(),
+            boots: nodes.iter().map(|_| RwLock::default()).collect(),
+            nodes,
+            can,
+            connections,
+            guards,
+        }
+    }
+
+    pub fn name(&self, at: usize) -> &str {
+        self.nodes[at].name.as_str()
+    }
+
+    pub fn index_of(&self, name: &str) -> Option<usize> {
+        node::index_of(&self.nodes, name)
+    }
+
+    /// Refuses every injection from now on.
+    pub fn close(&self) {
+        self.network.close();
+        self.processes.close();
+    }
+
+    /// Waits until no fault is booting these nodes.
+    pub async fn defer_boots(&self, nodes: &[usize]) -> NoBoot<'_> {
+        let mut locks = Vec::new();
+        // In ascending order, here and in `begin_boot`, so that they cannot deadlock.
+        for at in BTreeSet::from_iter(nodes) {
+            locks.push(self.boots[*at].read().await);
+        }
+        locks
+    }
+
+    /// Marks these nodes as booting until the result is dropped.
+    pub async fn begin_boot(&self, nodes: &[usize]) -> Vec<RwLockWriteGuard<'_, ()>> {
+        let mut locks = Vec::new();
+        for at in BTreeSet::from_iter(nodes) {
+            locks.push(self.boots[*at].write().await);
+        }
+        locks
+    }
+}

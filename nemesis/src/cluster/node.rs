@@ -1,0 +1,142 @@
+//! Running commands and jobs on nodes that may hang.
+//!
+//! A job that misses its deadline is not aborted. A command on its way to a node cannot be recalled,
+//! so the job keeps the node's lock until the command has ended, and a later heal queues behind it.
+//! Every job ends by itself, because transports and capabilities have timeouts.
+
+use harness_core::fault::Heal;
+use harness_lab::{
+    Exec, Node, Output, TransportError,
+    marker::{MARKER, read},
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::report::{Trouble, Undone};
+use crate::error::{PREPARE_LIMIT, PrepareError};
+
+/// How much of what a failed command wrote is kept, in characters.
+const DETAIL_CHARS: usize = 300;
+/// Why nothing is injected any more.
+pub(crate) const CLOSED: &str = "the final heal has begun";
+
+pub(crate) fn index_of(nodes: &[Node], name: &str) -> Option<usize> {
+    nodes.iter().position(|node| node.name.as_str() == name)
+}
+
+/// Runs them all; the answers in the order of the jobs, none for a job that had not ended by the deadline.
+pub(crate) async fn each<K, T, F>(
+    jobs: impl IntoIterator<Item = (K, F)>,
+    deadline: Instant,
+) -> Vec<(K, Option<T>)>
+where
+    F: Future<Output = T> + Send + 'static,
+    T: Send + 'static,
+{
+    let started: Vec<_> = jobs
+        .into_iter()
+        .map(|(key, job)| (key, tokio::spawn(job)))
+        .collect();
+    let mut answers = Vec::with_capacity(started.len());
+    for (key, handle) in started {
+        // A job that panicked has not answered either.
+        let answer = timeout_at(deadline, handle).await.ok().and_then(Result::ok);
+        answers.push((key, answer));
+    }
+    answers
+}
+
+/// Checks all nodes concurrently before the run, and returns the first refusal.
+pub(crate) async fn check_each<F>(
+    nodes: &[Node],
+    check: impl Fn(Node) -> F,
+) -> Result<(), PrepareError>
+where
+    F: Future<Output = Result<(), PrepareError>> + Send + 'static,
+{
+    let jobs: Vec<_> = nodes
+        .iter()
+        .map(|node| (node.name.to_string(), check(node.clone())))
+        .collect();
+    for (node, answer) in each(jobs, Instant::now() + PREPARE_LIMIT).await {
+        answer.ok_or(PrepareError::Silent { node })??;
+    }
+    Ok(())
+}
+
+/// Heals the selected nodes concurrently. Each job returns lines of evidence.
+pub(crate) async fn heal_each<F>(
+    nodes: &[Node],
+    selected: &[usize],
+    deadline: Instant,
+    heal: impl Fn(usize) -> F,
+) -> Undone
+where
+    F: Future<Output = Result<Vec<String>, Trouble>> + Send + 'static,
+{
+    let jobs: Vec<_> = selected.iter().map(|at| (*at, heal(*at))).collect();
+    let mut undone = Undone::default();
+    for (at, answer) in each(jobs, deadline).await {
+        let name = nodes[at].name.as_str();
+        match answer.unwrap_or_else(|| Err(Trouble::lab(name, "no answer in time"))) {
+            Ok(texts) => texts.into_iter().for_each(|text| undone.saw(name, text)),
+            Err(trouble) => undone.troubles.push(trouble),
+        }
+    }
+    undone
+}
+
+/// The heal scripts of the selected nodes, as the ledger stores them.
+pub(crate) fn heals<S>(
+    nodes: &[Node],
+    selected: &[usize],
+    scripts: impl Fn(&Node) -> S,
+) -> Vec<Heal>
+where
+    S: IntoIterator<Item = String>,
+{
+    let mut heals = Vec::new();
+    for node in selected.iter().map(|at| &nodes[*at]) {
+        heals.extend(scripts(node).into_iter().map(|script| Heal {
+            node: node.name.to_string(),
+            script,
+        }));
+    }
+    heals
+}
+
+/// Runs a command that must succeed.
+pub(crate) async fn run(node: &Node, exec: Exec) -> Result<Output, Trouble> {
+    let name = node.name.as_str();
+    let output = match node.transport.exec(exec).await {
+        Ok(output) => output,
+        Err(error) => return Err(Trouble::transport(name, &error)),
+    };
+    match output.status.success() {
+        true => Ok(output),
+        false => Err(failed(name, &output)),
+    }
+}
+
+pub(crate) fn failed(name: &str, output: &Output) -> Trouble {
+    let wrote = output.stderr_text();
+    let detail: String = wrote.trim().chars().take(DETAIL_CHARS).collect();
+    let detail = detail.replace('\n', " ");
+    Trouble::lab(
+        name,
+        format!("command ended with {:?}: {detail}", output.status),
+    )
+}
+
+/// Fails unless the node carries a marker with its own name. The lab has checked that the marker is
+/// its own; this keeps a wrong address in an inventory from leading to another machine.
+pub(crate) async fn assert_ours(node: &Node) -> Result<(), TransportError> {
+    let marker = match read(node.transport.as_ref()).await? {
+        Some(marker) if marker.node == node.name.as_str() => return Ok(()),
+        Some(marker) => format!("{MARKER} of its own (its marker names {})", marker.node),
+        None => MARKER.to_owned(),
+    };
+    Err(TransportError::NotOurs {
+        node: node.name.to_string(),
+        marker,
+    })
+}

@@ -1,0 +1,388 @@
+//! The system's process on each node, and the faults that hold it down or frozen.
+//!
+//! Several faults can hold the same process; it comes back when the last of them is healed. Nothing
+//! is started on a node that is no member and ran nothing, nor on one that the workload wiped since.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use harness_core::fault::{Evidence, Heal};
+use harness_lab::{
+    Node,
+    capability::{Capabilities, Program},
+    probe::ProbeSignal,
+};
+use tokio::{
+    sync::Mutex,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    action::{ACTION_LIMIT, Action, Applied, Holds, Locked, Members, Simultaneity, State, limited},
+    node::{CLOSED, each, heal_each, heals, index_of},
+    report::{Cause, Trouble, Undone},
+    signal,
+};
+use crate::instant::NodeInstant;
+
+/// How long to wait before trying again to bring a process back on a node that did not answer.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Evidence for a node that is not started again.
+const WIPED: &str = "was wiped since, and is left as it is";
+/// How long after an unanswered SIGTERM to look again whether the process is still there.
+const LATE_STOP_PAUSE: Duration = Duration::from_secs(2);
+
+/// The result on each node; `None` if it did not answer in time.
+type Answers = Vec<(usize, Option<Applied>)>;
+
+pub(crate) struct Processes {
+    pub nodes: Vec<Node>,
+    pub can: Capabilities,
+    /// `None` if all nodes are members throughout.
+    pub members: Option<Arc<dyn Members>>,
+    /// One for each node; locked while its process is acted on.
+    pub holds: Vec<Mutex<Holds>>,
+    /// Set when the final heal begins, before it takes the locks: a later injection sees it, and an
+    /// earlier one is healed.
+    closed: AtomicBool,
+}
+
+impl Processes {
+    pub fn new(
+        nodes: Vec<Node>,
+        can: Capabilities,
+        members: Option<Arc<dyn Members>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            holds: nodes.iter().map(|_| Mutex::default()).collect(),
+            nodes,
+            can,
+            members,
+            closed: AtomicBool::new(false),
+        })
+    }
+
+    pub fn close(&self) {
+        self.closed.store(true, Ordering::SeqCst);
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::SeqCst)
+    }
+
+    /// The nodes that are or may be members; `None` if all are.
+    pub fn members(&self) -> Option<Vec<usize>> {
+        let names = self.members.as_ref()?.members();
+        Some(
+            names
+                .iter()
+                .filter_map(|name| index_of(&self.nodes, name))
+                .collect(),
+        )
+    }
+
+    /// How often the workload has wiped a node so far.
+    pub fn wipings(&self, at: usize) -> u64 {
+        let members = self.members.as_ref();
+        members.map_or(0, |members| members.wipings(self.nodes[at].name.as_str()))
+    }
+
+    pub fn heal_scripts(&self, state: State, nodes: &[usize]) -> Vec<Heal> {
+        heals(&self.nodes, nodes, |node| match state {
+            State::Down => self.can.start.as_ref().map(|can| can.start_script(node)),
+            State::Frozen => self.can.pause.as_ref().map(|can| can.resume_script(node)),
+        })
+    }
+
+    /// Enters a fault whose probe has signalled the process already. Idempotent.
+    pub async fn hold(&self, at: usize, state: State, fault: u32) {
+        let mut holds = self.holds[at].lock().await;
+        if holds.in_state(state).insert(fault) && state == State::Down {
+            holds.wipings = self.wipings(at);
+        }
+    }
+
+    /// Applies an action to these nodes concurrently. It counts if it took effect on one and failed on none.
+    pub async fn inject(
+        self: &Arc<Self>,
+        fault: u32,
+        action: &'static dyn Action,
+        nodes: &[usize],
+    ) -> Result<Vec<Evidence>, String> {
+        let several = nodes.len() > 1;
+        let agents = nodes
+            .iter()
+            .all(|at| self.nodes[*at].transport.agent().is_some());
+        let answers = match (action.simultaneity(), self.can.program.clone()) {
+            (Simultaneity::BySignal(signal), Some(program)) if several && agents => {
+                let sorted = nodes.iter().copied().collect();
+                // As a task, it keeps the locks until it ends even if we stop waiting.
+                let task = tokio::spawn(
+                    Arc::clone(self).signal_together(fault, action, signal, program, sorted),
+                );
+                match timeout(ACTION_LIMIT, task).await {
+                    Ok(Ok(answers)) => answers,
+                    _ => nodes.iter().map(|at| (*at, None)).collect(),
+                }
+            }
+            (Simultaneity::ByCommand, _) if several => {
+                let instants = signal::common_instant(&self.nodes, nodes).await;
+                self.apply_each(fault, action, nodes, instants).await
+            }
+            _ => self.apply_each(fault, action, nodes, BTreeMap::new()).await,
+        };
+        self.summarize(answers)
+    }
+
+    fn summarize(&self, answers: Answers) -> Result<Vec<Evidence>, String> {
+        let (mut evidence, mut failures, mut seen) = (Vec::new(), Vec::new(), 0);
+        for (node, answer) in answers {
+            let name = self.nodes[node].name.to_string();
+            match answer {
+                Some(Applied::Seen(text)) => {
+                    seen += 1;
+                    evidence.push(Evidence { node: name, text });
+                }
+                Some(Applied::Already(text)) => evidence.push(Evidence { node: name, text }),
+                Some(Applied::Failed(text)) => failures.push(format!("{name}: {text}")),
+                None => failures.push(format!(
+                    "{name}: no answer within {} s",
+                    ACTION_LIMIT.as_secs()
+                )),
+            }
+        }
+        if failures.is_empty() && seen > 0 {
+            return Ok(evidence);
+        }
+        failures.extend(evidence.iter().map(|e| format!("{}: {}", e.node, e.text)));
+        Err(failures.join("; "))
+    }
+
+    async fn apply_each(
+        self: &Arc<Self>,
+        fault: u32,
+        action: &'static dyn Action,
+        nodes: &[usize],
+        instants: BTreeMap<usize, NodeInstant>,
+    ) -> Answers {
+        let mut jobs = Vec::new();
+        for at in nodes.iter().copied() {
+            let (this, when) = (Arc::clone(self), instants.get(&at).copied());
+            jobs.push((at, async move {
+                let mut holds = this.holds[at].lock().await;
+                match this.claim(action, &mut holds, fault) {
+                    Some(settled) => settled,
+                    None => {
+                        action
+                            .apply(&mut this.locked(at, fault, &mut holds, when))
+                            .await
+                    }
+                }
+            }));
+        }
+        each(jobs, Instant::now() + ACTION_LIMIT).await
+    }
+
+    async fn signal_together(
+        self: Arc<Self>,
+        fault: u32,
+        action: &'static dyn Action,
+        signal: ProbeSignal,
+        program: Arc<dyn Program>,
+        nodes: BTreeSet<usize>,
+    ) -> Answers {
+        // In ascending order, so that two faults cannot deadlock.
+        let mut held = Vec::new();
+        for at in nodes {
+            held.push((at, self.holds[at].lock().await));
+        }
+        let mut answers = Vec::new();
+        let mut lookups = JoinSet::new();
+        for (at, holds) in &mut held {
+            match self.claim(action, holds, fault) {
+                Some(settled) => answers.push((*at, Some(settled))),
+                None => {
+                    let (at, node, program) = (*at, self.nodes[*at].clone(), Arc::clone(&program));
+                    lookups
+                        .spawn(async move { (at, signal::find_process(&node, &*program).await) });
+                }
+            }
+        }
+        let (mut running, mut absent) = (Vec::new(), Vec::new());
+        for (at, found) in lookups.join_all().await {
+            match found {
+                Ok(Some(process)) => running.push((at, process)),
+                Ok(None) => absent.push(at),
+                Err(why) => answers.push((at, Some(Applied::Failed(why)))),
+            }
+        }
+        for (at, sent) in signal::send_together(&self.nodes, running, signal).await {
+            answers.push((at, Some(sent.map_or_else(Applied::Failed, Applied::Seen))));
+        }
+        for (at, holds) in &mut held {
+            holds.wipings = self.wipings(*at);
+            if absent.contains(at) {
+                // The capability reports why there is no process.
+                let applied = action
+                    .apply(&mut self.locked(*at, fault, holds, None))
+                    .await;
+                answers.push((*at, Some(applied)));
+            }
+        }
+        answers
+    }
+
+    fn claim(&self, action: &dyn Action, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        if self.is_closed() {
+            return Some(Applied::Failed(CLOSED.to_owned()));
+        }
+        holds
+            .already_wiped()
+            .map(Applied::Failed)
+            .or_else(|| action.claim(holds, fault))
+    }
+
+    fn locked<'a>(
+        &'a self,
+        at: usize,
+        fault: u32,
+        holds: &'a mut Holds,
+        when: Option<NodeInstant>,
+    ) -> Locked<'a> {
+        Locked {
+            node: &self.nodes[at],
+            can: &self.can,
+            fault,
+            holds,
+            wipings: self.wipings(at),
+            members: self.members.as_deref(),
+            when,
+        }
+    }
+
+    /// Releases these nodes, and brings back each process that no other fault holds.
+    pub async fn heal(
+        self: &Arc<Self>,
+        fault: u32,
+        state: State,
+        nodes: &[usize],
+        deadline: Instant,
+    ) -> Undone {
+        heal_each(&self.nodes, nodes, deadline, |at| {
+            let this = Arc::clone(self);
+            async move { Ok(vec![this.release(at, state, fault, deadline).await?]) }
+        })
+        .await
+    }
+
+    async fn release(
+        &self,
+        at: usize,
+        state: State,
+        fault: u32,
+        deadline: Instant,
+    ) -> Result<String, Trouble> {
+        let mut holds = self.holds[at].lock().await;
+        holds.in_state(state).remove(&fault);
+        if let Some(text) = holds.already_wiped() {
+            return Ok(text);
+        }
+        if let Some(other) = holds.in_state(state).first() {
+            return Ok(match state {
+                State::Down => format!("is left down, by fault {other}"),
+                State::Frozen => format!("is left paused, by fault {other}"),
+            });
+        }
+        if holds.found_nothing.remove(&fault) {
+            return Ok("nothing ran here, and nothing is started".to_owned());
+        }
+        if state == State::Down && self.wipings(at) > holds.wipings {
+            return Ok(WIPED.to_owned());
+        }
+        loop {
+            match self.bring_back(at, state).await {
+                Err(trouble)
+                    if trouble.cause == Cause::Lab && Instant::now() + RETRY_PAUSE < deadline =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Kills the process for a heal that needs it gone, and holds it down until [`Self::heal`]. Works during the final heal too.
+    pub async fn kill_to_heal(&self, at: usize, fault: u32) -> Result<String, String> {
+        let mut holds = self.holds[at].lock().await;
+        let already = holds.already_down();
+        holds.down.insert(fault);
+        holds.wipings = self.wipings(at);
+        if let Some(text) = already {
+            return Ok(text);
+        }
+        let kill = self.can.kill.as_ref().map(|can| can.kill(&self.nodes[at]));
+        Ok(limited("kill", kill).await?.detail)
+    }
+
+    /// Starts it after a fault that may have ended it, if it is to run: unless a fault holds it down, or it was wiped since.
+    pub(crate) async fn ensure_running(&self, at: usize, wipings: u64) -> Result<String, Trouble> {
+        let holds = self.holds[at].lock().await;
+        if let Some(other) = holds.down.first() {
+            return Ok(format!("is left down, by fault {other}"));
+        }
+        if self.wipings(at) > wipings {
+            return Ok(WIPED.to_owned());
+        }
+        self.bring_back(at, State::Down).await
+    }
+
+    async fn bring_back(&self, at: usize, state: State) -> Result<String, Trouble> {
+        let node = &self.nodes[at];
+        let name = node.name.as_str();
+        let action = async {
+            match state {
+                State::Frozen => Some(self.can.pause.as_ref()?.resume(node).await),
+                State::Down => Some(self.can.start.as_ref()?.start(node).await),
+            }
+        };
+        match timeout(ACTION_LIMIT, action).await {
+            Ok(Some(Ok(seen))) => Ok(seen.detail),
+            Ok(Some(Err(error))) => Err(Trouble::capability(name, &error)),
+            Ok(None) => Err(Trouble::lab(name, "the system offers no way back")),
+            Err(_) => Err(Trouble::lab(
+                name,
+                format!("no way back within {} s", ACTION_LIMIT.as_secs()),
+            )),
+        }
+    }
+
+    /// Starts processes that stopped only after their stop had timed out. Call it when nothing is held any more.
+    pub async fn restart_late_stops(self: &Arc<Self>, deadline: Instant) -> Undone {
+        // A lock that is still taken belongs to an action that hangs, which is reported already.
+        let is_late = |at: &usize| {
+            self.holds[*at]
+                .try_lock()
+                .is_ok_and(|mut holds| std::mem::take(&mut holds.late_stop))
+        };
+        let late: Vec<usize> = (0..self.nodes.len()).filter(is_late).collect();
+        heal_each(&self.nodes, &late, deadline, |at| {
+            let this = Arc::clone(self);
+            async move {
+                sleep(LATE_STOP_PAUSE).await;
+                let holds = this.holds[at].lock().await;
+                if this.wipings(at) > holds.wipings {
+                    return Ok(vec![WIPED.to_owned()]);
+                }
+                Ok(vec![this.bring_back(at, State::Down).await?])
+            }
+        })
+        .await
+    }
+}

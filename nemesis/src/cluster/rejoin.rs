@@ -1,0 +1,255 @@
+//! Bringing back a node that lost its data: a live member removes it by force, and it joins again.
+//!
+//! Until then no other fault may touch or start it. Damaged data are healed the same way where
+//! possible, because an older copy lacks what the node has acknowledged since.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use harness_lab::{
+    Node,
+    capability::{Capabilities, ChangeError, Membership},
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    action::{ACTION_LIMIT, Applied, Holds, limited},
+    process::Processes,
+    report::{Cause, Trouble, Undone, with_sources},
+};
+use crate::target::resolve::minority;
+
+/// How long a member may take to list the others.
+const LIST_LIMIT: Duration = Duration::from_secs(5);
+/// How long one removal, invitation or join may take.
+const CHANGE_LIMIT: Duration = Duration::from_secs(45);
+/// How much longer such a call may take to end by itself.
+const CHANGE_MARGIN: Duration = Duration::from_secs(10);
+/// Pause before another try.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How long the system may take to list its voters.
+const VOTERS_LIMIT: Duration = Duration::from_secs(5);
+
+/// How a refusal to wipe so many nodes ends.
+pub(crate) const TOO_MANY: &str = "and the others could not let them in again";
+/// How long nodes may take to be let in again without the run.
+const JOIN_LIMIT: Duration = Duration::from_secs(60);
+
+/// Lets nodes in again whose data are gone or damaged, one after the other, where it is known what the system can do. What they come
+/// to replaces the troubles about their data.
+pub(crate) async fn let_in_again(
+    nodes: &[Node],
+    can: Option<&Capabilities>,
+    undone: &mut BTreeMap<u32, Undone>,
+) {
+    let damaged = |at: &usize| {
+        let name = nodes[*at].name.as_str();
+        let mut troubles = undone.values().flat_map(|undone| &undone.troubles);
+        troubles.any(|trouble| trouble.cause == Cause::Data && trouble.node == name)
+    };
+    let damaged: Vec<usize> = (0..nodes.len()).filter(damaged).collect();
+    let Some(can) = can.filter(|can| can.wipe.is_some() && can.membership.is_some()) else {
+        return;
+    };
+    if damaged.is_empty() {
+        return;
+    }
+    let processes = Processes::new(nodes.to_vec(), can.clone(), None);
+    let deadline = Instant::now() + JOIN_LIMIT;
+    let allowed = processes.may_wipe(&damaged).await;
+    for at in damaged {
+        let renewed = match &allowed {
+            Ok(()) => {
+                let renewed = processes.renew(at, 0, deadline).await;
+                renewed.unwrap_or_else(|trouble| Err(trouble.text))
+            }
+            Err(why) => Err(why.clone()),
+        };
+        let name = nodes[at].name.as_str();
+        for undone in undone.values_mut() {
+            let of_data = |t: &Trouble| t.cause == Cause::Data && t.node == name;
+            if !undone.troubles.iter().any(of_data) {
+                continue;
+            }
+            match &renewed {
+                Ok(text) => {
+                    undone.troubles.retain(|trouble| !of_data(trouble));
+                    undone.saw(name, text);
+                }
+                Err(why) => {
+                    for trouble in undone.troubles.iter_mut().filter(|t| of_data(t)) {
+                        trouble.text = format!("{}; {why}", trouble.text);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Kills the system and removes its data.
+pub(crate) async fn wipe(can: &Capabilities, node: &Node) -> Applied {
+    match limited("wipe", can.wipe.as_ref().map(|can| can.wipe(node))).await {
+        Ok(seen) if seen.pid.is_some() => {
+            Applied::Seen(format!("{}, and its data are removed", seen.detail))
+        }
+        Ok(seen) => Applied::Already(format!(
+            "no process to strike ({}), and its data are removed",
+            seen.detail
+        )),
+        Err(why) => Applied::Failed(why),
+    }
+}
+
+impl Processes {
+    /// Refuses to wipe more voters than a quorum can spare: the rest could not let them join again.
+    pub(crate) async fn may_wipe(&self, nodes: &[usize]) -> Result<(), String> {
+        let known = match &self.can.leader {
+            Some(knows) => timeout(VOTERS_LIMIT, knows.voters(&self.nodes)).await.ok(),
+            None => None,
+        };
+        let voters: BTreeSet<usize> = match known.flatten() {
+            Some(voters) => voters.iter().map(|voter| voter.ordinal).collect(),
+            None => (0..self.nodes.len()).collect(),
+        };
+        let mut gone: BTreeSet<usize> = nodes.iter().copied().collect();
+        for (at, holds) in self.holds.iter().enumerate() {
+            // One that is locked is being acted on: counted as if it were down.
+            if holds.try_lock().map_or(true, |holds| holds.wiped.is_some()) {
+                gone.insert(at);
+            }
+        }
+        let lost = gone.intersection(&voters).count();
+        if lost <= minority(voters.len()) {
+            return Ok(());
+        }
+        Err(format!(
+            "{lost} of {} voters would be without their data, {TOO_MANY}",
+            voters.len()
+        ))
+    }
+
+    /// Empties a node whose data were damaged, and lets it in again. What came of it, or why it was left as it is.
+    pub(crate) async fn renew(
+        &self,
+        at: usize,
+        fault: u32,
+        deadline: Instant,
+    ) -> Result<Result<String, String>, Trouble> {
+        let mut holds = self.holds[at].lock().await;
+        match holds.wiped {
+            Some(other) if other != fault => {
+                let text = format!("was wiped by fault {other}, which brings it back");
+                return Ok(Ok(text));
+            }
+            _ => {}
+        }
+        if let Some(other) = holds.down.first().or(holds.frozen.first()) {
+            return Ok(Err(format!("fault {other} holds it")));
+        }
+        holds.wiped = Some(fault);
+        let emptied = match wipe(&self.can, &self.nodes[at]).await {
+            Applied::Seen(text) | Applied::Already(text) => text,
+            Applied::Failed(why) => return Err(Trouble::lab(self.nodes[at].name.as_str(), why)),
+        };
+        let joined = self.rejoin(at, fault, &mut holds, deadline).await?;
+        Ok(Ok(format!("{emptied}; {joined}")))
+    }
+
+    /// Lets a node that this fault wiped join again, retrying until the deadline.
+    pub(crate) async fn rejoin(
+        &self,
+        at: usize,
+        fault: u32,
+        holds: &mut Holds,
+        deadline: Instant,
+    ) -> Result<String, Trouble> {
+        if holds.wiped != Some(fault) {
+            return Ok("was not wiped".to_owned());
+        }
+        let node = &self.nodes[at];
+        let name = node.name.as_str();
+        let Some(membership) = &self.can.membership else {
+            return Err(Trouble::lab(name, "the system offers no way back"));
+        };
+        loop {
+            match self.remove_and_join(node, membership, deadline).await {
+                Ok(text) => {
+                    holds.wiped = None;
+                    return Ok(text);
+                }
+                Err(why) if Instant::now() + RETRY_PAUSE >= deadline => {
+                    return Err(Trouble {
+                        node: name.to_owned(),
+                        cause: Cause::System,
+                        text: format!("was wiped, and was not let in again: {why}"),
+                    });
+                }
+                Err(_) => sleep(RETRY_PAUSE).await,
+            }
+        }
+    }
+
+    async fn remove_and_join(
+        &self,
+        node: &Node,
+        membership: &Arc<dyn Membership>,
+        deadline: Instant,
+    ) -> Result<String, String> {
+        let left = || CHANGE_LIMIT.min(deadline.saturating_duration_since(Instant::now()));
+        let (via, listed) = self.member_that_answers(node, membership).await?;
+        let name = node.name.as_str();
+        let mut removed = "was listed no more";
+        if listed.iter().any(|member| member == name) {
+            ended(left(), membership.remove(via, node, true, left())).await?;
+            removed = "removed by force";
+        }
+        timeout(ACTION_LIMIT, membership.stand_by(node))
+            .await
+            .map_err(|_| "it was not made ready in time".to_owned())?
+            .map_err(|error| with_sources(&error))?;
+        let invitation = ended(left(), membership.invite(via, node, left())).await?;
+        let began = Instant::now();
+        ended(left(), membership.join(via, node, &invitation, left())).await?;
+        Ok(format!(
+            "{removed} and joined anew through {} in {:.1} s",
+            via.name,
+            began.elapsed().as_secs_f64()
+        ))
+    }
+
+    /// Another member that answers, and its list of members.
+    async fn member_that_answers(
+        &self,
+        but: &Node,
+        membership: &Arc<dyn Membership>,
+    ) -> Result<(&Node, Vec<String>), String> {
+        let mut last = "there is no other node".to_owned();
+        for via in self.nodes.iter().filter(|via| via.name != but.name) {
+            match ended(LIST_LIMIT, membership.list(via, LIST_LIMIT)).await {
+                Ok(listed) if listed.iter().any(|member| member == via.name.as_str()) => {
+                    return Ok((via, listed));
+                }
+                Ok(_) => last = format!("{} is no member itself", via.name),
+                Err(why) => last = format!("{}: {why}", via.name),
+            }
+        }
+        Err(format!("no member answers ({last})"))
+    }
+}
+
+/// A call that ends by itself, and is given up if it does not.
+async fn ended<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, ChangeError>>,
+) -> Result<T, String> {
+    match timeout(limit + CHANGE_MARGIN, call).await {
+        Ok(done) => done.map_err(|error| error.to_string()),
+        Err(_) => Err(format!(
+            "no answer within {} s",
+            (limit + CHANGE_MARGIN).as_secs()
+        )),
+    }
+}

@@ -1,0 +1,415 @@
+//! What the lanes of a run share, and the steps that resolve and record a fault.
+//!
+//! A fault is listed as open from before its intent is written until it is seen healed, so the final
+//! heal finds it wherever its lane was interrupted.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use harness_core::{
+    fault::{Heal, Intent, Step, Triggered},
+    trigger::FaultMoment,
+};
+use harness_lab::{Node, capability::Capabilities};
+use tokio::{
+    sync::broadcast,
+    time::{Instant, sleep, timeout_at},
+};
+
+use super::{
+    live::{InForce, Live, Stage},
+    wait::{Listening, Phases, StepEvent},
+};
+use crate::{
+    cluster::{
+        Cluster,
+        action::{Members, State},
+        guard::{GuardSetting, Guards},
+        journal::{Clock, Head, Journal, Ledger, NemesisLog},
+        reach::Connections,
+        report::{Undone, reason},
+    },
+    fault::{AtFunction, Injection, Observation},
+    plan::Planned,
+    points::{Functions, Point},
+    target::{
+        Selector, Targets,
+        resolve::{Facts, Resolved},
+    },
+};
+
+/// How long to wait for the leader or the voters to be known before falling back.
+const LEADER_LIMIT: Duration = Duration::from_secs(3);
+const LEADER_PAUSE: Duration = Duration::from_millis(250);
+/// How many steps of other faults a lane may lag behind.
+const STEPS_KEPT: usize = 1024;
+
+/// What an executor works with.
+pub struct Setup {
+    /// In the order that the schedule was drawn for.
+    pub nodes: Vec<Node>,
+    pub can: Capabilities,
+    /// Given if the workload changes the membership.
+    pub members: Option<Arc<dyn Members>>,
+    pub ledger: Arc<dyn Ledger>,
+    pub log: Arc<dyn NemesisLog>,
+    pub clock: Arc<dyn Clock>,
+    /// Needed by faults that wait for an operation.
+    pub phases: Option<Arc<dyn Phases>>,
+    /// Arms probes, for faults at crash points.
+    pub functions: Arc<dyn Functions>,
+    /// How nodes heal themselves if the controller dies; `None` if they do not.
+    pub guard: Option<GuardSetting>,
+}
+
+/// A fault whose intent is in the ledger.
+pub(super) struct OpenFault {
+    pub head: Head,
+    pub injection: Injection,
+    lane: u32,
+    /// For a fault at a crash point: the node with the probe.
+    pub probed: Option<usize>,
+    /// The probe, once armed; replaced if its agent is lost.
+    point: Mutex<Option<Arc<Point>>>,
+    observed: AtomicBool,
+    healing: AtomicBool,
+}
+
+impl OpenFault {
+    /// Whether it was observed, and not found to have lapsed.
+    pub fn is_observed(&self) -> bool {
+        self.observed.load(Ordering::Relaxed)
+    }
+
+    /// Returns true for the first attempt to heal it.
+    pub fn begin_heal(&self) -> bool {
+        !self.healing.swap(true, Ordering::Relaxed)
+    }
+
+    pub fn point(&self) -> Option<Arc<Point>> {
+        lock(&self.point).clone()
+    }
+
+    pub fn set_point(&self, point: Point) -> Arc<Point> {
+        Arc::clone(lock(&self.point).insert(Arc::new(point)))
+    }
+
+    /// The node whose process the probe freezes only for the injection. A heal resumes it too.
+    pub fn frozen(&self) -> &[usize] {
+        match self.injection.kind.at_function {
+            AtFunction::WhileFrozen => self.probed.as_slice(),
+            _ => &[],
+        }
+    }
+
+    fn heal_scripts(&self) -> Vec<Heal> {
+        let Injection { kind, cluster, .. } = &self.injection;
+        let mut heals = kind.method.heal_scripts(&self.injection);
+        heals.extend(cluster.processes.heal_scripts(State::Frozen, self.frozen()));
+        heals
+    }
+}
+
+pub(super) struct Context {
+    pub cluster: Arc<Cluster>,
+    pub functions: Arc<dyn Functions>,
+    pub journal: Arc<Journal>,
+    pub live: Arc<Live>,
+    /// The progress of every fault, for lanes that begin or end with another.
+    pub steps: broadcast::Sender<StepEvent>,
+    phases: Option<Arc<dyn Phases>>,
+    /// Subscriptions made before the load, by number in the plan.
+    early: Mutex<BTreeMap<u32, Listening>>,
+    open: Mutex<BTreeMap<u32, Arc<OpenFault>>>,
+    last_id: AtomicU32,
+}
+
+impl Context {
+    pub fn new(setup: Setup, connections: Connections) -> Self {
+        let journal = Arc::new(Journal::new(setup.ledger, setup.log, setup.clock));
+        let guards = Guards::new(setup.guard, setup.nodes.clone(), Arc::clone(&journal));
+        let cluster = Cluster::new(setup.nodes, setup.can, setup.members, connections, guards);
+        Self {
+            cluster: Arc::new(cluster),
+            functions: setup.functions,
+            journal,
+            live: Arc::default(),
+            steps: broadcast::Sender::new(STEPS_KEPT),
+            phases: setup.phases,
+            early: Mutex::default(),
+            open: Mutex::default(),
+            last_id: AtomicU32::new(0),
+        }
+    }
+
+    /// Subscribes to operations before the load, whose first ones the lane would otherwise miss.
+    pub fn listen_early(&self, planned: &Planned) {
+        if let Some(listening) = self.listen(planned) {
+            lock(&self.early).insert(planned.id, listening);
+        }
+    }
+
+    /// The early subscription of this fault, or a new one.
+    pub fn listen(&self, planned: &Planned) -> Option<Listening> {
+        let phases = self.phases.as_ref()?;
+        let early = lock(&self.early).remove(&planned.id);
+        Some(early.unwrap_or_else(|| Listening::new(phases, planned.during())))
+    }
+
+    pub fn open_faults(&self) -> Vec<Arc<OpenFault>> {
+        lock(&self.open).values().cloned().collect()
+    }
+
+    /// Determines the nodes that the target means now.
+    pub async fn resolve(
+        &self,
+        planned: &Planned,
+        subject: Option<&str>,
+    ) -> Result<Resolved, String> {
+        let Planned {
+            kind,
+            target,
+            order,
+            ..
+        } = planned;
+        let cluster = &self.cluster;
+        let names: Vec<String> = cluster
+            .nodes
+            .iter()
+            .map(|node| node.name.to_string())
+            .collect();
+        let (leader, voters) = self.leader_and_voters(planned).await;
+        let mut members = cluster.processes.members();
+        if target.selector() == Some(&Selector::Other) {
+            let open = self.open_faults();
+            let spared = members.get_or_insert_with(|| (0..names.len()).collect());
+            spared.retain(|at| !open.iter().any(|fault| fault.injection.nodes.contains(at)));
+            if spared.is_empty() {
+                return Err("a fault in force strikes every member already".to_owned());
+            }
+        }
+        let facts = Facts {
+            nodes: &names,
+            leader,
+            voters: voters.as_deref(),
+            subject: subject.and_then(|name| cluster.index_of(name)),
+            members: members.as_deref(),
+        };
+        let resolved = kind
+            .resolve(target, order, &facts)
+            .map_err(|error| error.to_string())?;
+        kind.method.permit(cluster, &resolved.nodes).await?;
+        Ok(resolved)
+    }
+
+    /// Asks the system only for what the target needs.
+    async fn leader_and_voters(&self, planned: &Planned) -> (Option<usize>, Option<Vec<usize>>) {
+        let Cluster { nodes, can, .. } = &*self.cluster;
+        let Some(system) = &can.leader else {
+            return (None, None);
+        };
+        let index = |node: &Node| self.cluster.index_of(node.name.as_str());
+        let needs_both = planned.kind.targets == Targets::Successor;
+        let deadline = Instant::now() + LEADER_LIMIT;
+        let (mut leader, mut voters) = (None, None);
+        if needs_both || planned.target.needs_leader() {
+            let found = poll(deadline, || system.leader(nodes)).await;
+            leader = found.as_ref().and_then(index);
+        }
+        if needs_both || (planned.target.needs_voters() && leader.is_none()) {
+            // Waiting for a leader may have used up the time; allow one more request.
+            let deadline = deadline.max(Instant::now() + LEADER_PAUSE);
+            let found = poll(deadline, || system.voters(nodes)).await;
+            voters = found.map(|found| found.iter().filter_map(index).collect());
+        }
+        (leader, voters)
+    }
+
+    /// Numbers the fault and puts its heal scripts on disk; on an error it must not be injected.
+    /// A fault that was not resolved is recorded too, without nodes.
+    pub async fn record_intent(
+        &self,
+        planned: &Planned,
+        resolved: Option<&Resolved>,
+    ) -> io::Result<Arc<OpenFault>> {
+        let fault = Arc::new(self.number(planned, resolved));
+        let (head, cut) = (&fault.head, &fault.injection.cut);
+        if resolved.is_some() {
+            lock(&self.open).insert(head.id, Arc::clone(&fault));
+            self.live.enter(InForce {
+                fault: head.id,
+                kind: planned.kind,
+                label: head.label.clone(),
+                nodes: head.nodes.clone(),
+                since_ns: self.journal.run_ns(),
+                stage: Stage::Injecting,
+            });
+        }
+        let intent = Intent {
+            kind: head.kind.to_owned(),
+            label: head.label.clone(),
+            nodes: head.nodes.clone(),
+            planned: Some(planned.id),
+            keeps_node_down: Some(planned.kind.keeps_node_down),
+            hatch: planned.kind.hatch,
+            connections: (!cut.is_empty()).then(|| self.cluster.network.connections(cut)),
+            heals: fault.heal_scripts(),
+        };
+        if let Err(error) = self.journal.write(head, Step::Intend(intent)).await {
+            self.close(head.id);
+            return Err(error);
+        }
+        Ok(fault)
+    }
+
+    fn number(&self, planned: &Planned, resolved: Option<&Resolved>) -> OpenFault {
+        let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let Resolved { nodes, cut, .. } = resolved.cloned().unwrap_or_default();
+        OpenFault {
+            head: Head {
+                id,
+                kind: planned.kind.name,
+                label: label(planned, resolved),
+                nodes: nodes
+                    .iter()
+                    .map(|at| self.cluster.name(*at).to_owned())
+                    .collect(),
+            },
+            lane: planned.lane,
+            probed: planned.entry().and(nodes.first().copied()),
+            injection: Injection {
+                id,
+                kind: planned.kind,
+                options: planned.options.clone(),
+                nodes,
+                cut,
+                cluster: Arc::clone(&self.cluster),
+            },
+            point: Mutex::default(),
+            observed: AtomicBool::new(false),
+            healing: AtomicBool::new(false),
+        }
+    }
+
+    /// Hands the heal scripts to the guards of their nodes; on an error it must not be injected.
+    pub async fn arm_guards(&self, fault: &OpenFault) -> Result<(), String> {
+        let heals = fault.heal_scripts();
+        let nodes: Vec<usize> = heals
+            .iter()
+            .filter_map(|heal| self.cluster.index_of(&heal.node))
+            .collect();
+        // A node that is booting has no guard to take them.
+        let _no_boot = self.cluster.defer_boots(&nodes).await;
+        self.cluster.guards.arm(&fault.head, &heals).await
+    }
+
+    pub async fn record_injection(&self, fault: &OpenFault, triggered: Option<Triggered>) {
+        if let Some(triggered) = triggered {
+            self.journal
+                .note(&fault.head, Step::Triggered(triggered))
+                .await;
+        }
+        self.journal.note(&fault.head, Step::Asked).await;
+        self.announce(fault, FaultMoment::Asked);
+    }
+
+    pub async fn record_observation(&self, fault: &OpenFault, observation: Observation) {
+        let observed = observation.is_ok();
+        fault.observed.store(observed, Ordering::Relaxed);
+        let (step, stage) = match observation {
+            Ok(evidence) => (Step::Observed { evidence }, Stage::Holding),
+            Err(reason) => (Step::NotObserved { reason }, Stage::Unseen),
+        };
+        self.live.stage(fault.head.id, stage);
+        self.journal.note(&fault.head, step).await;
+        if observed {
+            self.announce(fault, FaultMoment::Observed);
+        }
+    }
+
+    /// A fault that was not healed completely stays open, and with the guards.
+    pub async fn record_heal(&self, fault: &OpenFault, undone: &Undone) {
+        let id = fault.head.id;
+        if undone.troubles.is_empty() {
+            let evidence = undone.evidence.clone();
+            self.journal
+                .note(&fault.head, Step::Healed { evidence })
+                .await;
+            self.cluster.guards.release(id).await;
+            self.close(id);
+            self.announce(fault, FaultMoment::Healed);
+        } else {
+            let reason = reason(&undone.troubles);
+            tracing::warn!(fault = id, %reason, "healing failed");
+            self.live.stage(id, Stage::Stuck);
+            self.journal
+                .note(
+                    &fault.head,
+                    Step::HealFailed {
+                        reason,
+                        only_data: false,
+                    },
+                )
+                .await;
+        }
+    }
+
+    fn announce(&self, fault: &OpenFault, step: FaultMoment) {
+        // Fails only if no lane listens.
+        let _ = self.steps.send(StepEvent {
+            lane: fault.lane,
+            step,
+            time_ns: self.journal.run_ns(),
+            fault: fault.head.id,
+            label: fault.head.label.clone(),
+            nodes: fault.head.nodes.clone(),
+        });
+    }
+
+    fn close(&self, id: u32) {
+        lock(&self.open).remove(&id);
+        self.live.leave(id);
+    }
+}
+
+fn label(planned: &Planned, resolved: Option<&Resolved>) -> String {
+    let Some(Resolved { label, .. }) = resolved else {
+        return format!("{} {}: nobody", planned.kind, planned.target);
+    };
+    let options = planned.options.given.iter();
+    let options: Vec<_> = options
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    match planned.entry() {
+        Some(entry) => format!("{label} at {}", entry.short_name()),
+        None if options.is_empty() => label.clone(),
+        None => format!("{label}, {}", options.join(" ")),
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Asks again and again until there is an answer; none at the deadline.
+async fn poll<T, F: Future<Output = Option<T>>>(
+    deadline: Instant,
+    ask: impl Fn() -> F,
+) -> Option<T> {
+    let asking = async {
+        loop {
+            if let Some(answer) = ask().await {
+                return answer;
+            }
+            sleep(LEADER_PAUSE).await;
+        }
+    };
+    timeout_at(deadline, asking).await.ok()
+}

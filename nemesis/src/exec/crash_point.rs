@@ -1,0 +1,440 @@
+//! Injects a fault where the system's process enters a function: the kernel sends the signal at that instruction.
+//!
+//! ```text
+//! intent ──► arm ──► hit ──► triggered, asked, observed
+//!             └── operation over, or run cancelled: disarm ──► not observed, nothing to heal
+//! ```
+//!
+//! - Arming counts as injecting: a probe that may have fired is healed as if it had.
+//! - A probe that was lost with its agent is armed again, but only if the process still runs, which
+//!   shows that it had not fired. Entries are then counted anew, and the gap is part of the evidence.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use harness_core::{
+    fault::{Evidence, Step, Triggered},
+    meta::FunctionEntry,
+};
+use harness_lab::{
+    Exec, Node,
+    capability::Program,
+    probe::{Fire, ProbeError, ProbeHit, ProbeSignal},
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+
+use super::{
+    context::{Context, OpenFault, Setup},
+    live::Stage,
+    wait::{Cue, cancelled},
+    watched::on_our_clock,
+};
+use crate::{
+    cluster::{
+        action::{Action, Signal, State},
+        node::{CLOSED, each},
+        report::{Undone, reason, with_sources},
+        signal::{confirm, effect, state},
+    },
+    error::PrepareError,
+    fault::{AtFunction, Observation},
+    plan::Planned,
+    points::Point,
+};
+
+/// How long finding and trying a function on all nodes may take before the run begins.
+const CHECK_LIMIT: Duration = Duration::from_secs(120);
+/// How long a process that was frozen for an injection may take to resume.
+const RESUME_LIMIT: Duration = Duration::from_secs(30);
+/// How long arming a lost probe is retried: its node may be booting.
+const REARM_LIMIT: Duration = Duration::from_secs(60);
+const REARM_PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ProbeOutcome {
+    /// It fired, or may have.
+    Hit,
+    NotHit,
+    NotArmed,
+}
+
+/// Tries every function on every node that it may be watched on, without a signal. Changes nothing there.
+pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
+    let Some(program) = setup.can.program.as_ref().map(|can| can.program()) else {
+        return Ok(());
+    };
+    let mut tried = BTreeSet::new();
+    let mut jobs = Vec::new();
+    for planned in planned {
+        let Some(entry) = planned.entry() else {
+            continue;
+        };
+        for node in &setup.nodes {
+            let name = node.name.as_str();
+            if !planned.target.may_select(name) || !tried.insert((name, entry.name.as_str())) {
+                continue;
+            }
+            let (node, function) = (node.clone(), entry.name.clone());
+            let (functions, program) = (Arc::clone(&setup.functions), program.clone());
+            let key = (planned.id, function.clone(), node.name.to_string());
+            jobs.push((key, async move {
+                let fire = Fire {
+                    nth: 1,
+                    signal: None,
+                };
+                let point = functions
+                    .arm(&node, &program, &function, fire, None)
+                    .await?;
+                // Dropping it takes it away as well; this waits until it is gone.
+                Ok(point.probe.disarm().await.is_ok())
+            }));
+        }
+    }
+    for ((id, function, node), answer) in each(jobs, Instant::now() + CHECK_LIMIT).await {
+        match answer {
+            Some(Ok(true)) => {}
+            Some(Err(source)) => {
+                return Err(PrepareError::Function {
+                    id,
+                    function,
+                    source: Box::new(source),
+                });
+            }
+            Some(Ok(false)) | None => return Err(PrepareError::Silent { node }),
+        }
+    }
+    Ok(())
+}
+
+/// Arms a probe and waits until it fires, the operation of `cue` completes, or the run is cancelled.
+pub(super) async fn inject(
+    context: &Context,
+    fault: &OpenFault,
+    entry: &FunctionEntry,
+    cue: &mut Cue,
+    cancel: &mut watch::Receiver<bool>,
+) -> (Observation, ProbeOutcome) {
+    let (Some(at), Some(program)) = (fault.probed, context.cluster.can.program.as_deref()) else {
+        let why = "there is no program with functions to watch".to_owned();
+        return (Err(why), ProbeOutcome::NotArmed);
+    };
+    let site = Site {
+        context,
+        fault,
+        entry,
+        program,
+        node: &context.cluster.nodes[at],
+    };
+    let armed = tokio::select! {
+        biased;
+        armed = site.arm() => armed,
+        () = cancelled(cancel) => Err("the run was interrupted before the function was watched".to_owned()),
+    };
+    let point = match armed {
+        Ok(point) => fault.set_point(point),
+        Err(why) => return (Err(why), ProbeOutcome::NotArmed),
+    };
+    drop(cue.hold.take());
+    context.live.stage(fault.head.id, Stage::Armed);
+
+    let mut gaps = Vec::new();
+    let (point, given_up) = site.wait(point, &mut gaps, cue, cancel).await;
+    let failure = |why: String| Err([&[why], &gaps[..]].concat().join("; "));
+    let hit = match final_hit(&point, given_up.is_some()).await {
+        Ok(Ok(hit)) => hit,
+        Ok(Err(entries)) => {
+            return (
+                failure(site.describe_miss(entries, given_up)),
+                ProbeOutcome::NotHit,
+            );
+        }
+        Err(lost) => {
+            context.journal.note(&fault.head, Step::Asked).await;
+            return (failure(lost.to_string()), ProbeOutcome::Hit);
+        }
+    };
+    let (triggered, mut observation) = tokio::join!(site.triggered(&hit, cue), site.observe(&hit));
+    context.record_injection(fault, Some(triggered)).await;
+    if let Ok(evidence) = &mut observation {
+        evidence.extend(gaps.into_iter().map(|text| site.evidence(text)));
+    }
+    (observation, ProbeOutcome::Hit)
+}
+
+/// Removes the fault's probe. Returns `Some` if it certainly never fired: then there is nothing else to heal.
+pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<Undone> {
+    let (point, at) = (fault.point()?, fault.probed?);
+    let ended = timeout_at(deadline, point.probe.disarm()).await;
+    match (ended, point.probe.fired()) {
+        (_, Some(_)) => {
+            // If the node stays locked its heal fails too, and reports that.
+            let _ = timeout_at(deadline, hold_process(fault)).await;
+            None
+        }
+        (Ok(Ok(_)), None) => {
+            let mut undone = Undone::default();
+            let text = "is not watched any more, and was not struck";
+            undone.saw(fault.injection.cluster.name(at), text);
+            Some(undone)
+        }
+        _ => None,
+    }
+}
+
+fn signal(fault: &OpenFault) -> ProbeSignal {
+    match fault.injection.kind.at_function {
+        AtFunction::Signal(signal) => signal,
+        _ => ProbeSignal::Stop,
+    }
+}
+
+/// Enters the fault as a holder of the process that its probe signalled.
+async fn hold_process(fault: &OpenFault) {
+    if let Some(at) = fault.probed {
+        let state = Signal(signal(fault)).state();
+        let processes = &fault.injection.cluster.processes;
+        processes.hold(at, state, fault.head.id).await;
+    }
+}
+
+/// The hit that fired, or else the number of entries.
+async fn final_hit(point: &Point, disarm: bool) -> Result<Result<ProbeHit, u64>, ProbeError> {
+    if let Some(hit) = point.probe.fired() {
+        return Ok(Ok(hit));
+    }
+    if !disarm {
+        return point.probe.wait_fired().await.map(Ok);
+    }
+    let end = point.probe.disarm().await?;
+    // A hit during the disarming counts.
+    Ok(point.probe.fired().ok_or(end.hits.iter().sum()))
+}
+
+/// One function on one node.
+struct Site<'a> {
+    context: &'a Context,
+    fault: &'a OpenFault,
+    entry: &'a FunctionEntry,
+    program: &'a dyn Program,
+    node: &'a Node,
+}
+
+impl Site<'_> {
+    /// Dropping the result disarms the probe.
+    async fn arm(&self) -> Result<Point, String> {
+        let Context {
+            cluster, functions, ..
+        } = self.context;
+        if cluster.processes.is_closed() {
+            return Err(CLOSED.to_owned());
+        }
+        let fire = Fire {
+            nth: self.entry.nth,
+            signal: Some(signal(self.fault)),
+        };
+        let (program, function) = (self.program.program(), &self.entry.name);
+        let keep = cluster.guards.keep(self.fault.head.id);
+        let armed = functions.arm(self.node, &program, function, fire, keep);
+        armed.await.map_err(|error| {
+            let why = with_sources(&error);
+            format!("{function} cannot be watched on {}: {why}", self.node.name)
+        })
+    }
+
+    /// Waits until the probe fires or is lost for good. Returns the latest probe, and the reason if
+    /// waiting was given up. Times without a probe are described in `gaps`.
+    async fn wait(
+        &self,
+        mut point: Arc<Point>,
+        gaps: &mut Vec<String>,
+        cue: &mut Cue,
+        cancel: &mut watch::Receiver<bool>,
+    ) -> (Arc<Point>, Option<&'static str>) {
+        loop {
+            let given_up = tokio::select! {
+                biased;
+                _ = point.probe.wait_fired() => None,
+                () = cue.operation_completed() => Some("the operation was over"),
+                () = cancelled(cancel) => Some("the load ended"),
+            };
+            let is_lost = matches!(point.probe.progress().end, Some(Err(_)));
+            if given_up.is_some() || point.probe.fired().is_some() || !is_lost {
+                return (point, given_up);
+            }
+            let lost = Instant::now();
+            let again = tokio::select! {
+                biased;
+                again = self.rearm() => again,
+                () = cue.operation_completed() => Err("the operation was over".to_owned()),
+                () = cancelled(cancel) => Err("the load ended".to_owned()),
+            };
+            match again {
+                Ok(again) => {
+                    point = self.fault.set_point(again);
+                    let away_ms = lost.elapsed().as_millis();
+                    gaps.push(if point.probe.armed().kept {
+                        format!("the agent was not reached for {away_ms} ms, and watched on: no entry was missed")
+                    } else {
+                        format!(
+                            "not watched for {away_ms} ms, because the agent was lost: entries until then do not count"
+                        )
+                    });
+                }
+                Err(why) => {
+                    gaps.push(format!("not watched again: {why}"));
+                    return (point, None);
+                }
+            }
+        }
+    }
+
+    async fn rearm(&self) -> Result<Point, String> {
+        let deadline = Instant::now() + REARM_LIMIT;
+        let point = loop {
+            match self.arm().await {
+                Err(_) if Instant::now() < deadline => sleep(REARM_PAUSE).await,
+                armed => break armed?,
+            }
+        };
+        // If only the connection was lost, the agent has kept the probe.
+        if point.probe.armed().kept {
+            return Ok(point);
+        }
+        match self.check_running().await {
+            // The new probe may fire at once, which also explains a process that does not run.
+            Err(why) if point.probe.fired().is_none() => Err(why),
+            _ => Ok(point),
+        }
+    }
+
+    async fn newest_process(&self) -> Result<Option<u32>, String> {
+        let newest = self.program.newest_process(self.node).await;
+        newest.map_err(|error| with_sources(&error))
+    }
+
+    async fn check_running(&self) -> Result<(), String> {
+        let state = match self.newest_process().await? {
+            Some(pid) => state(self.node, pid).await.map_err(|e| with_sources(&e))?,
+            None => None,
+        };
+        match state {
+            None | Some('Z' | 'X' | 'T') => {
+                Err("the system's process does not run, and may have been struck".to_owned())
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn describe_miss(&self, entries: u64, given_up: Option<&str>) -> String {
+        let FunctionEntry { name, nth, .. } = self.entry;
+        let entered = match entries {
+            0 => "never entered".to_owned(),
+            _ => format!("entered {entries} times of the {nth} that were asked for"),
+        };
+        let until = given_up.unwrap_or("it was taken away");
+        format!(
+            "armed on {} at {name}, {entered} until {until}",
+            self.node.name
+        )
+    }
+
+    async fn triggered(&self, hit: &ProbeHit, cue: &Cue) -> Triggered {
+        let clock = self.context.journal.clock();
+        let (fired_ns, bound_ns) = on_our_clock(self.node, hit.wall_ns, &*clock).await;
+        let what = format!(
+            "{} entered, {} time, pid {} on {}",
+            self.entry.short_name(),
+            ordinal(self.entry.nth),
+            hit.pid,
+            self.node.name
+        );
+        Triggered {
+            what: cue.followed_by(&what),
+            fired_ns,
+            due_ns: fired_ns,
+            bound_ns,
+        }
+    }
+
+    /// Confirms the signal, and injects the fault if the signal only froze the process for that.
+    async fn observe(&self, hit: &ProbeHit) -> Observation {
+        let (node, fault, pid) = (self.node, self.fault, hit.pid);
+        hold_process(fault).await;
+        if let Some(errno) = hit.signal_errno.filter(|errno| *errno != 0) {
+            return Err(format!(
+                "{}: the kernel sent no signal to process {pid} (error {errno})",
+                node.name
+            ));
+        }
+        confirm(node, pid, signal(fault)).await?;
+        self.check_is_system(pid).await?;
+        let text = format!(
+            "process {pid} {} at entry {} of {} (address {:#x}, thread {}, {} ns on its monotonic clock)",
+            effect(signal(fault)),
+            hit.hit,
+            self.entry.name,
+            hit.ip,
+            hit.tid,
+            hit.monotonic_ns
+        );
+        let mut evidence = vec![self.evidence(text)];
+        if fault.frozen().is_empty() {
+            return Ok(evidence);
+        }
+        let method = fault.injection.kind.method;
+        let injected = method.inject(&fault.injection).await;
+        // The process resumes even if the injection failed.
+        let processes = &self.context.cluster.processes;
+        let deadline = Instant::now() + RESUME_LIMIT;
+        let resumed = processes
+            .heal(fault.head.id, State::Frozen, fault.frozen(), deadline)
+            .await;
+        evidence.extend(injected?);
+        if !resumed.troubles.is_empty() {
+            return Err(reason(&resumed.troubles));
+        }
+        evidence.extend(resumed.evidence);
+        evidence.extend(method.observe(&fault.injection).await?);
+        Ok(evidence)
+    }
+
+    /// A hit in another process of the same program does not count, and that process is resumed.
+    async fn check_is_system(&self, pid: u32) -> Result<(), String> {
+        let (node, newest) = (self.node, self.newest_process().await?);
+        if newest == Some(pid) {
+            return Ok(());
+        }
+        if signal(self.fault) == ProbeSignal::Stop {
+            let resume = Exec::new(["kill".to_owned(), "-CONT".to_owned(), pid.to_string()]);
+            node.transport
+                .exec(resume)
+                .await
+                .map_err(|e| with_sources(&e))?;
+        }
+        let newest = newest.map_or_else(|| "none".to_owned(), |newest| newest.to_string());
+        Err(format!(
+            "{}: process {pid} entered it, and the system's is {newest}; name a function that only the system enters",
+            node.name
+        ))
+    }
+
+    fn evidence(&self, text: String) -> Evidence {
+        Evidence {
+            node: self.node.name.to_string(),
+            text,
+        }
+    }
+}
+
+fn ordinal(number: u64) -> String {
+    let ending = match (number % 10, number % 100) {
+        (_, 11..=13) => "th",
+        (1, _) => "st",
+        (2, _) => "nd",
+        (3, _) => "rd",
+        _ => "th",
+    };
+    format!("{number}{ending}")
+}

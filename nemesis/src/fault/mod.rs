@@ -1,0 +1,356 @@
+//! What a fault is: [`Fault`] describes it, and its `Method` injects, observes and heals it.
+//! The faults themselves are in [`crate::faults`].
+
+pub mod options;
+pub mod script;
+pub(crate) mod scripted;
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use harness_core::fault::{Evidence, Heal};
+use harness_lab::{
+    BoxFuture, Node, capability::Capabilities, doctor::KernelFeature, probe::ProbeSignal,
+};
+use tokio::time::Instant;
+
+use self::{
+    options::{OptionError, OptionInfo, Options},
+    script::{Lack, Scripted},
+};
+use crate::{
+    cluster::{Cluster, action::Action, report::Undone},
+    error::PrepareError,
+    target::{
+        Target, Targets,
+        cut::Cut,
+        resolve::{Facts, ResolveError, Resolved, resolve},
+    },
+};
+
+/// How long a lane tries to heal a fault before it leaves that to the final heal.
+pub const LANE_HEAL_LIMIT: Duration = Duration::from_secs(30);
+/// The same for a fault whose node is removed from the cluster and joins again.
+pub const WIPE_HEAL_LIMIT: Duration = Duration::from_secs(90);
+
+/// One kind of fault. Two values are equal if their names are.
+pub struct Fault {
+    /// As on the command line, in plans and in ledgers.
+    pub name: &'static str,
+    /// For help: what it does.
+    pub summary: &'static str,
+    /// For help: what proves that it took effect.
+    pub evidence: &'static str,
+    /// For help: how it is healed, and what proves that.
+    pub heal: &'static str,
+    pub options: &'static [OptionInfo],
+    pub targets: Targets,
+    pub needs: Needs,
+    /// The part of a node that its scripts take over. Of the [`Scripted`] faults that name the same
+    /// part, only one can be in force on a node.
+    pub exclusive: Option<&'static str>,
+    /// The system's process is gone or frozen until the heal. Recorded in the ledger for checkers.
+    pub keeps_node_down: bool,
+    /// The node itself stops answering during the injection.
+    pub boots_node: bool,
+    /// The node loses its data, so the heal removes it from the cluster and lets it join again.
+    pub changes_membership: bool,
+    /// Whether it accounts for an exit of the system's process on one of its nodes.
+    pub explains_exit: fn(&Exit) -> bool,
+    pub at_function: AtFunction,
+    pub heal_limit: Duration,
+    /// Its colour and pattern in plots, 0 to 7. `None` takes one that is free in that report.
+    pub hatch: Option<u8>,
+    pub(crate) method: &'static dyn Method,
+}
+
+impl Fault {
+    /// The defaults, for use as `Fault { summary, ..Fault::new(name, method) }`.
+    pub(crate) const fn new(name: &'static str, method: &'static dyn Method) -> Self {
+        Self {
+            name,
+            summary: "",
+            evidence: "",
+            heal: "",
+            options: &[],
+            targets: Targets::ANY_NODES,
+            needs: Needs::NOTHING,
+            exclusive: None,
+            keeps_node_down: false,
+            boots_node: false,
+            changes_membership: false,
+            explains_exit: |_| false,
+            at_function: AtFunction::Refused(
+                "the signal that is sent there can only kill or freeze",
+            ),
+            heal_limit: LANE_HEAL_LIMIT,
+            hatch: None,
+            method,
+        }
+    }
+
+    /// Parses `NAME=VALUE` pieces; the other options get their defaults.
+    pub fn parse_options(&self, pieces: &[&str]) -> Result<Options, OptionError> {
+        Options::parse(self.name, self.options, pieces)
+    }
+
+    /// Turns a target into nodes. `order` is the plan's permutation of the nodes.
+    pub fn resolve(
+        &self,
+        target: &Target,
+        order: &[u32],
+        facts: &Facts<'_>,
+    ) -> Result<Resolved, ResolveError> {
+        resolve(self.name, self.targets, target, order, facts)
+    }
+
+    /// The names of the capabilities that it needs and the system lacks.
+    #[must_use]
+    pub fn missing(&self, can: &Capabilities, at_function: bool) -> Vec<&'static str> {
+        let lacking = self.needs.system.iter().filter(|need| !need.is_in(can));
+        let mut missing: Vec<_> = lacking.map(|need| need.name()).collect();
+        if at_function && can.program.is_none() {
+            missing.push("program with functions to watch");
+        }
+        if at_function && self.at_function == AtFunction::WhileFrozen && can.pause.is_none() {
+            missing.push(Capability::Pause.name());
+        }
+        missing
+    }
+
+    /// Asks each node whether it supports the fault. Empty if there is nothing to ask.
+    pub fn offers<'a>(
+        &'static self,
+        nodes: &'a [Node],
+        can: &'a Capabilities,
+    ) -> BoxFuture<'a, Vec<(String, Offer)>> {
+        self.method.offers(self, nodes, can)
+    }
+
+    /// Its shell scripts, if it consists of such.
+    #[must_use]
+    pub fn scripted(&self) -> Option<&'static Scripted> {
+        self.method.as_scripted()
+    }
+}
+
+impl PartialEq for Fault {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Fault {}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+impl fmt::Debug for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Needs {
+    /// Checked before the run.
+    pub system: &'static [Capability],
+    /// For help: what nodes must have. The fault's method checks it.
+    pub node: &'static str,
+    /// Checked by `harness doctor` and `harness run --dry-run`.
+    pub kernel: &'static [KernelFeature],
+    /// It is observed in traffic between nodes, so how they connect is measured before the load.
+    pub traffic: bool,
+}
+
+impl Needs {
+    pub(crate) const NOTHING: Self = Self::system(&[]);
+
+    pub(crate) const fn system(system: &'static [Capability]) -> Self {
+        Self {
+            system,
+            node: "",
+            kernel: &[],
+            traffic: false,
+        }
+    }
+}
+
+/// A field of [`Capabilities`] that a fault can need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capability {
+    Start,
+    Stop,
+    Kill,
+    Pause,
+    Wipe,
+    Membership,
+    Transfer,
+    Leader,
+    Program,
+    DataFolder,
+}
+
+impl Capability {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Stop => "stop",
+            Self::Kill => "kill",
+            Self::Pause => "pause",
+            Self::Wipe => "wipe",
+            Self::Membership => "membership",
+            Self::Transfer => "leader-transfer",
+            Self::Leader => "leader",
+            Self::Program => "program",
+            Self::DataFolder => "data folder",
+        }
+    }
+
+    fn is_in(self, can: &Capabilities) -> bool {
+        match self {
+            Self::Start => can.start.is_some(),
+            Self::Stop => can.stop.is_some(),
+            Self::Kill => can.kill.is_some(),
+            Self::Pause => can.pause.is_some(),
+            Self::Wipe => can.wipe.is_some(),
+            Self::Membership => can.membership.is_some(),
+            Self::Transfer => can.transfer.is_some(),
+            Self::Leader => can.leader.is_some(),
+            Self::Program => can.program.is_some(),
+            Self::DataFolder => can.data.is_some(),
+        }
+    }
+}
+
+/// Whether a node supports a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Offer {
+    /// With a description if it does so by a fallback.
+    Offered(Option<String>),
+    Lacking(Lack),
+    /// The check itself failed.
+    Unknown(String),
+}
+
+/// What a fault does at a crash point (`@fn=`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AtFunction {
+    /// The signal that the probe sends is the whole injection.
+    Signal(ProbeSignal),
+    /// The probe freezes the process, the fault is injected, and the process resumes.
+    WhileFrozen,
+    /// It cannot be used there, for this reason.
+    Refused(&'static str),
+}
+
+/// An exit of the system's process after a fault was injected into its node.
+#[derive(Clone, Copy, Debug)]
+pub struct Exit {
+    pub code: Option<i32>,
+    pub by_sigkill: bool,
+    pub by_sigterm: bool,
+    /// It happened before the heal was complete.
+    pub before_healed: bool,
+    /// It followed the injection within the time that a graceful shutdown may take.
+    pub during_shutdown: bool,
+}
+
+impl Exit {
+    pub(crate) fn killed_before_healed(&self) -> bool {
+        self.by_sigkill && self.before_healed
+    }
+}
+
+/// One fault of a run, with its target resolved. Nodes are indices into `cluster.nodes`.
+#[derive(Clone)]
+pub(crate) struct Injection {
+    /// Its number in the ledger.
+    pub id: u32,
+    pub kind: &'static Fault,
+    pub options: Options,
+    pub nodes: Vec<usize>,
+    pub cut: Cut,
+    pub cluster: Arc<Cluster>,
+}
+
+/// Proof that a fault took effect, or the reason why it does not count.
+pub(crate) type Observation = Result<Vec<Evidence>, String>;
+
+/// How a fault acts on nodes, in the order of the calls. Most faults use [`Scripted`] or
+/// [`OnProcess`] instead of implementing it. Every call must end by itself, even if a node hangs.
+#[async_trait]
+pub(crate) trait Method: Sync {
+    /// Before the run: refuses a lab in which the fault cannot work.
+    async fn check(&self, _nodes: &[Node]) -> Result<(), PrepareError> {
+        Ok(())
+    }
+
+    /// Before the run: which nodes support it. Only nodes that a target can select have to.
+    async fn offers(
+        &self,
+        _kind: &'static Fault,
+        _nodes: &[Node],
+        _can: &Capabilities,
+    ) -> Vec<(String, Offer)> {
+        Vec::new()
+    }
+
+    /// Refuses resolved nodes before the ledger names them.
+    async fn permit(&self, _cluster: &Cluster, _nodes: &[usize]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Idempotent scripts that heal it without the controller, for the ledger and the guards.
+    fn heal_scripts(&self, fault: &Injection) -> Vec<Heal>;
+
+    /// Injects it, and returns the evidence gathered while no other fault could interfere.
+    /// The future is dropped if the run is interrupted.
+    async fn inject(&self, fault: &Injection) -> Observation;
+
+    /// Waits for evidence that exists only once all nodes have the fault.
+    async fn observe(&self, _fault: &Injection) -> Observation {
+        Ok(Vec::new())
+    }
+
+    /// Before the heal: why it is no longer in effect. `None` if it is, or if no node answers.
+    async fn lapsed(&self, _fault: &Injection, _deadline: Instant) -> Option<String> {
+        None
+    }
+
+    /// Heals it and confirms that. Also called if `inject` failed or never ran, and again if it failed itself.
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone;
+
+    fn as_scripted(&self) -> Option<&Scripted> {
+        None
+    }
+}
+
+/// The method of a fault that ends or freezes the system's process; the heal starts or resumes it.
+pub(crate) struct OnProcess(pub &'static dyn Action);
+
+#[async_trait]
+impl Method for OnProcess {
+    fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
+        fault
+            .cluster
+            .processes
+            .heal_scripts(self.0.state(), &fault.nodes)
+    }
+
+    async fn inject(&self, fault: &Injection) -> Observation {
+        let processes = &fault.cluster.processes;
+        processes.inject(fault.id, self.0, &fault.nodes).await
+    }
+
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+        let processes = &fault.cluster.processes;
+        processes
+            .heal(fault.id, self.0.state(), &fault.nodes, deadline)
+            .await
+    }
+}

@@ -1,0 +1,370 @@
+//! Reading the options of a fault: `NAME=VALUE`, as in `rate/bw=1mbit:leader`.
+//!
+//! ```text
+//! share     30%  30             1 to 100
+//! time      250ms  2s           1 ms to 10 minutes
+//! bandwidth 64kbit  1mbit       1 kbit to 100 gbit a second
+//! bytes     4096  64KiB  2MiB   0 to 1 TiB
+//! count     3                   0 to 1,000,000
+//! pattern   open-*              letters, digits and . _ - * ?
+//! shift     +60s  -250ms        1 ms to 366 days, either way
+//! drift     +5%  -200ppm        1 ppm to 50%, either way
+//! ```
+
+use std::{collections::BTreeMap, fmt};
+
+use harness_core::{length::parse_bytes, suggest::nearest};
+use thiserror::Error;
+
+/// The longest time of an option, in milliseconds.
+const TIME_MAX_MS: u64 = 600_000;
+/// The furthest that a clock may be moved, in milliseconds.
+const SHIFT_MAX_MS: u64 = 366 * 24 * 3_600_000;
+/// The most that a clock may run too fast or too slow, in parts per million.
+const DRIFT_MAX_PPM: u64 = 500_000;
+/// The most bits a second.
+const BANDWIDTH_MAX_BITS: u64 = 100_000_000_000;
+/// The fewest bits a second.
+const BANDWIDTH_MIN_BITS: u64 = 1_000;
+/// The most bytes of an option.
+const BYTES_MAX: u64 = 1 << 40;
+/// The highest count.
+const COUNT_MAX: u64 = 1_000_000;
+/// The longest pattern, in characters.
+const PATTERN_MAX_CHARS: usize = 100;
+
+/// What values of an option look like.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// Percent.
+    Share,
+    /// Milliseconds.
+    Time,
+    /// Bits a second.
+    Bandwidth,
+    /// Bytes.
+    Bytes,
+    /// A number.
+    Count,
+    /// Of a file's name.
+    Pattern,
+    OneOf(&'static [&'static str]),
+    /// Some of these joined by `+`, or `all`.
+    SomeOf(&'static [&'static str]),
+    /// Milliseconds, either way.
+    Shift,
+    /// Parts per million, either way.
+    Drift,
+}
+
+impl Shape {
+    /// How to write one, for people.
+    #[must_use]
+    pub fn example(self) -> String {
+        let example = match self {
+            Self::Share => "1% to 100%",
+            Self::Time => "a time such as 250ms or 2s, at most 600s",
+            Self::Bandwidth => "bits a second such as 64kbit or 1mbit",
+            Self::Bytes => "bytes such as 4096, 64KiB or 2MiB",
+            Self::Count => "a number",
+            Self::Pattern => "a file's name with * and ?, such as open-*",
+            Self::OneOf(words) => return enumerate(words, "or"),
+            Self::SomeOf(words) => return enumerate(words, "and") + " joined by +, or all",
+            Self::Shift => "a time with its sign such as +60s or -250ms",
+            Self::Drift => "a rate with its sign such as +5% or -200ppm, at most 50%",
+        };
+        example.to_owned()
+    }
+}
+
+/// `a, b or c`.
+pub(crate) fn enumerate(words: &[&str], conjunction: &str) -> String {
+    match words {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{} {conjunction} {last}", first.join(", "))
+        }
+        _ => words.concat(),
+    }
+}
+
+/// The declaration of an option.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OptionInfo {
+    pub name: &'static str,
+    pub shape: Shape,
+    pub default: &'static str,
+    /// For help.
+    pub meaning: &'static str,
+    /// It may be given only if that other option has one of these values.
+    pub only_with: Option<(&'static str, &'static [&'static str])>,
+}
+
+pub(crate) const fn option(
+    name: &'static str,
+    shape: Shape,
+    default: &'static str,
+    meaning: &'static str,
+) -> OptionInfo {
+    OptionInfo {
+        name,
+        shape,
+        default,
+        meaning,
+        only_with: None,
+    }
+}
+
+impl OptionInfo {
+    pub(crate) const fn only_with(
+        mut self,
+        other: &'static str,
+        values: &'static [&'static str],
+    ) -> Self {
+        self.only_with = Some((other, values));
+        self
+    }
+}
+
+/// What is wrong with an option.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum OptionError {
+    /// Not `NAME=VALUE`.
+    #[error("{text:?} is no option; options are written NAME=VALUE, as in {kind}/{example}")]
+    NotAnOption {
+        kind: &'static str,
+        text: String,
+        /// One that is.
+        example: String,
+    },
+    /// A fault without options.
+    #[error("{kind} has no options, and {text:?} looks like one")]
+    HasNone { kind: &'static str, text: String },
+    /// A name that it does not have.
+    #[error("{kind} has no option {name:?}{hint}; it has {possible}")]
+    Unknown {
+        kind: &'static str,
+        name: String,
+        /// `; did you mean …?`, or nothing.
+        hint: String,
+        possible: String,
+    },
+    /// The same one again.
+    #[error("{kind} has the option {name} twice")]
+    Twice { kind: &'static str, name: String },
+    /// One that means nothing with the others.
+    #[error("{kind} takes {name} only with {needed}")]
+    Pointless {
+        kind: &'static str,
+        name: String,
+        /// What must stand there as well.
+        needed: String,
+    },
+    /// A value that it cannot have.
+    #[error("{kind} cannot have {name}={value}; it takes {possible}")]
+    BadValue {
+        kind: &'static str,
+        name: String,
+        value: String,
+        possible: String,
+    },
+}
+
+/// A value that was read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Value {
+    Number(i64),
+    Word(String),
+}
+
+/// The options of one fault, validated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// As the user wrote them, for labels and `plan.json`.
+    pub(crate) given: BTreeMap<String, String>,
+    /// Every declared option, with defaults filled in.
+    pub(crate) values: BTreeMap<&'static str, Value>,
+}
+
+impl Options {
+    pub(super) fn parse(
+        kind: &'static str,
+        declared: &[OptionInfo],
+        pieces: &[&str],
+    ) -> Result<Self, OptionError> {
+        let given = split(kind, declared, pieces)?;
+        let mut values = BTreeMap::new();
+        for option in declared {
+            let text = given
+                .get(option.name)
+                .map_or(option.default, String::as_str);
+            let value = read(option.shape, text).ok_or_else(|| OptionError::BadValue {
+                kind,
+                name: option.name.to_owned(),
+                value: text.to_owned(),
+                possible: option.shape.example(),
+            })?;
+            values.insert(option.name, value);
+        }
+        let options = Self { given, values };
+        for option in declared {
+            if let Some((other, allowed)) = option.only_with
+                && options.given.contains_key(option.name)
+                && !allowed.contains(&options.word(other))
+            {
+                let needed: Vec<_> = allowed
+                    .iter()
+                    .map(|word| format!("{other}={word}"))
+                    .collect();
+                return Err(OptionError::Pointless {
+                    kind,
+                    name: option.name.to_owned(),
+                    needed: needed.join(" or "),
+                });
+            }
+        }
+        Ok(options)
+    }
+
+    /// The value of an option that is a number, in the unit of its shape.
+    #[must_use]
+    pub fn number(&self, name: &str) -> i64 {
+        match self.values.get(name) {
+            Some(Value::Number(number)) => *number,
+            _ => 0,
+        }
+    }
+
+    /// The value of an option that is a word.
+    #[must_use]
+    pub fn word(&self, name: &str) -> &str {
+        match self.values.get(name) {
+            Some(Value::Word(word)) => word,
+            _ => "",
+        }
+    }
+}
+
+/// Splits `NAME=VALUE` pieces and checks the names.
+fn split(
+    kind: &'static str,
+    declared: &[OptionInfo],
+    pieces: &[&str],
+) -> Result<BTreeMap<String, String>, OptionError> {
+    let names: Vec<&str> = declared.iter().map(|option| option.name).collect();
+    let mut given = BTreeMap::new();
+    for piece in pieces {
+        let text = (*piece).to_owned();
+        let Some(first) = declared.first() else {
+            return Err(OptionError::HasNone { kind, text });
+        };
+        let Some((name, value)) = piece.split_once('=') else {
+            let example = format!("{}={}", first.name, first.default);
+            return Err(OptionError::NotAnOption {
+                kind,
+                text,
+                example,
+            });
+        };
+        if !names.contains(&name) {
+            let near = nearest(name, names.iter().copied());
+            return Err(OptionError::Unknown {
+                kind,
+                name: name.to_owned(),
+                hint: near.map_or_else(String::new, |near| format!("; did you mean {near:?}?")),
+                possible: names.join(", "),
+            });
+        }
+        if given.insert(name.to_owned(), value.to_owned()).is_some() {
+            return Err(OptionError::Twice {
+                kind,
+                name: name.to_owned(),
+            });
+        }
+    }
+    Ok(given)
+}
+
+fn read(shape: Shape, text: &str) -> Option<Value> {
+    let number = |number: u64| i64::try_from(number).ok().map(Value::Number);
+    let between =
+        |value: u64, least: u64, most: u64| (least..=most).contains(&value).then_some(value);
+    match shape {
+        Shape::Share => number(between(
+            whole(text.strip_suffix('%').unwrap_or(text))?,
+            1,
+            100,
+        )?),
+        Shape::Time => number(between(milliseconds(text)?, 1, TIME_MAX_MS)?),
+        Shape::Bandwidth => {
+            let units = [
+                ("kbit", 1_000),
+                ("mbit", 1_000_000),
+                ("gbit", 1_000_000_000),
+            ];
+            number(between(
+                scaled(text, &units)?,
+                BANDWIDTH_MIN_BITS,
+                BANDWIDTH_MAX_BITS,
+            )?)
+        }
+        Shape::Bytes => number(between(parse_bytes(text)?, 0, BYTES_MAX)?),
+        Shape::Count => number(between(whole(text)?, 0, COUNT_MAX)?),
+        Shape::Pattern => {
+            let fits = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
+            let good =
+                !text.is_empty() && text.len() <= PATTERN_MAX_CHARS && text.chars().all(fits);
+            good.then(|| Value::Word(text.to_owned()))
+        }
+        Shape::OneOf(words) => words.contains(&text).then(|| Value::Word(text.to_owned())),
+        Shape::SomeOf(words) => {
+            let good = text == "all" || text.split('+').all(|word| words.contains(&word));
+            good.then(|| Value::Word(text.to_owned()))
+        }
+        Shape::Shift => {
+            let (sign, rest) = signed(text)?;
+            let far = between(milliseconds(rest)?, 1, SHIFT_MAX_MS)?;
+            Some(Value::Number(sign * i64::try_from(far).ok()?))
+        }
+        Shape::Drift => {
+            let (sign, rest) = signed(text)?;
+            let rate = scaled(rest, &[("ppm", 1), ("%", 10_000)])?;
+            let rate = between(rate, 1, DRIFT_MAX_PPM)?;
+            Some(Value::Number(sign * i64::try_from(rate).ok()?))
+        }
+    }
+}
+
+/// What stands behind a sign, which must be there.
+fn signed(text: &str) -> Option<(i64, &str)> {
+    match text.strip_prefix('-') {
+        Some(rest) => Some((-1, rest)),
+        None => Some((1, text.strip_prefix('+')?)),
+    }
+}
+
+fn milliseconds(text: &str) -> Option<u64> {
+    scaled(text, &[("ms", 1), ("s", 1_000)])
+}
+
+fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+    units
+        .iter()
+        .find_map(|(unit, each)| whole(text.strip_suffix(unit)?)?.checked_mul(*each))
+}
+
+/// Digits and nothing else.
+fn whole(text: &str) -> Option<u64> {
+    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    digits.then(|| text.parse().ok())?
+}
+
+/// Options as on the command line, each with the slash before it.
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, value) in &self.given {
+            write!(f, "/{name}={value}")?;
+        }
+        Ok(())
+    }
+}

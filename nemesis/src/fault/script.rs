@@ -1,0 +1,243 @@
+//! The protocol of faults that are shell scripts, and fragments that such scripts share. Pure.
+//!
+//! Scripts run under `/bin/sh -c` (dash, coreutils, util-linux) and end by themselves. Before it
+//! changes anything, an inject script writes what its heal needs into the folder `$notes`. A heal
+//! reads nothing else, can be repeated, and succeeds only after confirming that nothing is left.
+//!
+//! | script | exit code | output |
+//! | --- | --- | --- |
+//! | check | 0 | nothing if supported, `way HOW` for a fallback; else `lacks REASON` and perhaps `mend REMEDY` |
+//! | inject | 0 | evidence |
+//! | observe | 0 | `seen TEXT` once it is in effect, `unseen TEXT` until then |
+//! | heal | 0 | evidence |
+//! | | [`DATA_LEFT`] | on stderr, the damage to the system's data that remains |
+
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+pub use harness_lab::provider::ssh::{DATA_LEFT, FAULT_NOTES as NOTES};
+
+use super::options::Options;
+
+/// The folder of a fault's notes on a node.
+#[must_use]
+pub fn notes(fault: u32) -> String {
+    format!("{NOTES}/{fault}")
+}
+
+/// What scripts need to know about their node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Place {
+    /// The addresses of the other nodes.
+    pub peers: Vec<IpAddr>,
+    /// The system's process, where it must be known.
+    pub process: Option<u32>,
+    /// Where the system keeps its data, where it must be known.
+    pub data_folder: Option<PathBuf>,
+}
+
+impl Place {
+    /// The data folder, quoted for a shell.
+    pub(crate) fn folder(&self) -> String {
+        quote(self.data_folder.as_deref().unwrap_or(Path::new("")))
+    }
+}
+
+/// What is done and seen on a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scripts {
+    /// Does it.
+    pub inject: String,
+    /// Looks whether it holds.
+    pub observe: String,
+    /// Undoes it.
+    pub heal: String,
+}
+
+/// The method of a fault that consists of shell scripts.
+///
+/// If the fault keeps its nodes down, the system's process is first killed on all of them at one
+/// instant. If it needs the capability `start`, the heal starts a process that has ended.
+#[derive(Clone, Copy)]
+pub struct Scripted {
+    /// Renders the check script, which must change nothing.
+    pub(crate) check: fn(&Place) -> String,
+    /// Renders the scripts for the fault with this number. The heal must not depend on the place.
+    pub(crate) render: fn(&Options, u32, &Place) -> Scripts,
+    /// For a fault that a service on the node could undo: renders, given the observe script, one
+    /// that confirms before the heal that it is still in effect. It may rely only on the notes.
+    pub(crate) recheck: Option<fn(&str) -> String>,
+}
+
+impl Scripted {
+    #[must_use]
+    pub fn check_script(&self, place: &Place) -> String {
+        format!("{SETUP}{}", (self.check)(place))
+    }
+
+    /// The scripts of a fault with that number.
+    #[must_use]
+    pub fn scripts(&self, options: &Options, fault: u32, place: &Place) -> Scripts {
+        let scripts = (self.render)(options, fault, place);
+        let setup = setup(fault);
+        let heal = heal(&setup, &scripts.heal);
+        // The notes contain the heal, so `heal_leftovers` needs no ledger.
+        let begin = format!(
+            "[ ! -d \"$notes\" ] || fail 'a fault of that number was left from an earlier run: harness lab heal'\n\
+         mkdir -p \"$notes\" && cat >\"$notes/heal\" <<'HEAL_ENDS' || exit 1\n{heal}HEAL_ENDS\n"
+        );
+        Scripts {
+            inject: format!("{setup}{begin}{}", scripts.inject),
+            observe: format!("{setup}{}", scripts.observe),
+            heal,
+        }
+    }
+
+    /// The heal for use during the run. It accepts damaged data that the system has rewritten
+    /// since, because the checkers judge those.
+    #[must_use]
+    pub fn heal_in_run(&self, options: &Options, fault: u32) -> String {
+        let body = (self.render)(options, fault, &Place::default()).heal;
+        heal(&format!("{}in_run=yes\n", setup(fault)), &body)
+    }
+
+    #[must_use]
+    pub fn recheck_script(&self, options: &Options, fault: u32) -> Option<String> {
+        let observe = (self.render)(options, fault, &Place::default()).observe;
+        Some(setup(fault) + &self.recheck?(&observe))
+    }
+}
+
+fn heal(setup: &str, body: &str) -> String {
+    // Nothing was done where there are no notes.
+    let guard = "[ -d \"$notes\" ] || { echo 'nothing was done here'; exit 0; }\n";
+    format!("{setup}{guard}{body}rm -rf \"$notes\"\n")
+}
+
+fn setup(fault: u32) -> String {
+    format!("{SETUP}notes={}\nin_run=\n", notes(fault))
+}
+
+/// Whether a script is the heal of such a fault: what it says has been seen.
+#[must_use]
+pub fn is_heal(script: &str) -> bool {
+    script.starts_with(SETUP)
+}
+
+/// Lists what faults left on a node, a line each; nothing if nothing is left. Notes of damage to data that are gone are removed first:
+/// they belong to an earlier cluster.
+#[must_use]
+pub fn leftovers() -> String {
+    format!(
+        "for notes in {NOTES}/*/; do [ ! -e \"$notes/file\" ] || sh \"$notes/heal\" >/dev/null 2>&1; done\n\
+         ls {NOTES} 2>/dev/null || true\n"
+    )
+}
+
+/// Undoes whatever any fault left on a node, by the notes that it left there. Ends as the heal of a fault does.
+#[must_use]
+pub fn heal_leftovers() -> String {
+    format!(
+        "bad=0\nfor notes in {NOTES}/*/; do\n[ -e \"$notes/heal\" ] || continue\n\
+         echo \"fault $(basename \"$notes\"):\"\nsh \"$notes/heal\"\n\
+         case $? in 0) ;; {DATA_LEFT}) [ $bad != 0 ] || bad={DATA_LEFT} ;; *) bad=1 ;; esac\ndone\nexit $bad\n"
+    )
+}
+
+/// The start of every script. The locale is fixed because the output of tools is parsed.
+const SETUP: &str = "PATH=\"$PATH:/usr/sbin:/sbin\" LC_ALL=C\nexport PATH LC_ALL\n\
+    fail() { echo \"$*\" >&2; exit 1; }\n\
+    way() { echo \"way $1\"; exit 0; }\n\
+    lacks() { echo \"lacks $1\"; [ -z \"$2\" ] || echo \"mend $2\"; exit 0; }\n";
+
+/// Sets `$start` to when process `$pid` began, in ticks since boot; empty if there is none.
+pub(crate) const START_TIME: &str = r#"begun() {
+  line=$(cat "/proc/$1/stat" 2>/dev/null) || return 0
+  line=${line##*) }
+  set -- $line
+  case "$1" in Z|X) return 0 ;; esac
+  echo "${20}"
+}
+"#;
+
+/// What a script is started by: on a node the agent, or its guard.
+pub(crate) const STARTER: &str = "\"/proc/$PPID/exe\"";
+
+/// Sets `$pid`, and refuses if there is no such process.
+pub(crate) fn process(place: &Place) -> String {
+    match place.process {
+        None => "fail 'no process of the system was ever started here'\n".to_owned(),
+        Some(pid) => format!(
+            "{START_TIME}pid={pid}\nstart=$(begun $pid)\n[ -n \"$start\" ] || fail \"process $pid does not run\"\n"
+        ),
+    }
+}
+
+/// Reads the notes: `$pid $start` and more, and sets `$there` if that process still runs.
+pub(crate) fn noted(more: &str) -> String {
+    format!(
+        "{START_TIME}pid= there=\n[ -s \"$notes/process\" ] && read -r pid start {more} <\"$notes/process\"\n\
+         [ -n \"$pid\" ] && [ \"$(begun \"$pid\")\" = \"$start\" ] && there=yes\n"
+    )
+}
+
+/// Seconds for `sleep`.
+pub(crate) fn seconds(ms: i64) -> String {
+    format!("{}.{:03}", ms / 1000, ms % 1000)
+}
+
+/// Quotes a path for a shell.
+fn quote(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+}
+
+/// Why a node does not support a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lack {
+    pub reason: String,
+    /// What to do, if something can be done.
+    pub mend: Option<String>,
+}
+
+/// Parses the output of a check script; `None` if the fault is supported.
+#[must_use]
+pub fn lack(said: &str) -> Option<Lack> {
+    let find = |word: &str| said.lines().find_map(|line| line.strip_prefix(word));
+    Some(Lack {
+        reason: find("lacks ")?.trim().to_owned(),
+        mend: find("mend ").map(|mend| mend.trim().to_owned()),
+    })
+}
+
+/// The fallback that the output of a check script names, if any.
+#[must_use]
+pub fn way(said: &str) -> Option<String> {
+    let way = said.lines().find_map(|line| line.strip_prefix("way "));
+    way.map(|way| way.trim().to_owned())
+}
+
+/// The result of an observe script.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Look {
+    /// It holds, and this was seen.
+    Seen(String),
+    /// It was not seen to hold, because of this.
+    Unseen(String),
+}
+
+/// Parses the output of an observe script.
+#[must_use]
+pub fn look(said: &str) -> Look {
+    let line = said.lines().rev().find_map(|line| {
+        let seen = line
+            .strip_prefix("seen ")
+            .map(|text| Look::Seen(text.trim().to_owned()));
+        seen.or_else(|| {
+            let unseen = line.strip_prefix("unseen ");
+            unseen.map(|text| Look::Unseen(text.trim().to_owned()))
+        })
+    });
+    line.unwrap_or_else(|| Look::Unseen(format!("its script said {said:?}")))
+}

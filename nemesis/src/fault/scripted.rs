@@ -1,0 +1,420 @@
+//! Runs the scripts of a [`Scripted`] fault on nodes.
+//!
+//! A node stays locked from the injection until the fault is observed, and during the heal. Processes
+//! are killed and started through `cluster::process`, so that other faults on them are respected.
+
+use std::{net::SocketAddr, time::Duration};
+
+use async_trait::async_trait;
+use harness_core::fault::{Evidence, Heal};
+use harness_lab::{Address, Exec, Node, capability::Capabilities, probe::ProbeSignal};
+use tokio::{
+    io::AsyncWriteExt as _,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+use super::{
+    Capability, Fault, Injection, Method, Observation, Offer,
+    options::{OptionInfo, Shape, option},
+    script::{self, Look, Place, Scripted},
+};
+use crate::{
+    cluster::{
+        Conditions,
+        action::{Signal, State},
+        node::{CLOSED, assert_ours, check_each, each, heal_each, heals, run},
+        report::{Trouble, Undone, reason, with_sources},
+    },
+    error::{PREPARE_LIMIT, PrepareError},
+};
+
+/// How long a script may take: filling a disk of some gigabytes takes a while.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the injection may take in all, with a process that is killed and started.
+const INJECT_LIMIT: Duration = Duration::from_secs(180);
+/// How long to look whether it holds.
+const OBSERVE_LIMIT: Duration = Duration::from_secs(8);
+/// The same once more before it is undone.
+const RECHECK_LIMIT: Duration = Duration::from_secs(4);
+/// How long between two looks.
+const OBSERVE_PAUSE: Duration = Duration::from_millis(200);
+/// How long to wait before trying again to undo it.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How long a process that was killed for a fault may take to be started again.
+const START_LIMIT: Duration = Duration::from_secs(30);
+/// How long a node may take to say something to another, where we make it talk.
+const TALK_LIMIT: Duration = Duration::from_secs(1);
+/// What it says, in bytes: more than a limited class sends at once.
+const TALK_BYTES: usize = 16 << 10;
+
+// Options that this module implements for every fault that lists them.
+pub(crate) const KILL: OptionInfo = option(
+    "kill",
+    Shape::OneOf(&["yes", "no"]),
+    "yes",
+    "whether the process is killed before, and started on what is left after",
+);
+pub(crate) const REJOIN: OptionInfo = option(
+    "rejoin",
+    Shape::OneOf(&["yes", "no"]),
+    "yes",
+    "whether the node is wiped and joins anew afterwards; else the file is put back as it was",
+);
+
+#[async_trait]
+impl Method for Scripted {
+    async fn check(&self, nodes: &[Node]) -> Result<(), PrepareError> {
+        check_each(nodes, refuse_leftovers).await
+    }
+
+    async fn offers(
+        &self,
+        kind: &'static Fault,
+        nodes: &[Node],
+        can: &Capabilities,
+    ) -> Vec<(String, Offer)> {
+        let mut jobs = Vec::new();
+        for (at, node) in nodes.iter().enumerate() {
+            let (scripted, nodes, can) = (*self, nodes.to_vec(), can.clone());
+            jobs.push((node.name.to_string(), async move {
+                assert_ours(&nodes[at])
+                    .await
+                    .map_err(|error| with_sources(&error))?;
+                let place = place(kind, &can, &nodes, at).await?;
+                run_script(&nodes[at], &scripted.check_script(&place)).await
+            }));
+        }
+        let answers = each(jobs, Instant::now() + PREPARE_LIMIT).await;
+        let offer = |answer: Option<Result<String, String>>| match answer {
+            Some(Ok(output)) => script::lack(&output)
+                .map_or_else(|| Offer::Offered(script::way(&output)), Offer::Lacking),
+            Some(Err(why)) => Offer::Unknown(why),
+            None => Offer::Unknown("no answer in time".to_owned()),
+        };
+        answers
+            .into_iter()
+            .map(|(node, answer)| (node, offer(answer)))
+            .collect()
+    }
+
+    fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
+        let undo = self
+            .scripts(&fault.options, fault.id, &Place::default())
+            .heal;
+        let start = fault
+            .cluster
+            .can
+            .start
+            .as_ref()
+            .filter(|_| may_end_process(fault));
+        heals(&fault.cluster.nodes, &fault.nodes, |node| {
+            std::iter::once(undo.clone()).chain(start.map(|can| can.start_script(node)))
+        })
+    }
+
+    async fn inject(&self, fault: &Injection) -> Observation {
+        let mut evidence = Vec::new();
+        if fault.kind.keeps_node_down {
+            evidence = kill_together(fault).await?;
+        }
+        let jobs: Vec<_> = fault
+            .nodes
+            .iter()
+            .map(|at| (*at, inject_node(*self, fault.clone(), *at)))
+            .collect();
+        let mut failures = Vec::new();
+        for (at, answer) in each(jobs, Instant::now() + INJECT_LIMIT).await {
+            let node = fault.cluster.name(at).to_owned();
+            match answer {
+                Some(Ok(texts)) => evidence.extend(texts.into_iter().map(|text| Evidence {
+                    node: node.clone(),
+                    text,
+                })),
+                Some(Err(why)) => failures.push(format!("{node}: {why}")),
+                None => failures.push(format!(
+                    "{node}: no answer within {} s",
+                    INJECT_LIMIT.as_secs()
+                )),
+            }
+        }
+        if failures.is_empty() {
+            return Ok(evidence);
+        }
+        Err(failures.join("; "))
+    }
+
+    async fn lapsed(&self, fault: &Injection, deadline: Instant) -> Option<String> {
+        let script = self.recheck_script(&fault.options, fault.id)?;
+        let nodes = &fault.cluster.nodes;
+        let jobs: Vec<_> = fault
+            .nodes
+            .iter()
+            .map(|at| (*at, recheck(nodes[*at].clone(), script.clone())))
+            .collect();
+        let answers = each(jobs, deadline).await.into_iter();
+        let lapsed: Vec<String> = answers
+            .filter_map(|(at, why)| Some(format!("{}: {}", nodes[at].name, why??)))
+            .collect();
+        (!lapsed.is_empty()).then(|| lapsed.join("; "))
+    }
+
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+        let rejoin = may_rejoin(fault).await;
+        heal_each(&fault.cluster.nodes, &fault.nodes, deadline, |at| {
+            heal_node(*self, fault.clone(), at, rejoin.clone(), deadline)
+        })
+        .await
+    }
+
+    fn as_scripted(&self) -> Option<&Scripted> {
+        Some(self)
+    }
+}
+
+fn may_end_process(fault: &Injection) -> bool {
+    fault.kind.needs.system.contains(&Capability::Start)
+}
+
+async fn refuse_leftovers(node: Node) -> Result<(), PrepareError> {
+    let left = run_script(&node, &script::leftovers()).await;
+    let node = node.name.to_string();
+    match left.as_deref().map(str::trim) {
+        Ok("") => Ok(()),
+        Ok(left) => Err(PrepareError::FaultsLeft {
+            node,
+            faults: left.replace('\n', ", "),
+        }),
+        Err(_) => Err(PrepareError::Silent { node }),
+    }
+}
+
+/// Enters the fault on a node, unless another one owns its exclusive part. Idempotent.
+fn claim(fault: &Injection, at: usize, held: &mut Conditions) -> Result<(), String> {
+    let processes = &fault.cluster.processes;
+    if processes.is_closed() {
+        return Err(CLOSED.to_owned());
+    }
+    if let Some(part) = fault.kind.exclusive {
+        let owner = *held.owners.entry(part).or_insert(fault.id);
+        if owner != fault.id {
+            return Err(format!("fault {owner} has it already, and only one can"));
+        }
+    }
+    held.begun.entry(fault.id).or_insert(processes.wipings(at));
+    Ok(())
+}
+
+async fn kill_together(fault: &Injection) -> Observation {
+    for at in &fault.nodes {
+        let mut held = fault.cluster.conditions[*at].lock().await;
+        claim(fault, *at, &mut held)?;
+        held.down.insert(fault.id);
+    }
+    Ok(kill(fault, &fault.nodes).await)
+}
+
+/// A failure only becomes evidence: the script is still worth running where no process was found.
+async fn kill(fault: &Injection, nodes: &[usize]) -> Vec<Evidence> {
+    let processes = &fault.cluster.processes;
+    let killed = processes
+        .inject(fault.id, &Signal(ProbeSignal::Kill), nodes)
+        .await;
+    killed.unwrap_or_else(|text| {
+        let node = nodes.first().map(|at| fault.cluster.name(*at).to_owned());
+        Vec::from_iter(node.map(|node| Evidence { node, text }))
+    })
+}
+
+async fn inject_node(
+    scripted: Scripted,
+    fault: Injection,
+    at: usize,
+) -> Result<Vec<String>, String> {
+    let (cluster, id) = (&fault.cluster, fault.id);
+    let mut held = cluster.conditions[at].lock().await;
+    claim(&fault, at, &mut held)?;
+    let place = place(fault.kind, &cluster.can, &cluster.nodes, at).await?;
+    let scripts = scripted.scripts(&fault.options, id, &place);
+    let mut texts = Vec::new();
+    if fault.options.word(KILL.name) == "yes" {
+        held.down.insert(id);
+        texts.extend(kill(&fault, &[at]).await.into_iter().map(|seen| seen.text));
+    }
+    let output = run_script(&cluster.nodes[at], &scripts.inject).await?;
+    texts.extend(output.lines().map(str::to_owned));
+    if !fault.kind.keeps_node_down && held.down.remove(&id) {
+        let deadline = Instant::now() + START_LIMIT;
+        let started = cluster
+            .processes
+            .heal(id, State::Down, &[at], deadline)
+            .await;
+        texts.extend(started.evidence.into_iter().map(|seen| seen.text));
+        // A system that refuses to start on damaged data is a result, not a failed injection.
+        texts.extend((!started.troubles.is_empty()).then(|| reason(&started.troubles)));
+    }
+    let seen = observe_node(&fault, at, &scripts.observe).await?;
+    if !texts.contains(&seen) {
+        texts.push(seen);
+    }
+    Ok(texts)
+}
+
+/// Repeats the script until it sees the fault, and generates traffic if the fault needs some.
+async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<String, String> {
+    let cluster = &fault.cluster;
+    let began = Instant::now();
+    let node = &cluster.nodes[at];
+    let mut talks = JoinSet::new();
+    loop {
+        let why = match script::look(&run_script(node, observe).await?) {
+            Look::Seen(text) => return Ok(text),
+            Look::Unseen(why) => why,
+        };
+        if began.elapsed() >= OBSERVE_LIMIT {
+            return Err(format!("not seen to hold: {why}"));
+        }
+        while talks.try_join_next().is_some() {}
+        if fault.kind.needs.traffic && talks.is_empty() {
+            // The direction does not matter: an answer is a packet, too.
+            for peer in (0..cluster.nodes.len()).filter(|peer| *peer != at) {
+                if let Some(way) = cluster.connections.way(at, peer) {
+                    let (from, to) = (cluster.nodes[way.from].clone(), way.address(&cluster.nodes));
+                    let bytes = if way.is_ssh() { TALK_BYTES } else { 0 };
+                    talks.spawn(talk(from, to, bytes));
+                }
+            }
+        }
+        sleep(OBSERVE_PAUSE).await;
+    }
+}
+
+async fn recheck(node: Node, script: String) -> Option<String> {
+    let began = Instant::now();
+    loop {
+        let asking = Exec::shell(&script).timeout(SCRIPT_TIMEOUT);
+        // A node that does not answer is reported by the heal.
+        let output = node.transport.exec(asking).await.ok()?;
+        if !output.status.success() {
+            return Some(output.stderr_text().trim().to_owned());
+        }
+        match script::look(&output.stdout_text()) {
+            Look::Seen(_) => return None,
+            Look::Unseen(why) if began.elapsed() >= RECHECK_LIMIT => return Some(why),
+            Look::Unseen(_) => sleep(OBSERVE_PAUSE).await,
+        }
+    }
+}
+
+/// Whether the heal may wipe the nodes and let them join again; `None` if the options do not ask for it.
+async fn may_rejoin(fault: &Injection) -> Option<Result<(), String>> {
+    let cluster = &fault.cluster;
+    if fault.options.word(REJOIN.name) != "yes" {
+        return None;
+    }
+    if cluster.processes.members.is_some() {
+        let why = "the workload keeps its own account of who is a member";
+        return Some(Err(why.to_owned()));
+    }
+    if cluster.can.wipe.is_none() || cluster.can.membership.is_none() {
+        return Some(Err("the system offers no way in".to_owned()));
+    }
+    Some(cluster.processes.may_wipe(&fault.nodes).await)
+}
+
+async fn heal_node(
+    scripted: Scripted,
+    fault: Injection,
+    at: usize,
+    rejoin: Option<Result<(), String>>,
+    deadline: Instant,
+) -> Result<Vec<String>, Trouble> {
+    let (processes, id) = (&fault.cluster.processes, fault.id);
+    let mut held = fault.cluster.conditions[at].lock().await;
+    let Some(wipings) = held.begun.get(&id).copied() else {
+        return Ok(vec!["nothing was done here".to_owned()]);
+    };
+    let node = &fault.cluster.nodes[at];
+    let mut texts = Vec::new();
+    let wiped = processes.wipings(at) > wipings;
+    let renewed = match rejoin {
+        Some(Ok(())) => Some(processes.renew(at, id, deadline).await?),
+        Some(Err(why)) => Some(Err(why)),
+        None => None,
+    };
+    let is_new = matches!(renewed, Some(Ok(_)));
+    texts.extend(renewed.map(|renewed| match renewed {
+        Ok(text) => text,
+        Err(why) => format!("is not let in anew, but put right from what was kept: {why}"),
+    }));
+    // Files are put back while no process has them open.
+    let kills = fault.options.word(KILL.name) == "yes" && !wiped && !is_new;
+    if kills {
+        held.down.insert(id);
+        // Down already, or gone: then no process has them open either.
+        if let Ok(seen) = processes.kill_to_heal(at, id).await {
+            texts.push(seen);
+        }
+    }
+    let heal = scripted.heal_in_run(&fault.options, id);
+    let output = loop {
+        let healing = Exec::shell(&heal).timeout(SCRIPT_TIMEOUT);
+        match run(node, healing).await {
+            Err(_) if Instant::now() + RETRY_PAUSE < deadline => sleep(RETRY_PAUSE).await,
+            answer => break answer?,
+        }
+    };
+    texts.extend(output.stdout_text().lines().map(str::to_owned));
+    held.owners.retain(|_, owner| *owner != id);
+    if held.down.remove(&id) {
+        let back = processes.heal(id, State::Down, &[at], deadline).await;
+        texts.extend(back.evidence.into_iter().map(|seen| seen.text));
+        if let Some(trouble) = back.troubles.into_iter().next() {
+            return Err(trouble);
+        }
+    } else if may_end_process(&fault) && !is_new {
+        texts.push(processes.ensure_running(at, wipings).await?);
+    }
+    held.begun.remove(&id);
+    Ok(texts)
+}
+
+/// Runs a script that must succeed, and returns its output.
+async fn run_script(node: &Node, script: &str) -> Result<String, String> {
+    let output = run(node, Exec::shell(script).timeout(SCRIPT_TIMEOUT)).await;
+    Ok(output.map_err(|trouble| trouble.text)?.stdout_text())
+}
+
+async fn place(
+    kind: &Fault,
+    can: &Capabilities,
+    nodes: &[Node],
+    at: usize,
+) -> Result<Place, String> {
+    let node = &nodes[at];
+    let process = match &can.program {
+        Some(program) if kind.needs.system.contains(&Capability::Program) => program
+            .newest_process(node)
+            .await
+            .map_err(|error| with_sources(&error))?,
+        _ => None,
+    };
+    let others = nodes.iter().enumerate().filter(|(other, _)| *other != at);
+    Ok(Place {
+        peers: others.map(|(_, other)| other.address).collect(),
+        process,
+        data_folder: can.data.as_ref().map(|data| data.data_folder(node)),
+    })
+}
+
+/// Generates traffic from one node to another. Errors and timeouts are expected under a fault.
+async fn talk(node: Node, to: SocketAddr, bytes: usize) {
+    let saying = async {
+        let stream = node.transport.connect(&Address::Tcp(to), TALK_LIMIT).await;
+        if let Ok(mut stream) = stream {
+            let _ = stream.write_all(&vec![b'\n'; bytes]).await;
+            let _ = stream.flush().await;
+        }
+    };
+    let _ = timeout(2 * TALK_LIMIT, saying).await;
+}

@@ -1,0 +1,247 @@
+//! Makes the wall clock jump, alternate or run at a wrong rate.
+//!
+//! - A node that owns its clock has it set. Time services would undo that, so they are noted,
+//!   stopped, and started by the heal. After a boot the notes no longer apply.
+//! - A clock shared with the host is never touched. There, and always for a rate, the agent patches
+//!   the clock functions of the system's process; its copy in the notes restores them.
+
+use harness_lab::doctor::{CLOCK_SERVICES, KernelFeature};
+
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, STARTER, Scripted, Scripts, process, seconds},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the wall clock jumps, goes there and back again and again, or runs at a wrong rate: the node's where it owns it, with the service that keeps it right stopped; in a container, and for a rate, that of the system's process alone, in C and in Go, until it is started anew",
+    evidence: "how far it is off, by the monotonic clock, which is right; for a process, what the clock functions in its memory tell when they are run",
+    heal: "it is set back and that service started again, or the process's clock functions are put back; seen when it is right, and these are byte by byte as they were or the process is gone",
+    needs: Needs {
+        node: "a clock of its own, or x86-64 and the right to trace processes",
+        kernel: &[KernelFeature::ProcessClock],
+        ..Needs::system(&[Capability::Program])
+    },
+    options: &[
+        option(
+            "how",
+            Shape::OneOf(&["jump", "strobe", "skew"]),
+            "jump",
+            "once, there and back again and again, or at a wrong rate",
+        ),
+        option(
+            "by",
+            Shape::Shift,
+            "+60s",
+            "how far it jumps, and which way",
+        )
+        .only_with("how", &["jump", "strobe"]),
+        option(
+            "period",
+            Shape::Time,
+            "1s",
+            "of a strobe: how long it is off, and then right",
+        )
+        .only_with("how", &["strobe"]),
+        option(
+            "rate",
+            Shape::Drift,
+            "+5%",
+            "of a skew: how much faster or slower it runs",
+        )
+        .only_with("how", &["skew"]),
+    ],
+    exclusive: Some("clock"),
+    hatch: Some(4),
+    ..Fault::new("clock", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check,
+    render,
+    recheck: Some(recheck),
+};
+
+/// How far the clock may be from where it should be, in milliseconds; less where it is moved by less than twice of it.
+const NEAR_MAX_MS: i64 = 1_000;
+/// How late setting it may be, in milliseconds.
+const SETTING_MS: i64 = 100;
+/// How often it is set, should a busy node be late each time.
+const SETS_MAX: u32 = 10;
+/// How long a node's clock that alternates is watched, in milliseconds.
+const WATCH_MS: i64 = 3_000;
+/// A strobe ends by itself after this many seconds.
+const STROBE_MAX_S: u32 = 1_800;
+/// Nanoseconds of a millisecond.
+const NS_PER_MS: i64 = 1_000_000;
+
+/// Succeeds where the node owns its clock and may set it; else `$why` says why not.
+// Bit 25 of the effective capabilities: CAP_SYS_TIME.
+const OWNS: &str = r#"owns_clock() {
+  why='a container shares the clock of its host'
+  tr '\0' '\n' </proc/1/environ 2>/dev/null | grep -q '^container=' && return 1
+  [ -e /run/systemd/container ] && return 1
+  awk '$5 == "/" { for (i = 7; i <= NF; i++) if ($i == "-") { exit ($(i+1) == "overlay") ? 0 : 1 } }' /proc/self/mountinfo && return 1
+  why='the node may not set its clock'
+  caps=$(sed -n 's/^CapEff:[[:space:]]*//p' /proc/self/status)
+  [ $(( (0x$caps >> 25) & 1 )) = 1 ]
+}
+"#;
+
+fn check(place: &Place) -> String {
+    let pid = place.process.map(|pid| pid.to_string()).unwrap_or_default();
+    format!(
+        "{OWNS}owns_clock && exit 0\n\
+         said=$({STARTER} clock-check {pid} 2>&1) || lacks \"$why, and that of a process cannot be shifted: $said\" \
+         'take nodes of x86-64 whose agent may trace processes (CAP_SYS_PTRACE), or machines that own their clock (provider ssh)'\n"
+    )
+}
+
+/// Stops those that are active, each noted before.
+const STOP_SERVICES: &str = r#"stop_services() {
+  command -v systemctl >/dev/null || return 0
+  for service in SERVICES; do
+    systemctl is-active --quiet "$service" 2>/dev/null || continue
+    echo "$service" >>"$notes/services" || exit 1
+    systemctl stop "$service" || fail "$service cannot be stopped, and would set the clock right at once"
+    echo "$service, which keeps the clock right, is stopped"
+  done
+}
+"#;
+
+/// Starts what was noted, and sets `$bad` if one does not run then.
+const START_SERVICES: &str = r#"start_services() {
+  [ -s "$notes/services" ] || return 0
+  while read -r service; do
+    if systemctl start "$service" </dev/null && systemctl is-active --quiet "$service"; then echo "$service runs again"
+    else bad="${bad:+$bad; }$service does not start again"; fi
+  done <"$notes/services"
+}
+"#;
+
+/// Sets `$wall` and `$mono` to milliseconds of the two clocks.
+const CLOCKS: &str = "clocks() { wall=$(($(date +%s%N) / 1000000)); mono=$(awk '{ printf \"%d\", $1 * 1000 }' /proc/uptime); }\n";
+/// Which boot of the node the notes are of.
+const BOOT: &str = "boot_id() { cat /proc/sys/kernel/random/boot_id; }\n";
+/// Reads the notes to `$was` and `$since`, and sets `$booted` if the node has booted since.
+const NOTED: &str = "was= since= boot= booted=\n\
+    [ -s \"$notes/clocks\" ] && read -r was since boot <\"$notes/clocks\"\n\
+    [ -z \"$boot\" ] || [ \"$boot\" = \"$(boot_id)\" ] || booted=yes\n";
+/// Sets the wall clock to `$1` milliseconds since 1970.
+const SET: &str =
+    "set_wall() { date -u -s \"@$(($1 / 1000)).$(printf %03d $(($1 % 1000)))\" >/dev/null; }\n";
+/// Sets `$off` to how far the wall clock is off since the notes were made. Succeeds if that is near `$1`.
+const OFF: &str = "near() { clocks; off=$((wall - was - (mono - since))); far=$((off - ($1))); [ $far -ge 0 ] || far=$((-far)); [ $far -le $2 ]; }\n";
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let how = options.word("how");
+    let (by, period) = (options.number("by"), options.number("period"));
+    let near = NEAR_MAX_MS.min(by.abs() / 2);
+    let (on_process, on_node) = match how {
+        "strobe" => (
+            format!("strobe {} {}", by * NS_PER_MS, period * NS_PER_MS),
+            Some(alternate(by, period)),
+        ),
+        "skew" => (format!("skew {}", options.number("rate")), None),
+        _ => (format!("jump {}", by * NS_PER_MS), Some(set(by))),
+    };
+    let of_process = format!(
+        "{process}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from its notes'\n\
+         \"$notes/agent\" clock-shift $pid \"$notes/process\" {on_process} || exit 1\n",
+        process = process(place),
+    );
+    let inject = match on_node {
+        Some(on_node) => format!(
+            "{OWNS}{stop}{CLOCKS}{BOOT}{SET}if owns_clock; then\nstop_services\n\
+             clocks\necho \"$wall $mono $(boot_id)\" >\"$notes/clocks\" || exit 1\n{on_node}else\n{of_process}fi\n",
+            stop = STOP_SERVICES.replace("SERVICES", CLOCK_SERVICES),
+        ),
+        None => of_process,
+    };
+    let look = match how {
+        "strobe" => look_both(by, near, period),
+        _ => format!(
+            "if near {by} {near}; then echo \"seen the wall clock is off by $off ms\"; else echo \"unseen the wall clock is off by $off ms\"; fi\n"
+        ),
+    };
+    let observe = format!(
+        "if [ -e \"$notes/process\" ]; then exec \"$notes/agent\" clock-look \"$notes/process\"; fi\n\
+         {CLOCKS}{BOOT}{OFF}{NOTED}[ -n \"$was\" ] || fail 'there are no notes'\n\
+         [ -z \"$booted\" ] || {{ echo 'unseen the node booted since, and has its clock from its hardware'; exit 0; }}\n{look}"
+    );
+    let back = near.max(SETTING_MS);
+    let heal = format!(
+        "{CLOCKS}{BOOT}{SET}{OFF}{START_SERVICES}if [ -e \"$notes/process\" ]; then\n\
+         \"$notes/agent\" clock-restore \"$notes/process\" || fail 'the clock of the process is not as it was'\nfi\n\
+         {END_STROBE}{NOTED}bad=\n\
+         if [ -n \"$booted\" ]; then echo 'the node booted since, and has its clock from its hardware'\n\
+         elif [ -n \"$was\" ]; then\n\
+         near 0 {near} || set_wall $((wall - off)) || bad='the clock cannot be set'\n\
+         n=0\nuntil [ -n \"$bad\" ] || near 0 {back}; do\n\
+         n=$((n+1)); [ $n -le {SETS_MAX} ] || {{ bad=\"the wall clock is still off by $off ms\"; break; }}\nset_wall $((wall - off))\ndone\n\
+         [ -n \"$bad\" ] || echo \"the wall clock is off by $off ms\"\nfi\n\
+         start_services\n[ -z \"$bad\" ] || fail \"$bad\"\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}
+
+/// A process's clock ends with the process, which other faults and the system itself may bring about; nothing else sets it.
+fn recheck(observe: &str) -> String {
+    format!(
+        "[ ! -e \"$notes/process\" ] || {{ echo 'seen it is of a process'; exit 0; }}\n{observe}"
+    )
+}
+
+fn set(by: i64) -> String {
+    format!(
+        "set_wall $((wall + ({by}))) || fail 'the clock cannot be set'\necho 'the wall clock was moved by {by} ms'\n"
+    )
+}
+
+/// Starts a process that moves the clock back and forth until the heal.
+fn alternate(by: i64, period: i64) -> String {
+    let sleep = seconds(period);
+    format!(
+        ": >\"$notes/on\"\ncat >\"$notes/strobe\" <<'END'\n\
+         {CLOCKS}{SET}echo $$ >\"$1/pid\"\n\
+         trap 'exit 0' TERM INT HUP\n\
+         read -r was since boot <\"$1/clocks\" || exit 1\n\
+         end=$(($(cut -d. -f1 /proc/uptime) + {STROBE_MAX_S}))\n\
+         while [ -e \"$1/on\" ] && [ \"$(cut -d. -f1 /proc/uptime)\" -lt $end ]; do\n\
+         clocks; set_wall $((was + mono - since + ({by}))) || break\n\
+         sleep {sleep} & wait $!\n\
+         clocks; set_wall $((was + mono - since))\n\
+         sleep {sleep} & wait $!\n\
+         done\n\
+         rm -f \"$1/pid\"\nEND\n\
+         setsid sh \"$notes/strobe\" \"$notes\" </dev/null >/dev/null 2>&1 &\n\
+         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'nobody began to set it'; sleep 0.05; done\n\
+         echo 'the wall clock is moved by {by} ms for {sleep} s, and back for {sleep} s, again and again'\n"
+    )
+}
+
+/// Watches until the clock was seen there and back, if it comes to both in time.
+fn look_both(by: i64, near: i64, period: i64) -> String {
+    let both = if period * 2 <= WATCH_MS { "yes" } else { "" };
+    format!(
+        "clocks\nend=$((mono + {WATCH_MS})) there= back=\n\
+         while [ $mono -lt $end ]; do\n\
+         near {by} {near} && there=$off\n\
+         near 0 {near} && back=$off\n\
+         if [ -n \"$there\" ] && {{ [ -n \"$back\" ] || [ -z \"{both}\" ]; }}; then\n\
+         echo \"seen the wall clock was off by $there ms${{back:+, then by $back ms, in turn}}\"; exit 0; fi\n\
+         sleep 0.02\ndone\n\
+         echo \"unseen the wall clock is off by $off ms\"\n"
+    )
+}
+
+/// Ends the process that [`alternate`] started.
+const END_STROBE: &str = "rm -f \"$notes/on\"\nsetter=\n[ -s \"$notes/pid\" ] && read -r setter <\"$notes/pid\"\n\
+    if [ -n \"$setter\" ]; then\n\
+    n=0\nwhile grep -q \"$notes/strobe\" \"/proc/$setter/cmdline\" 2>/dev/null; do\n\
+    [ $n = 0 ] && kill -TERM \"$setter\" 2>/dev/null\n\
+    n=$((n+1)); [ $n -le 400 ] || fail \"process $setter goes on setting the clock\"; sleep 0.05; done\nfi\n";

@@ -1,0 +1,36 @@
+//! Flips bits in packets to other nodes.
+
+use super::shared::netem;
+use crate::fault::{
+    Fault,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "some of what the node sends to other nodes has a bit flipped; checksums mostly find it, and it is lost",
+    options: &[option(
+        "share",
+        Shape::Share,
+        "10%",
+        "how many of the packets",
+    )],
+    ..netem::fault("corrupt", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: netem::check,
+    render,
+    recheck: Some(str::to_owned),
+};
+
+fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+    let share = options.number("share");
+    let effect = netem::Effect {
+        netem: format!("netem corrupt {share}%"),
+        relay: format!("corrupt {share}"),
+        description: format!("{share} % of it with a bit flipped"),
+        affected: "had a bit flipped",
+    };
+    netem::render(&effect, fault, place)
+}

@@ -1,0 +1,57 @@
+//! Limits the processor time of the system's process.
+
+use super::shared::cgroup::{self, Controller, Limit};
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the process gets a small share of one processor, by a control group",
+    evidence: "it was held back, and how often",
+    heal: "the control group is removed; seen when it is gone",
+    needs: Needs {
+        node: "a writable cgroup (v1, or v2 with the cpu controller for children)",
+        ..Needs::system(&[Capability::Program])
+    },
+    options: &[option("share", Shape::Share, "5%", "of one processor")],
+    exclusive: Some("cpu cgroup"),
+    ..Fault::new("cpu", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: |_| cgroup::check(&CONTROLLER),
+    render,
+    recheck: None,
+};
+
+/// The period of a processor limit, microseconds.
+const PERIOD_US: i64 = 100_000;
+/// The least that the kernel takes as a quota, microseconds.
+const QUOTA_MIN_US: i64 = 1_000;
+
+const CONTROLLER: Controller = Controller {
+    name: "cpu",
+    v1: "cpu.cfs_quota_us",
+    v2: "cpu.max",
+};
+
+fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+    let Controller { v1, v2, .. } = CONTROLLER;
+    let share = options.number("share");
+    let limit = (share * PERIOD_US / 100).max(QUOTA_MIN_US);
+    let write = format!(
+        "if [ $v = 1 ]; then echo {PERIOD_US} >\"$ours/cpu.cfs_period_us\" && echo {limit} >\"$ours/{v1}\"; else echo '{limit} {PERIOD_US}' >\"$ours/{v2}\"; fi || exit 1\n"
+    );
+    let seen = "times=$(awk '$1 == \"nr_throttled\" { print $2 }' \"$ours/cpu.stat\")\n\
+         ms=$(awk '$1 == \"throttled_time\" { printf \"%d\", $2 / 1000000 } $1 == \"throttled_usec\" { printf \"%d\", $2 / 1000 }' \"$ours/cpu.stat\")\n\
+         [ \"${times:-0}\" -gt 0 ] && { echo \"seen held back $times times, $ms ms in all\"; exit 0; }\n\
+         echo 'unseen it was not held back'\n";
+    let limit = Limit {
+        write,
+        seen,
+        description: format!("{share} % of a processor"),
+    };
+    cgroup::render(&CONTROLLER, &limit, fault, place)
+}

@@ -1,0 +1,79 @@
+//! Fills the file system of the data folder.
+
+use harness_lab::doctor::KernelFeature;
+
+use super::shared::mount::{MOUNT, TRIAL, check_own};
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the data folder's mount, which must be its own, is filled up",
+    evidence: "a write of ours was refused (ENOSPC), and nothing is free",
+    heal: "what filled it is removed, a process that ended is started; seen when a write succeeds",
+    needs: Needs {
+        node: "a mount of at most 4 GiB on just the data folder (--data-size)",
+        kernel: &[KernelFeature::LoopDevices],
+        ..Needs::system(&[Capability::DataFolder, Capability::Start])
+    },
+    options: &[option(
+        "keep",
+        Shape::Bytes,
+        "0",
+        "how many bytes are left free",
+    )],
+    exclusive: Some(MOUNT),
+    ..Fault::new("disk-full", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: check_own,
+    render,
+    recheck: None,
+};
+
+/// The file that fills the disk; its name matches no data file.
+const BALLOON: &str = ".harness-balloon";
+/// The last bytes are written one by one until a write is refused.
+const LAST_BYTES: u64 = 1 << 20;
+/// Sets `$free` to the KiB that are free.
+const FREE: &str = "free=$(df -Pk \"$folder\" | awk 'NR == 2 { print $4 }')\n";
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let folder = place.folder();
+    let keep = options.number("keep");
+    let fill =
+        format!("dd if=/dev/zero of=\"$folder/{BALLOON}\" bs=4k conv=fsync,notrunc oflag=append");
+    let inject = format!(
+        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is no mount of its own'\n\
+         echo \"$folder\" >\"$notes/folder\" || exit 1\n{FREE}\
+         bytes=$((free * 1024 - ({keep} ? {keep} : {LAST_BYTES})))\n\
+         [ $bytes -le 0 ] || fallocate -l $bytes \"$folder/{BALLOON}\"\n\
+         if [ {keep} = 0 ]; then said=$({fill} 2>&1)\n\
+         case \"$said\" in *'No space left on device'*) echo 'a write was refused (ENOSPC: No space left on device)' >\"$notes/said\" ;; *) fail \"it was not filled: $said\" ;; esac\n\
+         else echo 'filled up to what is to be kept' >\"$notes/said\"; fi\n\
+         echo \"$(stat -c %s \"$folder/{BALLOON}\" 2>/dev/null || echo 0) bytes put into {BALLOON}\"\n"
+    );
+    // The proof is the refused write of the injection. The system may reuse space that it frees.
+    let observe = format!(
+        "folder={folder}\n{FREE}said=$(head -n 1 \"$notes/said\")\n\
+         if [ -e \"$folder/{BALLOON}\" ] && [ $((free * 1024)) -le $(({keep} + {LAST_BYTES})) ]; then echo \"seen $said, $free KiB free\"\n\
+         else echo \"unseen $free KiB free\"; fi\n"
+    );
+    let heal = format!(
+        "folder=\n[ -s \"$notes/folder\" ] && read -r folder <\"$notes/folder\"\n\
+         if [ -n \"$folder\" ] && [ -d \"$folder\" ]; then\n\
+         rm -f \"$folder/{BALLOON}\" || fail 'the balloon cannot be removed'\n\
+         dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null; ok=$?\n\
+         rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n{FREE}\
+         echo \"{BALLOON} is removed, a write succeeded, $free KiB free\"\n\
+         else echo 'the data folder is gone, and what filled it'; fi\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}

@@ -1,0 +1,76 @@
+//! Lowers the limit of open files of the running process. A process started later has no such limit.
+
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts, noted, process},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the process may open no more files: its limit is lowered to the lowest number that is not in use",
+    evidence: "all numbers below the limit are in use, so that the next open fails (EMFILE)",
+    heal: "its old limit is set again; seen when it reads back, or the process is gone",
+    needs: Needs {
+        node: "prlimit",
+        ..Needs::system(&[Capability::Program])
+    },
+    options: &[option(
+        "spare",
+        Shape::Count,
+        "0",
+        "how many more it may open",
+    )],
+    exclusive: Some("file descriptors"),
+    ..Fault::new("fds", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check,
+    render,
+    recheck: None,
+};
+
+/// The lowest number that is not in use: with the limit there, the next open fails.
+const LOWEST_FREE: &str = "free() { n=0; while [ -e \"/proc/$1/fd/$n\" ] || [ -L \"/proc/$1/fd/$n\" ]; do n=$((n+1)); done; echo $n; }\n";
+/// The limits of a process's open files, soft then hard.
+const LIMITS: &str = "limits() { awk '/^Max open files/ { print $4, $5 }' \"/proc/$1/limits\"; }\n";
+
+fn check(_place: &Place) -> String {
+    "command -v prlimit >/dev/null || lacks 'the node has no prlimit' 'install util-linux'\n"
+        .to_owned()
+}
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let spare = options.number("spare");
+    Scripts {
+        inject: format!(
+            "{}{LOWEST_FREE}{LIMITS}old=$(limits $pid)\nset -- $old\n\
+             to=$(( $(free $pid) + {spare} ))\n[ \"$1\" = unlimited ] || [ \"$to\" -le \"$1\" ] || to=$1\n\
+             echo \"$pid $start $1 $2 $to\" >\"$notes/process\" || exit 1\n\
+             prlimit --pid $pid --nofile=$to:$2 || exit 1\n\
+             echo \"process $pid may have files open up to number $to, before up to $1\"\n",
+            process(place)
+        ),
+        // If the process has closed files since, the limit is lowered further.
+        observe: format!(
+            "{}{LOWEST_FREE}{LIMITS}[ -n \"$there\" ] || {{ echo 'unseen its process has ended'; exit 0; }}\n\
+             set -- $(limits $pid)\n\
+             [ \"$1\" = \"$to\" ] || {{ echo \"unseen the limit is $1\"; exit 0; }}\n\
+             n=$(free $pid)\n\
+             if [ $n -ge $to ]; then echo \"seen all $to numbers that process $pid may use are in use: the next open fails (EMFILE)\"; exit 0; fi\n\
+             echo \"unseen process $pid may still open files: $n is free below $to\"\n\
+             n=$((n + {spare})); [ $n -lt $to ] || exit 0\n\
+             echo \"$pid $start $soft $hard $n\" >\"$notes/process\" && prlimit --pid $pid --nofile=$n:$hard\n",
+            noted("soft hard to")
+        ),
+        heal: format!(
+            "{}{LIMITS}if [ -n \"$there\" ]; then\n\
+             prlimit --pid $pid --nofile=$soft:$hard || [ -z \"$(begun $pid)\" ] || fail 'prlimit refused'\n\
+             set -- $(limits $pid)\n\
+             [ -z \"$1\" ] || [ \"$1\" = \"$soft\" ] || fail \"the limit is still $1\"\n\
+             echo \"process $pid may have files open up to number $soft again\"\n\
+             else echo \"process ${{pid:-that was to be limited}} is gone, and its limit with it\"; fi\n",
+            noted("soft hard to")
+        ),
+    }
+}

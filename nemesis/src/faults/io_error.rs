@@ -1,0 +1,122 @@
+//! Makes reads, writes and syncs in the data folder fail.
+
+use harness_lab::doctor::KernelFeature;
+
+use super::shared::layer::{self, FIND, LAYER, begin};
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "reads, writes and syncs of the data folder fail, by a layer over it; making, renaming and removing files do not",
+    evidence: "a read, a write or a sync of ours failed with that error; and how many of the system's did",
+    heal: "everything passes again, a process that ended is started; seen when a write, a sync and a read succeed",
+    needs: Needs {
+        node: layer::NODE_NEEDS,
+        kernel: &[KernelFeature::Fuse],
+        ..Needs::system(&[Capability::DataFolder, Capability::Start])
+    },
+    options: &[
+        option(
+            "errno",
+            Shape::OneOf(&["EIO", "ENOSPC", "EDQUOT", "EROFS"]),
+            "EIO",
+            "what they fail with",
+        ),
+        option(
+            "ops",
+            Shape::SomeOf(&["read", "write", "sync"]),
+            "all",
+            "what fails",
+        ),
+        option("share", Shape::Share, "100%", "how many of them"),
+    ],
+    exclusive: Some(LAYER),
+    ..Fault::new("io-error", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: layer::check,
+    render,
+    recheck: None,
+};
+
+/// What is written and read to see whether it fails; the layer counts it apart.
+const TRIAL: &str = ".harness-trial";
+/// How often a look tries, where only a share fails.
+const TRIES: u32 = 60;
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let (errno, works) = (options.word("errno"), options.word("ops"));
+    let share = options.number("share");
+    let inject = format!(
+        "{begin}dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || fail 'a write fails before anything was done'\n\
+         \"$folder.layer/agent\" layer-tell \"$folder\" refuse {errno} {works} {share} || exit 1\n\
+         echo '{share} % of these fail with {errno} in the data folder: {words}'\n",
+        begin = begin(place),
+        words = words(works),
+    );
+    let tries = [
+        ("read", "dd if=\"$trial\" of=/dev/null bs=4k count=1"),
+        (
+            "write",
+            "dd if=/dev/zero of=\"$trial\" bs=4k count=1 conv=notrunc",
+        ),
+        ("sync", "sync \"$trial\""),
+    ];
+    let tries: String = tries
+        .into_iter()
+        .filter(|(work, _)| works == "all" || works.split('+').any(|word| word == *work))
+        .map(|(work, command)| format!("try {work} {command}\n"))
+        .collect();
+    let observe = format!(
+        "folder={folder}\ntrial=\"$folder/{TRIAL}\"\nerror='{text}'\nfailed=\n\
+         try() {{ work=$1; shift; case \"$failed\" in *$work*) return ;; esac\n\
+         case \"$(\"$@\" 2>&1)\" in *\"$error\"*) failed=\"$failed${{failed:+, }}a $work\" ;; esac; }}\n\
+         n=0\nwhile [ -z \"$failed\" ] && [ $n -lt {TRIES} ]; do n=$((n+1))\n{tries}done\n\
+         said=$(\"$folder.layer/agent\" layer-tell \"$folder\" look) || fail 'the layer does not answer'\n\
+         set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
+         if [ -n \"$failed\" ]; then echo \"seen of ours failed with {errno} ($error): $failed; of the system's until then $1 reads, $2 writes, $3 syncs\"\n\
+         else echo \"unseen nothing of ours failed in $n tries\"; fi\n",
+        folder = place.folder(),
+        text = text(errno),
+    );
+    let heal = format!(
+        "{FIND}said=$(tell pass) || fail 'the layer does not let everything pass'\n\
+         set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
+         dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null && dd if=\"$folder/{TRIAL}\" of=/dev/null 2>/dev/null; ok=$?\n\
+         rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n\
+         echo \"everything passes: a write, a sync and a read succeeded; of the system's had failed $1 reads, $2 writes, $3 syncs\"\n\
+         else echo 'the layer is gone, and what failed with it'; fi\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}
+
+/// What fails, for people.
+fn words(works: &str) -> String {
+    let of = |work: &str| match work {
+        "read" => "reads",
+        "write" => "writes",
+        _ => "syncs",
+    };
+    match works {
+        "all" => "reads, writes, syncs".to_owned(),
+        some => some.split('+').map(of).collect::<Vec<_>>().join(", "),
+    }
+}
+
+/// What programs say of an error in the locale C.
+fn text(errno: &str) -> &'static str {
+    match errno {
+        "ENOSPC" => "No space left on device",
+        "EDQUOT" => "Disk quota exceeded",
+        "EROFS" => "Read-only file system",
+        _ => "Input/output error",
+    }
+}

@@ -1,0 +1,20 @@
+//! Sends SIGKILL to the system's process.
+
+use harness_lab::probe::ProbeSignal;
+
+use crate::{
+    cluster::action::Signal,
+    fault::{AtFunction, Capability, Exit, Fault, Needs, OnProcess},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the system's process is killed at once (SIGKILL)",
+    evidence: "the process is gone, ended by signal 9",
+    heal: "it is started again; seen when its process runs",
+    needs: Needs::system(&[Capability::Kill, Capability::Start]),
+    keeps_node_down: true,
+    explains_exit: Exit::killed_before_healed,
+    at_function: AtFunction::Signal(ProbeSignal::Kill),
+    hatch: Some(1),
+    ..Fault::new("kill", &OnProcess(&Signal(ProbeSignal::Kill)))
+};

@@ -1,0 +1,59 @@
+//! A power cut. The process is already killed when the script discards its unsynced writes.
+
+use harness_lab::doctor::KernelFeature;
+
+use super::shared::layer::{self, FIND, LAYER, begin};
+use crate::fault::{
+    Capability, Exit, Fault, Needs,
+    options::Options,
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "a power cut: the process is killed, on several nodes at one instant, and what it wrote to its data folder and did not sync is lost; that files were made, renamed and removed is not",
+    evidence: "the process is gone, and how many bytes of which files were lost, or that nothing was un-synced",
+    heal: "the process is started on what is left; what was lost stays lost",
+    needs: Needs {
+        node: layer::NODE_NEEDS,
+        kernel: &[KernelFeature::Fuse],
+        ..Needs::system(&[Capability::DataFolder, Capability::Kill, Capability::Start])
+    },
+    exclusive: Some(LAYER),
+    keeps_node_down: true,
+    explains_exit: Exit::killed_before_healed,
+    ..Fault::new("lose-writes", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: layer::check,
+    render,
+    recheck: None,
+};
+
+/// How many files the evidence lists by name.
+const LISTED_MAX: u32 = 12;
+
+fn render(_options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let inject = format!(
+        "{begin}said=$(\"$folder.layer/agent\" layer-tell \"$folder\" lose) || exit 1\n\
+         echo \"$said\" | awk '\n\
+         $1 == \"lost\" {{ files++; cut = $4 > 0 ? $4 : 0; bytes += $3 + cut\n\
+         if (files <= {LISTED_MAX}) {{ line = $2 \":\"; if ($3 > 0) line = line \" \" $3 \" bytes are as they were,\"\n\
+         if ($4 != 0) line = line \" \" cut \" bytes cut off,\"; told = told line \" \" $5 \" bytes long\\n\" }} }}\n\
+         $1 == \"given-up\" && $2 > 0 {{ kept = $2 }}\n\
+         END {{ if (files) printf \"%d bytes of %d files that were not synced are lost\\n%s\", bytes, files, told; else print \"nothing was un-synced: no byte is lost\"\n\
+         if (files > {LISTED_MAX}) printf \"and of %d files more\\n\", files - {LISTED_MAX}\n\
+         if (kept) printf \"kept were changes of which there were too many to be undone, %d times\\n\", kept }}' >\"$notes/done\"\n\
+         [ -s \"$notes/done\" ] || fail \"the layer said: $said\"\ncat \"$notes/done\"\n",
+        begin = begin(place),
+    );
+    let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
+    let heal = format!(
+        "{FIND}echo 'the layer answers; what was lost stays lost'\nelse echo 'the layer is gone'; fi\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}

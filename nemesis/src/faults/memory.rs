@@ -1,0 +1,57 @@
+//! Limits the memory of the system's process; the kernel may kill it.
+
+use super::shared::cgroup::{self, Controller, Limit};
+use crate::fault::{
+    Capability, Exit, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the process is put in a control group whose memory is limited: counted is what it takes from then on, file cache included; the kernel may kill it for it",
+    evidence: "the limit was met, and how often",
+    heal: "the control group is removed, a process that was killed is started; seen when it is gone",
+    needs: Needs {
+        node: "a writable cgroup (v1, or v2 with the memory controller for children)",
+        ..Needs::system(&[Capability::Program, Capability::Start])
+    },
+    options: &[option(
+        "limit",
+        Shape::Bytes,
+        "1MiB",
+        "how much it may take from then on",
+    )],
+    exclusive: Some("memory cgroup"),
+    explains_exit: Exit::killed_before_healed,
+    ..Fault::new("memory", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: |_| cgroup::check(&CONTROLLER),
+    render,
+    recheck: None,
+};
+
+const CONTROLLER: Controller = Controller {
+    name: "memory",
+    v1: "memory.limit_in_bytes",
+    v2: "memory.max",
+};
+
+fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+    let Controller { v1, v2, .. } = CONTROLLER;
+    let limit = options.number("limit");
+    let write = format!(
+        "if [ $v = 1 ]; then echo {limit} >\"$ours/{v1}\"; else echo {limit} >\"$ours/{v2}\"; fi || exit 1\n"
+    );
+    let seen = "if [ $v = 1 ]; then hits=$(cat \"$ours/memory.failcnt\"); oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/memory.oom_control\")\n\
+         else hits=$(awk '$1 == \"max\" { print $2 }' \"$ours/memory.events\"); oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/memory.events\"); fi\n\
+         [ \"${hits:-0}\" -gt 0 ] && { echo \"seen the limit was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
+         echo 'unseen the limit was not met'\n";
+    let limit = Limit {
+        write,
+        seen,
+        description: format!("{limit} bytes"),
+    };
+    cgroup::render(&CONTROLLER, &limit, fault, place)
+}

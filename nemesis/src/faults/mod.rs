@@ -1,0 +1,68 @@
+//! All faults, one in each file. `nemesis/README.md` says how to add one.
+
+pub mod bitflip;
+pub mod clock;
+pub mod corrupt;
+pub mod cpu;
+pub mod disk_full;
+pub mod duplicate;
+pub mod fds;
+pub mod io_error;
+pub mod kill;
+pub mod leader_transfer;
+pub mod lose_writes;
+pub mod loss;
+pub mod memory;
+pub mod partition;
+pub mod pause;
+pub mod rate;
+pub mod reboot;
+pub mod remove;
+pub mod reorder;
+pub mod restart;
+pub mod slow;
+pub mod slow_io;
+pub mod stop;
+pub mod truncate;
+pub mod wipe;
+
+mod shared;
+
+use crate::fault::Fault;
+
+/// In the order in which help lists them.
+pub static ALL: &[&Fault] = &[
+    &partition::FAULT,
+    &kill::FAULT,
+    &stop::FAULT,
+    &pause::FAULT,
+    &restart::FAULT,
+    &reboot::FAULT,
+    &wipe::FAULT,
+    &leader_transfer::FAULT,
+    &loss::FAULT,
+    &rate::FAULT,
+    &slow::FAULT,
+    &duplicate::FAULT,
+    &reorder::FAULT,
+    &corrupt::FAULT,
+    &disk_full::FAULT,
+    &slow_io::FAULT,
+    &io_error::FAULT,
+    &lose_writes::FAULT,
+    &fds::FAULT,
+    &memory::FAULT,
+    &cpu::FAULT,
+    &bitflip::FAULT,
+    &truncate::FAULT,
+    &remove::FAULT,
+    &clock::FAULT,
+];
+
+#[must_use]
+pub fn named(name: &str) -> Option<&'static Fault> {
+    ALL.iter().copied().find(|fault| fault.name == name)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,57 @@
+//! Limits the bandwidth to other nodes.
+
+use harness_lab::doctor::KernelFeature;
+
+use super::shared::traffic::{BURST_BYTES, Class, QUEUE, check_queue, queue};
+use crate::fault::{
+    Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "what the node sends to other nodes is limited in its rate; the controller's is not",
+    evidence: "packets to other nodes had to wait for it",
+    heal: "the queue discipline and the rules are removed; seen when neither is there",
+    needs: Needs {
+        node: "tc, nftables, a kernel with sch_htb",
+        kernel: &[KernelFeature::Htb],
+        traffic: true,
+        ..Needs::NOTHING
+    },
+    options: &[option(
+        "bw",
+        Shape::Bandwidth,
+        "256kbit",
+        "bits a second to all other nodes together",
+    )],
+    exclusive: Some(QUEUE),
+    ..Fault::new("rate", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check,
+    render,
+    recheck: Some(str::to_owned),
+};
+
+/// How many packets wait in a limited class before more are dropped.
+const QUEUE_PACKETS: u32 = 200;
+
+fn check(place: &Place) -> String {
+    let without = "lacks \"the kernel has no htb ($(echo \"$said\" | head -n 1))\" 'take a kernel with sch_htb'";
+    check_queue("htb", "", without, place)
+}
+
+fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+    let bits = options.number("bw");
+    let class = Class {
+        rate: format!(
+            "rate {bits}bit burst {BURST_BYTES}b cburst {BURST_BYTES}b quantum {BURST_BYTES}"
+        ),
+        leaf: format!("pfifo limit {QUEUE_PACKETS}"),
+        description: format!("a class of {bits} bit/s"),
+        must_wait: true,
+    };
+    queue(&class, fault, place)
+}

@@ -1,0 +1,199 @@
+//! Boots the node. The system stays down until the heal. Partitions and the node's guard are
+//! restored at once, because a boot must not end another fault.
+
+use std::{path::Path, time::Duration};
+
+use async_trait::async_trait;
+use harness_core::fault::Heal;
+use harness_lab::{Exec, Node, TransportError};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    cluster::{
+        action::{ACTION_LIMIT, Action, Applied, Holds, Locked},
+        node::check_each,
+        report::{Undone, with_sources},
+        signal::{start_time, stat},
+    },
+    error::PrepareError,
+    fault::{Capability, Fault, Injection, Method, Needs, Observation, OnProcess},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the node itself boots anew: all its processes end at once (on a machine with systemd, in order); the system is started at the heal",
+    evidence: "process 1 began anew under another boot id, and the system does not run",
+    heal: "the system is started again; seen when its process runs",
+    needs: Needs::system(&[Capability::Start]),
+    keeps_node_down: true,
+    boots_node: true,
+    explains_exit: |exit| {
+        (exit.code == Some(0) || exit.by_sigkill || exit.by_sigterm) && exit.during_shutdown
+    },
+    ..Fault::new("reboot", &Reboot)
+};
+
+/// How long a node may take to come back: machines take longer than containers.
+const BOOT_LIMIT: Duration = Duration::from_secs(100);
+/// How long between two tries to reach it.
+const BOOT_PAUSE: Duration = Duration::from_millis(100);
+/// The most that is read of the boot id.
+const BOOT_BYTES: usize = 4096;
+/// The capability CAP_SYS_BOOT, as a bit of `CapEff`.
+const CAP_SYS_BOOT: u32 = 22;
+/// The pid namespace that a kernel begins with.
+const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
+/// What is asked before the run begins.
+const LOOK: &str = "grep CapEff: /proc/self/status; cat /proc/sys/kernel/random/boot_id; readlink /proc/self/ns/pid";
+
+struct Reboot;
+
+#[async_trait]
+impl Method for Reboot {
+    async fn check(&self, nodes: &[Node]) -> Result<(), PrepareError> {
+        check_each(nodes, check_node).await
+    }
+
+    fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
+        OnProcess(&Self).heal_scripts(fault)
+    }
+
+    async fn inject(&self, fault: &Injection) -> Observation {
+        let _booting = fault.cluster.begin_boot(&fault.nodes).await;
+        let observation = OnProcess(&Self).inject(fault).await;
+        fault.cluster.network.restore_rules(&fault.nodes).await;
+        fault.cluster.guards.remind(&fault.nodes).await;
+        observation
+    }
+
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+        OnProcess(&Self).heal(fault, deadline).await
+    }
+}
+
+#[async_trait]
+impl Action for Reboot {
+    /// A node can be booted in whatever state its process is.
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        holds.down.insert(fault);
+        None
+    }
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+        process.holds.wipings = process.wipings;
+        match timeout(ACTION_LIMIT, reboot(process)).await {
+            Ok(Ok((ran, detail))) => {
+                // A frozen process did not survive the boot.
+                process.holds.frozen.clear();
+                if !ran && process.holds.down.len() == 1 {
+                    process.found_none();
+                }
+                Applied::Seen(detail)
+            }
+            Ok(Err(why)) => Applied::Failed(why),
+            Err(_) => Applied::Failed(format!(
+                "the boot did not end within {} s",
+                ACTION_LIMIT.as_secs()
+            )),
+        }
+    }
+}
+
+/// Whether the system ran before, and what was seen.
+async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
+    let node = process.node;
+    let (Some(agent), Some(start)) = (node.transport.agent(), &process.can.start) else {
+        return Err("it cannot be booted anew".to_owned());
+    };
+    let describe = |error: TransportError| with_sources(&error);
+    let before = boot(node).await.map_err(describe)?;
+    let ran = start
+        .is_running(node)
+        .await
+        .map_err(|error| with_sources(&error))?;
+    agent.reboot().await.map_err(describe)?;
+    let began = Instant::now();
+    let after = loop {
+        let last = match boot(node).await {
+            Ok(after) if after != before => break after,
+            Ok(_) => "it is still the same boot".to_owned(),
+            Err(error) => with_sources(&error),
+        };
+        if began.elapsed() >= BOOT_LIMIT {
+            let limit_s = BOOT_LIMIT.as_secs();
+            return Err(format!("not back within {limit_s} s: {last}"));
+        }
+        sleep(BOOT_PAUSE).await;
+    };
+    let runs = start
+        .is_running(node)
+        .await
+        .map_err(|error| with_sources(&error))?;
+    let system = match (ran, runs) {
+        (true, false) => "the system that ran is gone",
+        (false, false) => "the system did not run before",
+        (_, true) => "the system runs again by itself",
+    };
+    Ok((
+        ran,
+        format!(
+            "booted anew, back after {:.1} s: process 1 began at tick {} and now at {}, boot id {} and now {}; {system}",
+            began.elapsed().as_secs_f64(),
+            before.began,
+            after.began,
+            short(&before.id),
+            short(&after.id)
+        ),
+    ))
+}
+
+/// Distinguishes one boot of a node from another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Boot {
+    /// The kernel's id; a container has one of its own where its manager gives it one.
+    id: String,
+    /// When process 1 began, in clock ticks.
+    began: String,
+}
+
+async fn boot(node: &Node) -> Result<Boot, TransportError> {
+    let path = Path::new("/proc/sys/kernel/random/boot_id");
+    let id = node.transport.read_file(path, 0, BOOT_BYTES).await?;
+    Ok(Boot {
+        id: String::from_utf8_lossy(&id).trim().to_owned(),
+        began: start_time(&stat(node, 1).await?).to_owned(),
+    })
+}
+
+fn short(id: &str) -> &str {
+    id.split('-').next().unwrap_or_default()
+}
+
+/// Refuses a node that may not boot, or that is the controller itself.
+async fn check_node(node: Node) -> Result<(), PrepareError> {
+    let refused = |detail: &str| {
+        Err(PrepareError::NoReboot {
+            node: node.name.to_string(),
+            detail: detail.to_owned(),
+        })
+    };
+    if node.transport.agent().is_none() {
+        return refused("there is no agent on it");
+    }
+    let said = node.transport.exec(Exec::shell(LOOK)).await?.stdout_text();
+    let mut lines = said.lines().map(str::trim);
+    let may = lines
+        .next()
+        .and_then(|line| line.strip_prefix("CapEff:"))
+        .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    let (id, namespace) = (lines.next(), lines.next());
+    let own = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    if namespace == Some(FIRST_PID_NAMESPACE) && id == Some(own.trim()) {
+        return refused("it is the machine that the harness runs on");
+    }
+    match may {
+        Some(mask) if mask & (1 << CAP_SYS_BOOT) != 0 => Ok(()),
+        _ => refused(
+            "its root lacks CAP_SYS_BOOT, which a privileged container or a machine of its own has",
+        ),
+    }
+}

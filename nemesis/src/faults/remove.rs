@@ -1,0 +1,27 @@
+//! Removes a file of the data folder.
+
+use super::shared::damage;
+use crate::fault::{
+    Fault,
+    options::Options,
+    script::{Place, Scripted, Scripts},
+    scripted::{KILL, REJOIN},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "a file of the data folder is removed",
+    evidence: "which file it was",
+    options: &[damage::FILE, KILL, REJOIN],
+    ..damage::fault("remove", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: damage::check,
+    render,
+    recheck: None,
+};
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let script = "rm -f \"$file\" || fail 'it cannot be removed'\necho \"$name of $size bytes is removed\" >\"$notes/done\"\n";
+    damage::render(script, damage::File::Removed, options, place)
+}

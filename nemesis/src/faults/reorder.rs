@@ -1,0 +1,35 @@
+//! Reorders packets to other nodes: some are sent at once and overtake the delayed rest.
+
+use super::shared::netem;
+use crate::fault::{
+    Fault,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "some of what the node sends to other nodes overtakes the rest, which is delayed",
+    options: &[
+        option("share", Shape::Share, "25%", "how many of the packets"),
+        option("delay", Shape::Time, "50ms", "how late the others come"),
+    ],
+    ..netem::fault("reorder", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: netem::check,
+    render,
+    recheck: Some(str::to_owned),
+};
+
+fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+    let share = options.number("share");
+    let delay = options.number("delay");
+    let effect = netem::Effect {
+        netem: format!("netem delay {delay}ms reorder {share}%"),
+        relay: format!("reorder {share} {delay}"),
+        description: format!("{share} % of it at once and the rest {delay} ms late"),
+        affected: "overtook the others",
+    };
+    netem::render(&effect, fault, place)
+}

@@ -1,0 +1,59 @@
+//! Stops the system and starts it at once. The heal has work to do only if that failed.
+
+use async_trait::async_trait;
+
+use super::stop;
+use crate::{
+    cluster::action::{Action, Applied, Holds, Locked, Simultaneity, limited},
+    fault::{Capability, Fault, Needs, OnProcess},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the system is asked to stop (SIGTERM) and started again as soon as it has",
+    evidence: "the process is gone, and another one runs",
+    heal: "it is started if it does not run; seen when its process runs",
+    needs: Needs::system(&[Capability::Stop, Capability::Start]),
+    explains_exit: stop::explains_exit,
+    ..Fault::new("restart", &OnProcess(&Restart))
+};
+
+struct Restart;
+
+#[async_trait]
+impl Action for Restart {
+    fn simultaneity(&self) -> Simultaneity {
+        Simultaneity::ByCommand
+    }
+
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        let refusal = holds
+            .already_down()
+            .map(Applied::Failed)
+            .or_else(|| stop::refuse_frozen(holds));
+        if refusal.is_none() {
+            holds.down.insert(fault);
+        }
+        refusal
+    }
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+        process.holds.wipings = process.wipings;
+        let stopped = match process.stop().await {
+            Ok(stopped) if stopped.pid.is_some() => stopped,
+            Ok(nothing) => {
+                process.holds.down.remove(&process.fault);
+                return process.conclude(self.state(), Ok(nothing));
+            }
+            Err(why) => return Applied::Failed(why),
+        };
+        let start = process.can.start.as_ref();
+        match limited("start", start.map(|can| can.start(process.node))).await {
+            Ok(started) if started.pid.is_some() && started.pid != stopped.pid => {
+                process.holds.down.remove(&process.fault);
+                Applied::Seen(format!("{}; then {}", stopped.detail, started.detail))
+            }
+            Ok(nothing) => Applied::Failed(format!("it does not run again: {}", nothing.detail)),
+            Err(why) => Applied::Failed(why),
+        }
+    }
+}

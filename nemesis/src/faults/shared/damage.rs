@@ -1,0 +1,91 @@
+//! For faults that damage a file of the data folder.
+//!
+//! The heal must not do damage itself: it restores a file only if that is still as the fault left it,
+//! in the same folder. A file that the system has changed since is left, which a heal outside the run reports.
+
+use crate::fault::{
+    Capability, Fault, Needs, WIPE_HEAL_LIMIT,
+    options::{OptionInfo, Options, Shape, option},
+    script::{DATA_LEFT, Place, Scripted, Scripts},
+};
+
+/// The fields that these faults have in common.
+pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fault {
+    Fault {
+        heal: "the node is wiped and joins anew, as after wipe. Where that cannot be (rejoin=no, a workload that changes the membership itself, too many voters at once) the process is killed, the file is put back from the copy that the node kept, unless the system has changed it since, and the process is started; seen when it has joined, or when the file is as it was",
+        needs: Needs::system(&[Capability::DataFolder, Capability::Kill, Capability::Start]),
+        exclusive: Some("files"),
+        // We kill the process before the damage and before the repair. If it reports the damage
+        // and exits, that is no crash; any other signal is one.
+        explains_exit: |exit| (exit.by_sigkill || exit.code.is_some()) && exit.before_healed,
+        heal_limit: WIPE_HEAL_LIMIT,
+        ..Fault::new(name, scripts)
+    }
+}
+
+pub(crate) const FILE: OptionInfo = option(
+    "file",
+    Shape::Pattern,
+    "*",
+    "which file: the one written last of those whose names match and that are not empty",
+);
+
+/// The largest file that is saved before it is damaged, in bytes.
+const SAVED_MAX_BYTES: u64 = 256 << 20;
+/// `INODE BIRTH` of a folder: another one of the same name is not it.
+const IDENTITY: &str =
+    "identity() { stat -c '%d %i %W' \"$(dirname \"$1\")\" 2>/dev/null | tr ' ' :; }\n";
+
+/// What the damage leaves behind.
+#[derive(Clone, Copy)]
+pub(crate) enum File {
+    Changed,
+    Removed,
+}
+
+pub(crate) fn check(_place: &Place) -> String {
+    "for tool in find od dd cmp truncate stat; do command -v $tool >/dev/null || lacks \"the node has no $tool\" 'install coreutils, findutils and diffutils'; done\n"
+        .to_owned()
+}
+
+/// `damage` acts on `$file`, which has `$size` bytes, and writes its evidence to `$notes/done`.
+pub(crate) fn render(damage: &str, result: File, options: &Options, place: &Place) -> Scripts {
+    let folder = place.folder();
+    let pattern = options.word("file");
+    let after = match result {
+        File::Removed => "[ ! -e \"$file\" ] || fail 'it is still there'\n",
+        File::Changed => {
+            "cp -p \"$file\" \"$notes/damaged\" || exit 1\ncmp -s \"$file\" \"$notes/saved\" && fail 'it is as it was'\n"
+        }
+    };
+    let inject = format!(
+        "{IDENTITY}folder={folder}\n[ -d \"$folder\" ] || fail 'there is no data folder'\n\
+         file=$(find \"$folder\" -xdev -type f -size +0 -name '{pattern}' ! -name '.harness-*' -printf '%T@ %p\\n' | sort -rn | head -n 1 | cut -d' ' -f2-)\n\
+         [ -n \"$file\" ] || fail 'no file of the data folder is called {pattern}'\n\
+         name=${{file#\"$folder\"/}}\nsize=$(stat -c %s \"$file\")\n\
+         [ $size -le {SAVED_MAX_BYTES} ] || fail \"$name is too large to be saved: $size bytes\"\n\
+         cp -p \"$file\" \"$notes/saved\" && sync \"$notes/saved\" || exit 1\n\
+         echo \"$(identity \"$file\") $file\" >\"$notes/file\" || exit 1\n{damage}sync\n{after}cat \"$notes/done\"\n"
+    );
+    let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(cat \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
+    let is_as_left = match result {
+        File::Removed => "[ ! -e \"$file\" ]",
+        File::Changed => "cmp -s \"$file\" \"$notes/damaged\"",
+    };
+    let heal = format!(
+        "{IDENTITY}where= file=\n[ -s \"$notes/file\" ] && read -r where file <\"$notes/file\"\n\
+         if [ -z \"$file\" ]; then echo 'no file was struck'\n\
+         elif [ \"$(identity \"$file\")\" != \"$where\" ]; then echo \"the folder of $file was made anew: nothing is put back\"\n\
+         elif [ -s \"$notes/saved\" ] && cmp -s \"$file\" \"$notes/saved\"; then echo \"$file is as it was\"\n\
+         elif {is_as_left}; then\n\
+         cp -p \"$notes/saved\" \"$file\" && sync \"$file\" || fail \"$file cannot be put back\"\n\
+         cmp -s \"$file\" \"$notes/saved\" || fail \"$file is not as it was\"\necho \"$file is put back as it was\"\n\
+         elif [ -n \"$in_run\" ]; then echo \"$file was changed by the system since: it is left as it is\"\n\
+         else echo \"$file was damaged ($(cat \"$notes/done\")) and changed by the system since, so it may still be\" >&2; exit {DATA_LEFT}; fi\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}

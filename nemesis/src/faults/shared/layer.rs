@@ -1,0 +1,40 @@
+//! For faults that use the agent's FUSE layer over the data folder (`lab/agent/src/layer`).
+//!
+//! The layer passes everything to the folder beneath; its program is in `FOLDER.layer`. If it dies,
+//! its mount fails with ENOTCONN. A heal then mounts a new one: the folder beneath has all data, but
+//! a process that had files open must be restarted.
+
+use crate::fault::script::Place;
+
+pub(crate) const LAYER: &str = "layer";
+pub(crate) const NODE_NEEDS: &str =
+    "a layer over the data folder (--data-layer), a kernel with FUSE";
+/// How to get a layer.
+const REMEDY: &str = "give the run --data-layer";
+
+pub(crate) fn check(place: &Place) -> String {
+    format!(
+        "folder={folder}\nif [ ! -x \"$folder.layer/agent\" ]; then\n\
+         [ -e /dev/fuse ] || grep -qw fuse /proc/filesystems || lacks 'the kernel has no FUSE, of which the layer over a data folder is made' 'take a kernel with FUSE (modprobe fuse)'\n\
+         lacks 'there is no layer over the data folder' '{REMEDY}'\nfi\n\
+         said=$(\"$folder.layer/agent\" layer-tell \"$folder\" look 2>&1) || lacks \"$said\" '{REMEDY}'\n",
+        folder = place.folder()
+    )
+}
+
+/// Sets `$folder`, and writes it down.
+pub(crate) fn begin(place: &Place) -> String {
+    format!(
+        "folder={}\n[ -x \"$folder.layer/agent\" ] || fail 'there is no layer over the data folder'\n\
+         echo \"$folder\" >\"$notes/folder\" || exit 1\n",
+        place.folder()
+    )
+}
+
+/// Sets `$folder` as it was written down, and ends if the layer went with the system. A dead one is replaced.
+pub(crate) const FIND: &str = "folder=\n[ -s \"$notes/folder\" ] && read -r folder <\"$notes/folder\"\n\
+    tell() { \"$folder.layer/agent\" layer-tell \"$folder\" \"$@\"; }\n\
+    if [ -n \"$folder\" ] && [ -x \"$folder.layer/agent\" ]; then\n\
+    if ! tell look >/dev/null 2>&1; then\n\
+    \"$folder.layer/agent\" layer-mount \"$folder\" || fail 'the layer had ended, and no other can be made'\n\
+    echo 'the layer had ended: its mount is removed, and a new layer is over the folder beneath, which has all that was written'\nfi\n";

@@ -1,0 +1,8 @@
+//! Script fragments and fields that several faults use.
+
+pub(super) mod cgroup;
+pub(super) mod damage;
+pub(super) mod layer;
+pub(super) mod mount;
+pub(super) mod netem;
+pub(super) mod traffic;

@@ -1,0 +1,161 @@
+//! Faults that netem implements, with the agent's relay (`lab/agent/src/netem`) as the fallback.
+//!
+//! The table `ip harness_netem_ID` diverts packets to the relay before our other tables see them. The
+//! relay runs from a copy of the agent in the notes and keeps its counts there. Packets pass once it is gone.
+
+use std::{fmt::Write as _, net::IpAddr};
+
+use harness_lab::doctor::KernelFeature;
+
+use super::traffic::{
+    BURST_BYTES, Class, QUEUE, apply, can_queue, check_queue, find_device, queue, remove_table,
+};
+use crate::fault::{
+    Fault, Needs,
+    script::{Place, START_TIME, STARTER, Scripted, Scripts},
+};
+
+/// The fields that these faults have in common.
+pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fault {
+    Fault {
+        evidence: "packets to other nodes went by way of it; where the agent relays them, some that it struck",
+        heal: "the queue discipline, or the agent's relay, and the rules are removed; seen when nothing of it is there",
+        needs: Needs {
+            node: "tc, nftables, a kernel with sch_htb and sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat for the agent's relay",
+            kernel: &[KernelFeature::Netem],
+            traffic: true,
+            ..Needs::NOTHING
+        },
+        exclusive: Some(QUEUE),
+        ..Fault::new(name, scripts)
+    }
+}
+
+/// What happens to packets.
+pub(crate) struct Effect {
+    /// As a queue discipline for `tc`.
+    pub netem: String,
+    /// As arguments of the relay.
+    pub relay: String,
+    /// For evidence, after "what the node sends to other nodes,".
+    pub description: String,
+    /// For evidence, after a number of packets.
+    pub affected: &'static str,
+}
+
+/// How to try netem.
+const NETEM: &str = "netem delay 1ms";
+
+pub(crate) fn check(place: &Place) -> String {
+    let without = format!(
+        "{{ can_relay && way '{WAY}'; lacks \"the kernel has no netem ($(echo \"$said\" | head -n 1)), and the agent no relay: $tried\" 'take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat; loss and rate work without it'; }}"
+    );
+    check_queue(NETEM, &can_relay(place), &without, place)
+}
+
+/// What netem does: by the kernel, or by the relay where that is lacking.
+pub(crate) fn render(effect: &Effect, fault: u32, place: &Place) -> Scripts {
+    let class = Class {
+        rate: format!("rate 100gbit quantum {BURST_BYTES}"),
+        leaf: effect.netem.clone(),
+        description: effect.netem.clone(),
+        must_wait: false,
+    };
+    let by_kernel = queue(&class, fault, place);
+    Scripts {
+        inject: format!(
+            "{can}if can_queue; then\n{}else\n{}fi\n",
+            by_kernel.inject,
+            inject_relay(effect, fault, place),
+            can = can_queue(NETEM),
+        ),
+        observe: format!(
+            "if [ -e \"$notes/relay\" ]; then\n{}else\n{}fi\n",
+            observe_relay(effect),
+            by_kernel.observe
+        ),
+        heal: format!(
+            "if [ -e \"$notes/relay\" ]; then\n{}else\n{}fi\n",
+            heal_relay(effect, fault),
+            by_kernel.heal
+        ),
+    }
+}
+
+/// Before a partition's table (-300).
+const PRIORITY: &str = "-301";
+/// The group that the relay sends as.
+const GID: &str = "18497";
+/// How long a relay may take to exit after SIGTERM, in tenths of a second.
+const END_TENTHS: u32 = 50;
+
+/// Describes the fallback in `harness faults`.
+const WAY: &str = "by a relay of the agent, in user space: the kernel has no netem";
+
+/// Defines `can_relay`, which tries the relay in a network namespace of its own; `$tried` holds the
+/// error.
+fn can_relay(place: &Place) -> String {
+    if place.peers.iter().any(IpAddr::is_ipv6) {
+        return "can_relay() { tried='the relay knows IPv4 only'; return 1; }\n".to_owned();
+    }
+    format!(
+        "can_relay() {{\ntried=$(unshare -n sh -c 'nft \"add table ip harness_trial; add chain ip harness_trial held\" && exec \"$0\" netem-check harness_trial' {STARTER} 2>&1)\n}}\n"
+    )
+}
+
+fn table(fault: u32) -> String {
+    format!("ip harness_netem_{fault}")
+}
+
+fn inject_relay(effect: &Effect, fault: u32, place: &Place) -> String {
+    let mut rules = format!(
+        "chain held {{ }}\nchain output {{ type filter hook output priority {PRIORITY}; policy accept;\nmeta skgid {GID} return\n"
+    );
+    // Where there are others it is not offered.
+    for peer in place.peers.iter().filter(|peer| peer.is_ipv4()) {
+        // Writing to a String cannot fail.
+        let _ = writeln!(rules, "ip daddr {peer} goto held");
+    }
+    rules.push_str("}\n");
+    format!(
+        "{device}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from its notes'\n\
+         {apply}: >\"$notes/relay\"\n\
+         \"$notes/agent\" netem-start \"$notes\" {name} \"$(cat \"/sys/class/net/$dev/mtu\")\" {shape} || exit 1\n\
+         echo 'the kernel has no netem: the agent relays what the node sends to other nodes, {words}'\n",
+        device = find_device(place),
+        apply = apply(&table(fault), &rules),
+        name = table(fault).trim_start_matches("ip "),
+        shape = effect.relay,
+        words = effect.description,
+    )
+}
+
+/// Sets `$1` to `$7` to what the relay did.
+const COUNTS: &str = "set -- $(cat \"$notes/counts\" 2>/dev/null)\n[ $# = 7 ] || set -- 0 0 0 0 0 0 0\n\
+    ms() { echo \"$(($1 / 1000)).$(($1 % 1000 / 100))\"; }\n\
+    did() { echo \"$1 packets to other nodes went by way of the agent's relay, $2 TOUCHED, $(ms $4) to $(ms $5) ms after they were sent; $6 were lost, $7 too long for it\"; }\n";
+
+fn counts(effect: &Effect) -> String {
+    COUNTS.replace("TOUCHED", effect.affected)
+}
+
+fn observe_relay(effect: &Effect) -> String {
+    format!(
+        "{START_TIME}read -r pid start <\"$notes/pid\" || fail 'there are no notes'\n\
+         [ \"$(begun $pid)\" = \"$start\" ] || fail \"the relay has ended: $(cat \"$notes/said\")\"\n\
+         {}if [ $2 -gt 0 ] && [ $3 -gt 0 ]; then echo \"seen $(did $*)\"; else echo \"unseen $(did $*)\"; fi\n",
+        counts(effect)
+    )
+}
+
+fn heal_relay(effect: &Effect, fault: u32) -> String {
+    format!(
+        "{remove}{START_TIME}pid= start=\n[ -s \"$notes/pid\" ] && read -r pid start <\"$notes/pid\"\n\
+         {counts}if [ -n \"$pid\" ]; then\n\
+         if [ \"$(begun $pid)\" = \"$start\" ]; then kill $pid; else echo \"the relay had ended before, so that packets passed: $(cat \"$notes/said\")\"; fi\n\
+         n=0\nwhile [ \"$(begun $pid)\" = \"$start\" ]; do n=$((n+1)); [ $n -le {END_TENTHS} ] || fail 'the relay does not end'; sleep 0.1; done\n\
+         echo \"the relay is gone: $(did $*)\"\nfi\n",
+        remove = remove_table(&table(fault)),
+        counts = counts(effect),
+    )
+}

@@ -1,0 +1,113 @@
+//! Freezes and thaws the file system of the data folder in turn.
+//!
+//! A process that writes to a frozen file system cannot even be killed. So the loop runs on the node,
+//! writes nothing there, thaws on TERM, INT and HUP, and ends by itself.
+
+use harness_lab::doctor::KernelFeature;
+
+use super::shared::mount::{MOUNT, REMEDY, TRIAL, check_own};
+use crate::fault::{
+    Capability, Fault, Needs,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts, seconds},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the data folder's file system, which must be a mount of its own, is frozen for a while, again and again: what writes to it waits",
+    evidence: "a write of ours took a quarter of that while at least",
+    heal: "nobody freezes it any more and it is thawed; seen when a write succeeds",
+    needs: Needs {
+        node: "a mount of at most 4 GiB on just the data folder (--data-size), fsfreeze",
+        kernel: &[KernelFeature::LoopDevices],
+        ..Needs::system(&[Capability::DataFolder])
+    },
+    options: &[
+        option(
+            "stall",
+            Shape::Time,
+            "400ms",
+            "how long it stands still at a time",
+        ),
+        option("every", Shape::Time, "1s", "how often, at least"),
+    ],
+    exclusive: Some(MOUNT),
+    ..Fault::new("slow-io", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check,
+    render,
+    recheck: Some(recheck),
+};
+
+/// The loop ends by itself after this many seconds.
+const SLOW_MAX_S: u32 = 1_800;
+
+fn check(place: &Place) -> String {
+    format!(
+        "command -v fsfreeze >/dev/null && command -v setsid >/dev/null || lacks 'the node has no fsfreeze' 'install util-linux'\n{}\
+         type=$(stat -f -c %T \"$folder\")\n\
+         case \"$type\" in ext*|xfs|btrfs|f2fs) ;; *) lacks \"a file system of type $type cannot be frozen\" '{REMEDY}' ;; esac\n",
+        check_own(place)
+    )
+}
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let folder = place.folder();
+    let stall = options.number("stall");
+    let pause = (options.number("every") - stall).max(1);
+    let inject = format!(
+        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is no mount of its own'\n\
+         echo \"$folder\" >\"$notes/folder\" && : >\"$notes/on\" || exit 1\n\
+         cat >\"$notes/freeze\" <<'END'\n\
+         echo $$ >\"$2/pid\"\n\
+         trap 'fsfreeze -u \"$1\" 2>/dev/null; exit 0' TERM INT HUP\n\
+         end=$(($(cut -d. -f1 /proc/uptime) + {SLOW_MAX_S}))\n\
+         while [ -e \"$2/on\" ] && [ \"$(cut -d. -f1 /proc/uptime)\" -lt $end ]; do\n\
+         fsfreeze -f \"$1\" || break\n\
+         sleep {stall} & wait $!\n\
+         fsfreeze -u \"$1\"\n\
+         sleep {pause} & wait $!\n\
+         done\n\
+         fsfreeze -u \"$1\" 2>/dev/null\n\
+         rm -f \"$2/pid\"\nEND\n\
+         setsid sh \"$notes/freeze\" \"$folder\" \"$notes\" </dev/null >/dev/null 2>&1 &\n\
+         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'nobody began to freeze it'; sleep 0.05; done\n\
+         echo \"the data folder's file system is frozen for {stall} s, then not for {pause} s, again and again\"\n",
+        stall = seconds(stall),
+        pause = seconds(pause),
+    );
+    let observe = format!(
+        "folder={folder}\nbefore=$(date +%s%N)\n\
+         dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || {{ echo 'unseen a write failed'; exit 0; }}\n\
+         ms=$((($(date +%s%N) - before) / 1000000))\nrm -f \"$folder/{TRIAL}\"\n\
+         if [ $ms -ge {} ]; then echo \"seen a write took $ms ms\"; else echo \"unseen a write took $ms ms\"; fi\n",
+        (stall / 4).max(1)
+    );
+    let heal = format!(
+        "folder= pid=\n[ -s \"$notes/folder\" ] && read -r folder <\"$notes/folder\"\nrm -f \"$notes/on\"\n\
+         [ -s \"$notes/pid\" ] && read -r pid <\"$notes/pid\"\n\
+         if [ -n \"$pid\" ]; then\n\
+         n=0\nwhile grep -q \"$notes/freeze\" \"/proc/$pid/cmdline\" 2>/dev/null; do\n\
+         [ $n = 0 ] && kill -TERM \"$pid\" 2>/dev/null\n\
+         n=$((n+1)); [ $n -le 1400 ] || fail \"process $pid goes on freezing\"; sleep 0.05; done\nfi\n\
+         if [ -n \"$folder\" ] && [ -d \"$folder\" ]; then\n\
+         fsfreeze -u \"$folder\" 2>/dev/null\n\
+         timeout 5 dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || fail 'a write does not end'\n\
+         rm -f \"$folder/{TRIAL}\"\necho 'nobody freezes the file system, and a write succeeded'\n\
+         else echo 'the data folder is gone'; fi\n"
+    );
+    Scripts {
+        inject,
+        observe,
+        heal,
+    }
+}
+
+/// Whether the process that freezes the file system still does: it ends by itself after [`SLOW_MAX_S`].
+fn recheck(_observe: &str) -> String {
+    "pid=\n[ -s \"$notes/pid\" ] && read -r pid <\"$notes/pid\"\n\
+     if [ -n \"$pid\" ] && grep -q \"$notes/freeze\" \"/proc/$pid/cmdline\" 2>/dev/null; then echo \"seen process $pid freezes it\"\n\
+     else echo 'unseen no process freezes the file system any more'; fi\n"
+        .to_owned()
+}

@@ -1,0 +1,61 @@
+//! Shuts the system down gracefully.
+
+use async_trait::async_trait;
+
+use crate::{
+    cluster::action::{Action, Applied, Holds, Locked, Simultaneity},
+    fault::{AtFunction, Capability, Exit, Fault, Needs, OnProcess},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the system is asked to stop (SIGTERM) and may tidy up",
+    evidence: "the process is gone, with its exit code",
+    heal: "it is started again; seen when its process runs",
+    needs: Needs::system(&[Capability::Stop, Capability::Start]),
+    keeps_node_down: true,
+    explains_exit,
+    at_function: AtFunction::Refused(
+        "a process that is frozen there does not act upon being asked to stop",
+    ),
+    hatch: Some(3),
+    ..Fault::new("stop", &OnProcess(&Stop))
+};
+
+/// SIGTERM ends a process that has no handler yet, and the heal kills one that does not stop. A
+/// process that fails after the heal started it is not explained.
+pub(super) fn explains_exit(exit: &Exit) -> bool {
+    let failed_later = exit.code.is_some_and(|code| code != 0) && !exit.before_healed;
+    let stopped = exit.code.is_some() || exit.by_sigkill || exit.by_sigterm;
+    stopped && !failed_later && exit.during_shutdown
+}
+
+struct Stop;
+
+#[async_trait]
+impl Action for Stop {
+    fn simultaneity(&self) -> Simultaneity {
+        Simultaneity::ByCommand
+    }
+
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        let settled = holds
+            .already_down()
+            .map(Applied::Already)
+            .or_else(|| refuse_frozen(holds));
+        holds.down.insert(fault);
+        settled
+    }
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+        let stopped = process.stop().await;
+        process.conclude(self.state(), stopped)
+    }
+}
+
+/// A frozen process would act on SIGTERM when it resumes, perhaps after our heal found it running.
+pub(super) fn refuse_frozen(holds: &Holds) -> Option<Applied> {
+    let other = holds.frozen.first()?;
+    Some(Applied::Failed(format!(
+        "is paused by fault {other}, and a process in state T does not act upon SIGTERM"
+    )))
+}

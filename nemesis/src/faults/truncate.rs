@@ -1,0 +1,37 @@
+//! Truncates a file of the data folder.
+
+use super::shared::damage;
+use crate::fault::{
+    Fault,
+    options::{Options, Shape, option},
+    script::{Place, Scripted, Scripts},
+    scripted::{KILL, REJOIN},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "a file of the data folder loses its end",
+    evidence: "which file has how many bytes left",
+    options: &[
+        damage::FILE,
+        option("keep", Shape::Share, "50%", "how much of it is left"),
+        KILL,
+        REJOIN,
+    ],
+    ..damage::fault("truncate", &SCRIPTS)
+};
+
+static SCRIPTS: Scripted = Scripted {
+    check: damage::check,
+    render,
+    recheck: None,
+};
+
+fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+    let script = format!(
+        "left=$((size * {percent} / 100)); [ $left -lt $size ] || left=$((size - 1))\n\
+             truncate -s $left \"$file\" || fail 'it cannot be written'\n\
+             echo \"$name has $left of its $size bytes\" >\"$notes/done\"\n",
+        percent = options.number("keep"),
+    );
+    damage::render(&script, damage::File::Changed, options, place)
+}

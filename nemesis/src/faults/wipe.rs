@@ -1,0 +1,96 @@
+//! Kills the system and removes its data. The heal lets the node join again (`cluster::rejoin`).
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use harness_core::fault::Heal;
+use tokio::time::Instant;
+
+use crate::{
+    cluster::{
+        Cluster,
+        action::{Action, Applied, Holds, Locked},
+        node::{heal_each, heals},
+        rejoin,
+        report::Undone,
+    },
+    fault::{
+        Capability, Exit, Fault, Injection, Method, Needs, Observation, OnProcess, WIPE_HEAL_LIMIT,
+    },
+    target::{Count, Selector, Target, Targets},
+};
+
+pub static FAULT: Fault = Fault {
+    summary: "the system's process is killed and its data are removed, as if the disk were lost; not with the workload membership",
+    evidence: "the process is gone and so are its data",
+    heal: "a live member removes it by force, and it joins anew; seen when the system says so",
+    needs: Needs::system(&[Capability::Wipe, Capability::Membership]),
+    targets: Targets::Nodes(&TARGETS),
+    keeps_node_down: true,
+    changes_membership: true,
+    explains_exit: Exit::killed_before_healed,
+    heal_limit: WIPE_HEAL_LIMIT,
+    ..Fault::new("wipe", &Wipe)
+};
+
+/// A majority that lost its data could not be healed.
+const TARGETS: [Target; 4] = [
+    Target::Random,
+    Target::Nodes(Selector::One),
+    Target::Nodes(Selector::Minority(Count::Voters)),
+    Target::Nodes(Selector::Leader),
+];
+
+struct Wipe;
+
+#[async_trait]
+impl Method for Wipe {
+    /// The heal script wipes too, so a node that must keep its data must not be in the ledger.
+    async fn permit(&self, cluster: &Cluster, nodes: &[usize]) -> Result<(), String> {
+        cluster.processes.may_wipe(nodes).await
+    }
+
+    /// A node cannot rejoin on its own; the script only leaves it clean.
+    fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
+        let wipe = fault.cluster.can.wipe.as_ref();
+        heals(&fault.cluster.nodes, &fault.nodes, |node| {
+            Some(wipe?.wipe_script(node))
+        })
+    }
+
+    async fn inject(&self, fault: &Injection) -> Observation {
+        // Another lane may have wiped nodes since.
+        self.permit(&fault.cluster, &fault.nodes).await?;
+        OnProcess(&Self).inject(fault).await
+    }
+
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+        heal_each(&fault.cluster.nodes, &fault.nodes, deadline, |at| {
+            let (processes, id) = (Arc::clone(&fault.cluster.processes), fault.id);
+            async move {
+                let mut holds = processes.holds[at].lock().await;
+                Ok(vec![processes.rejoin(at, id, &mut holds, deadline).await?])
+            }
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl Action for Wipe {
+    fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
+        let paused = holds
+            .frozen
+            .first()
+            .map(|other| format!("is paused by fault {other}"));
+        let refusal = holds.already_down().or(paused);
+        if refusal.is_none() {
+            holds.wiped = Some(fault);
+        }
+        refusal.map(Applied::Failed)
+    }
+
+    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+        rejoin::wipe(process.can, process.node).await
+    }
+}

@@ -1,0 +1,98 @@
+//! The part of a trigger that names a phase of an operation and a delay, as in `join.done+0ms..2s`.
+
+use std::fmt;
+
+use harness_core::{
+    length,
+    meta::{Moment, OperationPhase},
+};
+
+/// The longest delay, milliseconds.
+pub const MAX_DELAY_MS: u64 = 600_000;
+
+/// A phase of an operation, and between which delays one is drawn.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Phase {
+    /// The operation's kind.
+    pub f: String,
+    /// Which phase of it.
+    pub moment: Moment,
+    /// The shortest delay, milliseconds.
+    pub from_ms: u64,
+    /// The longest.
+    pub to_ms: u64,
+}
+
+impl Phase {
+    /// With this delay.
+    pub(super) fn at(&self, delay_ms: u64) -> OperationPhase {
+        OperationPhase {
+            f: self.f.clone(),
+            moment: self.moment,
+            delay_ms,
+        }
+    }
+}
+
+pub(super) fn parse_phase(text: &str) -> Result<Phase, String> {
+    let (operation, delay) = match text.split_once('+') {
+        Some((operation, delay)) => (operation, Some(delay)),
+        None => (text, None),
+    };
+    let (f, moment) = match operation.strip_suffix(".done") {
+        Some(f) => (f, Moment::Completed),
+        None => (operation, Moment::Invoked),
+    };
+    let plain = |c: char| c.is_ascii_lowercase() || c == '-';
+    if f.is_empty() || !f.chars().all(plain) {
+        return Err(format!("{f:?} is no kind of operation"));
+    }
+    let (from_ms, to_ms) = match delay {
+        None => (0, 0),
+        Some(range) => range_ms(range)?,
+    };
+    Ok(Phase {
+        f: f.to_owned(),
+        moment,
+        from_ms,
+        to_ms,
+    })
+}
+
+/// One delay, or two with `..` between.
+pub(super) fn range_ms(text: &str) -> Result<(u64, u64), String> {
+    let (from, to) = text.split_once("..").unwrap_or((text, text));
+    let (from_ms, to_ms) = (delay_ms(from)?, delay_ms(to)?);
+    if from_ms > to_ms {
+        return Err(format!("{from_ms} ms is more than {to_ms} ms"));
+    }
+    Ok((from_ms, to_ms))
+}
+
+fn delay_ms(text: &str) -> Result<u64, String> {
+    if !text.contains(|letter: char| letter.is_ascii_alphabetic()) {
+        return Err(format!("the delay {text:?} has no unit, ms or s"));
+    }
+    let delay = length::parse(text).ok_or_else(|| {
+        format!("the delay {text:?} is no length of time; write 300ms, 2s or 1m30s")
+    })?;
+    match u64::try_from(delay.as_millis()) {
+        Ok(ms) if ms <= MAX_DELAY_MS => Ok(ms),
+        _ => Err(format!("a delay is {MAX_DELAY_MS} ms at most")),
+    }
+}
+
+impl fmt::Display for Phase {
+    /// As on the command line.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.f)?;
+        if self.moment == Moment::Completed {
+            f.write_str(".done")?;
+        }
+        match (self.from_ms, self.to_ms) {
+            (0, 0) => Ok(()),
+            (from, to) if from == to => write!(f, "+{from}ms"),
+            (from, to) => write!(f, "+{from}ms..{to}ms"),
+        }
+    }
+}

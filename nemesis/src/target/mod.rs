@@ -1,0 +1,356 @@
+//! Targets: which nodes a fault is injected into, by role (`leader`, `minority`) or by name. Pure.
+//!
+//! `majority` and `minority` count voters, because a quorum is made of voters: where three of five
+//! nodes vote, two nodes are a majority.
+
+pub mod cut;
+pub mod resolve;
+
+use std::fmt;
+
+/// The targets that a fault accepts, and how it interprets them. Node names are always accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Targets {
+    /// The selected nodes are affected. The list must have `random` first, and `one`.
+    Nodes(&'static [Target]),
+    /// The selected nodes form one side of a cut; or the target is a shape, such as a ring.
+    Sides,
+    /// One voter that is not the leader.
+    Successor,
+}
+
+impl Targets {
+    pub const ANY_NODES: Self = Self::Nodes(&NODE_WORDS);
+
+    /// The targets that have a keyword. Plans depend on their order.
+    #[must_use]
+    pub fn words(self) -> &'static [Target] {
+        match self {
+            Self::Nodes(words) => words,
+            Self::Sides => &PARTITION_WORDS,
+            Self::Successor => &SUCCESSOR_WORDS,
+        }
+    }
+
+    #[must_use]
+    pub fn accepts(self, target: &Target) -> bool {
+        match target {
+            Target::Nodes(Selector::List(_)) => true,
+            Target::Groups(_) | Target::Mute(_) | Target::Deaf(_) => self == Self::Sides,
+            word => self.words().contains(word),
+        }
+    }
+}
+
+/// What a majority is counted in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Count {
+    /// Nodes that have a vote when the fault is injected.
+    Voters,
+    /// All nodes of the lab.
+    Nodes,
+}
+
+/// Which nodes are meant.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Selector {
+    /// One node.
+    One,
+    /// The most that are less than half.
+    Minority(Count),
+    /// The fewest that are more than half.
+    Majority(Count),
+    /// The most that are less than a third of the nodes, at least one.
+    MinorityThird,
+    /// The node that leads when the fault is injected.
+    Leader,
+    /// Every node.
+    All,
+    /// The node that the operation is about that set the fault off.
+    Subject,
+    /// A member without a fault in force.
+    Other,
+    /// These, by name.
+    List(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Target {
+    /// Another word for each fault, drawn from the seed. A plan never holds it: there it has been drawn.
+    Random,
+    /// These nodes; for a partition, these against all others.
+    Nodes(Selector),
+    /// The others drop packets from these nodes.
+    Mute(Selector),
+    /// These nodes drop packets from the others.
+    Deaf(Selector),
+    /// Two groups of nodes that differ in size by one at most.
+    Halves,
+    /// Each node reaches a different majority.
+    MajoritiesRing,
+    /// Two halves, and one node that sees both.
+    Bridge,
+    /// At least two groups by name. Nodes in no group are unaffected.
+    Groups(Vec<Vec<String>>),
+}
+
+/// With this many nodes, the most that are less than a third are two.
+const THIRD_IS_TWO_NODES: usize = 7;
+
+/// The words that name a target of a partition.
+const PARTITION_WORDS: [Target; 17] = [
+    Target::Random,
+    Target::Nodes(Selector::One),
+    Target::Halves,
+    Target::Nodes(Selector::Majority(Count::Voters)),
+    Target::Nodes(Selector::Minority(Count::Voters)),
+    Target::Nodes(Selector::Majority(Count::Nodes)),
+    Target::Nodes(Selector::Minority(Count::Nodes)),
+    Target::MajoritiesRing,
+    Target::Bridge,
+    Target::Nodes(Selector::Leader),
+    Target::Nodes(Selector::MinorityThird),
+    Target::Nodes(Selector::Subject),
+    Target::Nodes(Selector::Other),
+    Target::Mute(Selector::One),
+    Target::Mute(Selector::Leader),
+    Target::Deaf(Selector::One),
+    Target::Deaf(Selector::Leader),
+];
+
+/// The words that name a target of a fault on nodes.
+const NODE_WORDS: [Target; 11] = [
+    Target::Random,
+    Target::Nodes(Selector::One),
+    Target::Nodes(Selector::Minority(Count::Voters)),
+    Target::Nodes(Selector::Majority(Count::Voters)),
+    Target::Nodes(Selector::Minority(Count::Nodes)),
+    Target::Nodes(Selector::Majority(Count::Nodes)),
+    Target::Nodes(Selector::MinorityThird),
+    Target::Nodes(Selector::Leader),
+    Target::Nodes(Selector::All),
+    Target::Nodes(Selector::Subject),
+    Target::Nodes(Selector::Other),
+];
+
+const SUCCESSOR_WORDS: [Target; 2] = [Target::Random, Target::Nodes(Selector::One)];
+
+impl Target {
+    /// The targets that `random` draws from. It leaves out `nodes:…`, one-way cuts, and `minority-
+    /// third` where that equals `one`.
+    #[must_use]
+    pub fn mix(targets: Targets, nodes: usize) -> Vec<Self> {
+        let drawn = |target: &&Self| match target {
+            Self::Random
+            | Self::Mute(_)
+            | Self::Deaf(_)
+            | Self::Nodes(
+                Selector::Majority(Count::Nodes)
+                | Selector::Minority(Count::Nodes)
+                | Selector::Subject
+                | Selector::Other,
+            ) => false,
+            Self::Nodes(Selector::MinorityThird) => nodes >= THIRD_IS_TWO_NODES,
+            target => target.least_nodes(targets) <= nodes,
+        };
+        targets.words().iter().filter(drawn).cloned().collect()
+    }
+
+    /// The fewest nodes with which it means something.
+    #[must_use]
+    pub fn least_nodes(&self, targets: Targets) -> usize {
+        match self {
+            Self::MajoritiesRing => 3,
+            Self::Bridge => 3,
+            _ if matches!(
+                self.selector(),
+                Some(Selector::Minority(_) | Selector::Majority(_))
+            ) =>
+            {
+                3
+            }
+            _ if targets == Targets::Sides => 2,
+            _ => 1,
+        }
+    }
+
+    #[must_use]
+    pub fn needs_leader(&self) -> bool {
+        self.selector() == Some(&Selector::Leader)
+    }
+
+    /// Whether it can select this node: false only if it lists other nodes by name.
+    #[must_use]
+    pub fn may_select(&self, node: &str) -> bool {
+        match self.selector() {
+            Some(Selector::List(names)) => names.iter().any(|name| name == node),
+            _ => true,
+        }
+    }
+
+    /// The nodes that it names, if it does not take all.
+    #[must_use]
+    pub fn selector(&self) -> Option<&Selector> {
+        match self {
+            Self::Nodes(selector) | Self::Mute(selector) | Self::Deaf(selector) => Some(selector),
+            Self::Random | Self::Halves | Self::MajoritiesRing | Self::Bridge | Self::Groups(_) => {
+                None
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn needs_voters(&self) -> bool {
+        matches!(self, Self::MajoritiesRing | Self::Bridge)
+            || matches!(
+                self.selector(),
+                Some(
+                    Selector::Minority(Count::Voters)
+                        | Selector::Majority(Count::Voters)
+                        | Selector::Leader
+                )
+            )
+    }
+
+    /// One sentence for people on what it means.
+    #[must_use]
+    pub fn meaning(&self, targets: Targets) -> &'static str {
+        if let (Targets::Successor, Self::Nodes(selector)) = (targets, self) {
+            return selector.meaning_as_successor();
+        }
+        match (self, targets == Targets::Sides) {
+            (Self::Random, true) => {
+                "another one of the shapes below for each fault, drawn from the seed, all before one again"
+            }
+            (Self::Random, false) => {
+                "another one of the choices below for each fault, drawn from the seed, all before one again"
+            }
+            (Self::Mute(Selector::Leader), _) => {
+                "nobody hears the node that leads when the fault begins; it hears everybody"
+            }
+            (Self::Mute(_), _) => {
+                "nobody hears these nodes; they hear everybody (mute:n1+n2 names them)"
+            }
+            (Self::Deaf(Selector::Leader), _) => {
+                "the node that leads when the fault begins hears nobody; everybody hears it"
+            }
+            (Self::Deaf(_), _) => {
+                "these nodes hear nobody; everybody hears them (deaf:n1+n2 names them)"
+            }
+            (Self::Halves, _) => "two groups of nodes that differ in size by one at most",
+            (Self::MajoritiesRing, _) => {
+                "a ring in which every node sees a majority of the nodes and no two see the same; voters sit side by side, so that each of three or five voters sees a majority of them too"
+            }
+            (Self::Bridge, _) => {
+                "two groups that do not see each other, and one voter that sees both; the other voters are dealt to both sides"
+            }
+            (Self::Groups(_), _) => {
+                "these groups do not see each other; nodes in none of them see everybody"
+            }
+            (Self::Nodes(selector), true) => selector.meaning_as_side(),
+            (Self::Nodes(selector), false) => selector.meaning_as_nodes(),
+        }
+    }
+}
+
+impl Selector {
+    fn meaning_as_successor(&self) -> &'static str {
+        match self {
+            Self::List(_) => "the first of these that has a vote and does not lead is to lead",
+            _ => "a voter that does not lead is to lead, drawn from the seed",
+        }
+    }
+
+    fn meaning_as_side(&self) -> &'static str {
+        match self {
+            Self::One => "one node, drawn from the seed, against all others",
+            Self::Minority(Count::Voters) => {
+                "the most voters that are less than half of them, against all others"
+            }
+            Self::Majority(Count::Voters) => {
+                "the fewest voters that are more than half of them, against all others: the side that can go on may have fewer nodes"
+            }
+            Self::Minority(Count::Nodes) => {
+                "the most nodes that are less than half of the nodes, whoever votes, against all others"
+            }
+            Self::Majority(Count::Nodes) => {
+                "the fewest nodes that are more than half of the nodes, whoever votes, against all others"
+            }
+            Self::MinorityThird => {
+                "the most nodes that are less than a third of the nodes (at least one), against all others"
+            }
+            Self::Leader => {
+                "the node that leads when the fault begins, against all others; a voter instead, with a note, if nobody is known to lead"
+            }
+            Self::All => "nobody is left to be cut from",
+            Self::Subject => {
+                "the node that the operation is about that set the fault off (see @), against all others"
+            }
+            Self::Other => {
+                "one member that no fault in force strikes, drawn from the seed, against all others"
+            }
+            Self::List(_) => "these nodes against all others",
+        }
+    }
+
+    fn meaning_as_nodes(&self) -> &'static str {
+        match self {
+            Self::One => "one node, drawn from the seed",
+            Self::Minority(Count::Voters) => "the most voters that are less than half of them",
+            Self::Majority(Count::Voters) => "the fewest voters that are more than half of them",
+            Self::Minority(Count::Nodes) => {
+                "the most nodes that are less than half of the nodes, whoever votes"
+            }
+            Self::Majority(Count::Nodes) => {
+                "the fewest nodes that are more than half of the nodes, whoever votes"
+            }
+            Self::MinorityThird => {
+                "the most nodes that are less than a third of the nodes, at least one"
+            }
+            Self::Leader => {
+                "the node that leads when the fault begins; a voter instead, with a note, if nobody is known to lead"
+            }
+            Self::All => "every node, at once",
+            Self::Subject => "the node that the operation is about that set the fault off (see @)",
+            Self::Other => "one member that no fault in force strikes, drawn from the seed",
+            Self::List(_) => "these nodes",
+        }
+    }
+}
+
+impl fmt::Display for Target {
+    /// As on the command line.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Random => f.write_str("random"),
+            Self::Mute(selector) => write!(f, "mute:{selector}"),
+            Self::Deaf(selector) => write!(f, "deaf:{selector}"),
+            Self::Halves => f.write_str("halves"),
+            Self::MajoritiesRing => f.write_str("majorities-ring"),
+            Self::Bridge => f.write_str("bridge"),
+            Self::Groups(groups) => {
+                let sides: Vec<_> = groups.iter().map(|group| group.join("+")).collect();
+                f.write_str(&sides.join("|"))
+            }
+            Self::Nodes(selector) => selector.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::One => "one",
+            Self::Minority(Count::Voters) => "minority",
+            Self::Majority(Count::Voters) => "majority",
+            Self::Minority(Count::Nodes) => "nodes:minority",
+            Self::Majority(Count::Nodes) => "nodes:majority",
+            Self::MinorityThird => "minority-third",
+            Self::Leader => "leader",
+            Self::All => "all",
+            Self::Subject => "subject",
+            Self::Other => "other",
+            Self::List(names) => return f.write_str(&names.join("+")),
+        })
+    }
+}

@@ -1,0 +1,425 @@
+//! Turns a target into nodes at the moment of the injection.
+//!
+//! - Nothing is random here: nodes are taken in the order of the plan's permutation.
+//! - Targets select among the members. A cut still puts every node on a side, members first.
+//! - If no leader is known, `leader` takes the first voter. If the voters are unknown, every member
+//!   counts as one. The label states each such assumption.
+
+use thiserror::Error;
+
+use super::{Count, Selector, Target, Targets, cut::Cut};
+
+/// What is known of the nodes when a fault is injected. Nodes are meant by their place in `nodes`.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts<'a> {
+    /// Their names.
+    pub nodes: &'a [String],
+    /// `None` if no leader is known.
+    pub leader: Option<usize>,
+    /// `None` if they are unknown.
+    pub voters: Option<&'a [usize]>,
+    /// The node that the trigger was about, if any.
+    pub subject: Option<usize>,
+    /// The nodes that are or may be members; `None` if all are.
+    pub members: Option<&'a [usize]>,
+}
+
+/// A target that was made concrete.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Resolved {
+    /// For people: `partition leader: n2 | n1 n3 n4 n5`, with what was assumed.
+    pub label: String,
+    /// The selected nodes; for a shape, all nodes in the cut.
+    pub nodes: Vec<usize>,
+    /// The pairs to separate; empty unless the targets are [`Targets::Sides`].
+    pub cut: Cut,
+}
+
+/// Why a target selects no node.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ResolveError {
+    /// A minority of two, for instance.
+    #[error("{target} means nobody here ({detail})")]
+    Nobody { target: String, detail: String },
+    /// The plan's permutation is of other nodes.
+    #[error("the plan was made for {planned} nodes, and there are {nodes}")]
+    OtherNodes {
+        /// How many the plan takes in turn.
+        planned: usize,
+        /// How many there are.
+        nodes: usize,
+    },
+    /// A name that no node has.
+    #[error("no node is called {0:?}")]
+    NoSuchNode(String),
+    /// `random`, which a plan draws.
+    #[error("random is drawn when the plan is made")]
+    NotDrawn,
+    /// A target of another kind of fault.
+    #[error("{kind} cannot have the target {target}")]
+    NotOffered { kind: &'static str, target: String },
+}
+
+/// Makes a target concrete. `order` is the plan's permutation of the nodes.
+pub(crate) fn resolve(
+    kind: &'static str,
+    targets: Targets,
+    target: &Target,
+    order: &[u32],
+    facts: &Facts<'_>,
+) -> Result<Resolved, ResolveError> {
+    if !targets.accepts(target) {
+        return Err(ResolveError::NotOffered {
+            kind,
+            target: target.to_string(),
+        });
+    }
+    let situation = Situation::new(kind, target, order, facts)?;
+    match (targets, target) {
+        (_, Target::Random) => Err(ResolveError::NotDrawn),
+        (Targets::Sides, target) => situation.partition(target),
+        (Targets::Successor, Target::Nodes(selector)) => situation.successor(selector),
+        (_, Target::Nodes(selector)) => situation.nodes(selector),
+        (_, target) => Err(ResolveError::NotOffered {
+            kind,
+            target: target.to_string(),
+        }),
+    }
+}
+
+/// The facts, with the order checked and the fallbacks applied.
+struct Situation<'a> {
+    kind: &'a str,
+    names: &'a [String],
+    /// All nodes, members first.
+    order: Vec<usize>,
+    /// Members in the plan's order.
+    members: Vec<usize>,
+    /// Voters in the plan's order.
+    voters: Vec<usize>,
+    leader: Option<usize>,
+    subject: Option<usize>,
+    /// What was assumed.
+    notes: Vec<String>,
+}
+
+impl<'a> Situation<'a> {
+    fn new(
+        kind: &'a str,
+        target: &Target,
+        order: &[u32],
+        facts: &Facts<'a>,
+    ) -> Result<Self, ResolveError> {
+        let count = facts.nodes.len();
+        let order: Vec<usize> = order.iter().map(|at| *at as usize).collect();
+        let mut sorted = order.clone();
+        sorted.sort_unstable();
+        if !sorted.iter().copied().eq(0..count) {
+            return Err(ResolveError::OtherNodes {
+                planned: order.len(),
+                nodes: count,
+            });
+        }
+        let is_member = |at: &usize| facts.members.is_none_or(|members| members.contains(at));
+        let (mut members, others): (Vec<usize>, Vec<usize>) =
+            order.iter().partition(|at| is_member(at));
+        let order: Vec<usize> = members.iter().chain(&others).copied().collect();
+        let mut notes = Vec::new();
+        if members.is_empty() {
+            notes.push("no member is known, all nodes counted as members".to_owned());
+            members.clone_from(&order);
+        }
+        let known: Option<Vec<usize>> = facts.voters.map(|voters| {
+            order
+                .iter()
+                .copied()
+                .filter(|at| voters.contains(at))
+                .collect()
+        });
+        let voters = match known {
+            Some(voters) if !voters.is_empty() => voters,
+            _ => {
+                if target.needs_voters() {
+                    notes.push(format!(
+                        "voters unknown, all {} counted as voters",
+                        if others.is_empty() {
+                            "nodes"
+                        } else {
+                            "members"
+                        }
+                    ));
+                }
+                members.clone()
+            }
+        };
+        let leader = facts.leader.filter(|leader| *leader < count);
+        if target.needs_leader() {
+            if leader.is_some() {
+                // The voters matter only if no leader is known.
+                notes.clear();
+            } else if let Some(first) = voters.first() {
+                notes.insert(0, format!("leader unknown, took {}", facts.nodes[*first]));
+            }
+        }
+        Ok(Self {
+            kind,
+            names: facts.nodes,
+            order,
+            members,
+            voters,
+            leader,
+            subject: facts.subject.filter(|subject| *subject < count),
+            notes,
+        })
+    }
+
+    fn select(&self, selector: &Selector) -> Result<Vec<usize>, ResolveError> {
+        let first = |of: &[usize], count: usize| of.iter().copied().take(count).collect::<Vec<_>>();
+        let pool = |count: Count| match count {
+            Count::Voters => &self.voters,
+            Count::Nodes => &self.members,
+        };
+        let chosen = match selector {
+            // For `other`, the caller has removed the nodes with a fault from the members.
+            Selector::One | Selector::Other => first(&self.members, 1),
+            Selector::Minority(count) => first(pool(*count), minority(pool(*count).len())),
+            Selector::Majority(count) => first(pool(*count), majority(pool(*count).len())),
+            Selector::MinorityThird => first(&self.members, minority_third(self.members.len())),
+            Selector::Leader => match self.leader {
+                Some(leader) => vec![leader],
+                None => first(&self.voters, 1),
+            },
+            Selector::All => self.members.clone(),
+            Selector::Subject => self.subject.into_iter().collect(),
+            Selector::List(names) => self.named(names)?,
+        };
+        if chosen.is_empty() {
+            return Err(ResolveError::Nobody {
+                target: selector.to_string(),
+                detail: match selector {
+                    Selector::Subject => "the operation is about no node of the lab".to_owned(),
+                    _ => format!("{} nodes, {} voters", self.order.len(), self.voters.len()),
+                },
+            });
+        }
+        Ok(chosen)
+    }
+
+    fn named(&self, names: &[String]) -> Result<Vec<usize>, ResolveError> {
+        let place = |name: &String| {
+            let found = self.names.iter().position(|node| node == name);
+            found.ok_or_else(|| ResolveError::NoSuchNode(name.clone()))
+        };
+        names.iter().map(place).collect()
+    }
+
+    /// A voter that is not the leader.
+    fn successor(&self, selector: &Selector) -> Result<Resolved, ResolveError> {
+        let candidates = match selector {
+            Selector::List(names) => self.named(names)?,
+            _ => self.voters.clone(),
+        };
+        let can_lead = |at: &usize| Some(*at) != self.leader && self.voters.contains(at);
+        let Some(successor) = candidates.into_iter().find(can_lead) else {
+            return Err(ResolveError::Nobody {
+                target: selector.to_string(),
+                detail: "nobody of them has a vote and does not lead".to_owned(),
+            });
+        };
+        Ok(Resolved {
+            label: self.label(&selector.to_string(), &self.list(&[successor])),
+            nodes: vec![successor],
+            cut: Cut::default(),
+        })
+    }
+
+    fn nodes(&self, selector: &Selector) -> Result<Resolved, ResolveError> {
+        let nodes = self.select(selector)?;
+        Ok(Resolved {
+            label: self.label(&selector.to_string(), &self.list(&nodes)),
+            nodes,
+            cut: Cut::default(),
+        })
+    }
+
+    fn partition(&self, target: &Target) -> Result<Resolved, ResolveError> {
+        let (cut, nodes, shape) = match target {
+            Target::Nodes(selector) => {
+                let side = self.select(selector)?;
+                let (cut, shape) = self.groups(&[side.clone(), self.others(&side)]);
+                (cut, Some(side), shape)
+            }
+            Target::Mute(selector) => {
+                let side = self.select(selector)?;
+                let (cut, shape) = self.one_way(&side, &self.others(&side));
+                (cut, Some(side), shape)
+            }
+            Target::Deaf(selector) => {
+                let side = self.select(selector)?;
+                let (cut, shape) = self.one_way(&self.others(&side), &side);
+                (cut, Some(side), shape)
+            }
+            Target::Halves => {
+                let (left, right) = self.order.split_at(self.order.len() / 2);
+                let (cut, shape) = self.groups(&[left.to_vec(), right.to_vec()]);
+                (cut, None, shape)
+            }
+            Target::Groups(groups) => {
+                let groups: Result<Vec<_>, _> = groups.iter().map(|g| self.named(g)).collect();
+                let (cut, shape) = self.groups(&groups?);
+                (cut, None, shape)
+            }
+            Target::Bridge => {
+                let (cut, shape) = self.bridge();
+                (cut, None, shape)
+            }
+            Target::MajoritiesRing => {
+                let (cut, shape) = self.ring();
+                (cut, None, shape)
+            }
+            Target::Random => return Err(ResolveError::NotDrawn),
+        };
+        if cut.is_empty() {
+            return Err(ResolveError::Nobody {
+                target: target.to_string(),
+                detail: format!("nobody to be cut among {} nodes", self.order.len()),
+            });
+        }
+        // A list of names is in the label as the groups themselves.
+        let word = match target {
+            Target::Groups(_) | Target::Nodes(Selector::List(_)) => String::new(),
+            Target::Mute(Selector::List(_)) => "mute".to_owned(),
+            Target::Deaf(Selector::List(_)) => "deaf".to_owned(),
+            word => word.to_string(),
+        };
+        Ok(Resolved {
+            label: self.label(&word, &shape),
+            nodes: nodes.unwrap_or_else(|| cut.nodes()),
+            cut,
+        })
+    }
+
+    fn groups(&self, groups: &[Vec<usize>]) -> (Cut, String) {
+        let sides: Vec<String> = groups.iter().map(|group| self.list(group)).collect();
+        (Cut::between(groups), sides.join(" | "))
+    }
+
+    /// The second do not hear the first.
+    fn one_way(&self, mute: &[usize], deaf: &[usize]) -> (Cut, String) {
+        let mut cut = Cut::default();
+        for from in mute {
+            for to in deaf {
+                cut.add_deaf(*to, *from);
+            }
+        }
+        let shape = format!("{} not heard by {}", self.list(mute), self.list(deaf));
+        (cut, shape)
+    }
+
+    /// One voter in the middle; the others dealt in turn to both sides, voters first.
+    fn bridge(&self) -> (Cut, String) {
+        let dealt = self.voters_first();
+        let Some((middle, others)) = dealt.split_first() else {
+            return (Cut::default(), String::new());
+        };
+        let deal = |from: usize| {
+            others
+                .iter()
+                .copied()
+                .skip(from)
+                .step_by(2)
+                .collect::<Vec<_>>()
+        };
+        let (cut, shape) = self.groups(&[deal(0), deal(1)]);
+        (cut, format!("{shape}, {} sees all", self.names[*middle]))
+    }
+
+    /// Each node reaches enough neighbours to form a majority. Three nodes in a ring all reach each
+    /// other, so there it is opened to a line.
+    fn ring(&self) -> (Cut, String) {
+        let ring = self.voters_first();
+        let count = ring.len();
+        let mut cut = Cut::default();
+        if count == 3 {
+            cut.add(ring[0], ring[2]);
+            return (cut, format!("{} (the ends are cut)", self.chain(&ring)));
+        }
+        let neighbours = majority(count) - 1;
+        // An odd number of neighbours is the near ones and the one across; without one across, one more on each side.
+        let across = !neighbours.is_multiple_of(2) && count.is_multiple_of(2);
+        let reach = if across {
+            neighbours / 2
+        } else {
+            neighbours.div_ceil(2)
+        };
+        for a in 0..count {
+            for b in a + 1..count {
+                let distance = (b - a).min(count - (b - a));
+                if distance > reach && !(across && distance == count / 2) {
+                    cut.add(ring[a], ring[b]);
+                }
+            }
+        }
+        let sees = 2 * reach + usize::from(across);
+        let shape = format!("{} (a ring, each sees {sees} others)", self.chain(&ring));
+        (cut, shape)
+    }
+
+    fn voters_first(&self) -> Vec<usize> {
+        let mut nodes = self.voters.clone();
+        nodes.extend(self.others(&self.voters));
+        nodes
+    }
+
+    /// In the plan's order.
+    fn others(&self, but: &[usize]) -> Vec<usize> {
+        self.order
+            .iter()
+            .copied()
+            .filter(|at| !but.contains(at))
+            .collect()
+    }
+
+    fn list(&self, nodes: &[usize]) -> String {
+        let mut sorted = nodes.to_vec();
+        sorted.sort_unstable();
+        let names: Vec<&str> = sorted.iter().map(|at| self.names[*at].as_str()).collect();
+        names.join(" ")
+    }
+
+    fn chain(&self, nodes: &[usize]) -> String {
+        let names: Vec<&str> = nodes.iter().map(|at| self.names[*at].as_str()).collect();
+        names.join("-")
+    }
+
+    fn label(&self, word: &str, shape: &str) -> String {
+        let notes = match self.notes.as_slice() {
+            [] => String::new(),
+            notes => format!(" ({})", notes.join("; ")),
+        };
+        let kind = self.kind;
+        match word {
+            "" => format!("{kind}: {shape}{notes}"),
+            word => format!("{kind} {word}: {shape}{notes}"),
+        }
+    }
+}
+
+/// The fewest that are more than half.
+#[must_use]
+pub fn majority(count: usize) -> usize {
+    count / 2 + 1
+}
+
+/// The most that are less than half.
+#[must_use]
+pub fn minority(count: usize) -> usize {
+    count.saturating_sub(1) / 2
+}
+
+/// The most that are less than a third, at least one.
+#[must_use]
+pub fn minority_third(count: usize) -> usize {
+    (count.saturating_sub(1) / 3).max(1)
+}
