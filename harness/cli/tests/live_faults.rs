@@ -165,7 +165,12 @@ fn name(fault: &Value) -> String {
 
 fn arguments(fault: &str, run: &[&str]) -> Vec<String> {
     let mut all: Vec<String> = run.iter().map(|word| (*word).to_owned()).collect();
-    all.extend(["--nemesis".to_owned(), format!("{fault}:leader")]);
+    // On a busy machine the process can take longer to reach the default limit than the fault lasts.
+    let options = match fault {
+        "memory" => "/limit=64KiB",
+        _ => "",
+    };
+    all.extend(["--nemesis".to_owned(), format!("{fault}{options}:leader")]);
     all.extend(needs(fault).iter().map(|word| (*word).to_owned()));
     all
 }
