@@ -80,7 +80,7 @@ pub fn help() -> String {
          how a source shows a member, view=database:n4:pending (there, absent, active, evacuated, voter,\n\
          stand-by, spare). The subject is the node where that was seen, of a view the member. Double quotes\n\
          keep a comma: kill:subject@log=\"a, b\". @FILE names a file of lanes with schedules of their own,\n\
-         which may begin and end with each other (README).\n",
+         which may begin and end with each other (nemesis/faults.md).\n",
     );
     let mut described: Option<&Fault> = None;
     for fault in faults::ALL {

@@ -117,7 +117,7 @@ fn unknown_fields_of_the_file_are_named() {
 /// Help refers to it.
 #[test]
 fn the_readme_lists_every_field_of_lxds_options() {
-    let readme = include_str!("../../../../README.md");
+    let readme = include_str!("../../../../workloads/README.md");
     let fields = serde_json::to_value(lxd::Options::default()).unwrap();
     for field in fields.as_object().unwrap().keys() {
         assert!(readme.contains(&format!("`{field}`")), "{field}");

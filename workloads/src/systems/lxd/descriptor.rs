@@ -41,7 +41,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "lxd-options",
         Type::File,
-        "LXD's paths, programs, environment and additions to its preseeds, from a YAML file (its fields: README, LXD) [default: Debian's]",
+        "LXD's paths, programs, environment and additions to its preseeds, from a YAML file (its fields: workloads/README.md) [default: Debian's]",
     ),
     OptionSpec::new(
         "offline-threshold",
