@@ -61,7 +61,6 @@ pub struct Availability {
 }
 
 impl Availability {
-    /// With these options.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }

@@ -54,7 +54,6 @@ pub struct Crashes {
 }
 
 impl Crashes {
-    /// With these options.
     #[must_use]
     pub const fn new(options: Options) -> Self {
         Self { options }

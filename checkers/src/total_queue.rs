@@ -68,7 +68,6 @@ pub struct TotalQueue {
 }
 
 impl TotalQueue {
-    /// With these options.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }

@@ -126,7 +126,6 @@ pub(crate) fn nodes_of<'a>(operations: impl IntoIterator<Item = &'a Operation>) 
     nodes
 }
 
-/// A note.
 pub(crate) fn note(kind: &str, severity: Severity, text: impl Into<String>) -> Note {
     Note {
         kind: kind.to_owned(),

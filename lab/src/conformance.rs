@@ -30,7 +30,6 @@ const CASE_LIMIT: Duration = Duration::from_secs(60);
 /// What a case found wrong: a sentence for people.
 pub type CaseError = Box<dyn std::error::Error + Send + Sync>;
 
-/// One case's result.
 #[derive(Debug)]
 pub struct CaseResult {
     /// The case's name, such as `exec_exit_codes`.

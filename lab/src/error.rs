@@ -19,7 +19,6 @@ pub enum LabError {
     /// The state folder.
     #[error(transparent)]
     State(#[from] StateError),
-    /// The image.
     #[error(transparent)]
     Image(#[from] ImageError),
     /// A tool of the controller.
@@ -66,7 +65,6 @@ pub enum LabError {
         "interface {bridge} exists and is not this lab's: {owner} (remedy: if nobody uses it, {removal}; or write another `bridge` in a lab.yaml, and name that by --lab)"
     )]
     BridgeTaken {
-        /// The bridge's name.
         bridge: String,
         /// Whose it seems to be.
         owner: String,
@@ -83,7 +81,6 @@ pub enum LabError {
     Taken {
         /// Instance, profile or network.
         what: &'static str,
-        /// Its name.
         name: String,
         /// Whose it seems to be.
         owner: String,
@@ -93,7 +90,6 @@ pub enum LabError {
         "node {node} did not start: {detail} (remedy: harness doctor says what is missing here; then harness lab down, and this command again)"
     )]
     Start {
-        /// The node's name.
         node: String,
         /// The last lines of LXC's log.
         detail: String,
@@ -103,7 +99,6 @@ pub enum LabError {
         "node {node} started and does not answer: {detail} (remedy: harness lab down, then this command again)"
     )]
     Silent {
-        /// The node's name.
         node: String,
         /// What was tried last, and what its console says.
         detail: String,
@@ -113,7 +108,6 @@ pub enum LabError {
         "container {container} does not end: {detail} (remedy: thaw its file systems, end process {pid}, then harness lab down)"
     )]
     Stuck {
-        /// The container's name.
         container: String,
         /// The process that is left.
         pid: u32,
@@ -125,7 +119,6 @@ pub enum LabError {
         "{node} at {address} was not given to the harness yet (remedy, if the harness may change it: harness lab up --lab {inventory} --adopt)"
     )]
     NotAdopted {
-        /// The node's name.
         node: String,
         /// Where it is.
         address: String,
@@ -147,7 +140,6 @@ pub enum LabError {
         "{node} belongs to lab {lab} (remedy: harness lab down where that lab is in use; if it is in use nowhere, rm /etc/harness-node on {node})"
     )]
     OtherLab {
-        /// The node's name.
         node: String,
         /// The lab that its marker names.
         lab: String,
@@ -157,7 +149,6 @@ pub enum LabError {
         "{node} lacks {missing} (remedy: harness doctor --lab {inventory} says of every machine what to install)"
     )]
     Lacks {
-        /// The node's name.
         node: String,
         /// What is missing.
         missing: String,
@@ -169,7 +160,6 @@ pub enum LabError {
         "{node} keeps what the harness put there: {detail} (remedy: if lab.yaml says by now how to reach it, harness lab up --lab lab.yaml, then harness lab down; to leave it as it is, harness lab down --forget)"
     )]
     Kept {
-        /// The node's name.
         node: String,
         /// Why it could not be asked to let go.
         detail: String,
@@ -179,7 +169,6 @@ pub enum LabError {
         "what harness put on {node} could not be removed: {detail} (remedy: remove table inet harness and /etc/harness-node there, then harness lab down)"
     )]
     Restore {
-        /// The node's name.
         node: String,
         /// What was said there.
         detail: String,
@@ -215,7 +204,6 @@ pub enum ServerError {
     /// TLS could not be set up.
     #[error("no TLS session with {server}: {detail}")]
     Tls {
-        /// Which server.
         server: String,
         /// What OpenSSL said.
         detail: String,
@@ -236,7 +224,6 @@ pub enum ServerError {
         "{server} shows a certificate with fingerprint {found}, expected is {expected} (remedy: if that is the server that is meant, correct `fingerprint` in lab.yaml)"
     )]
     Fingerprint {
-        /// Which server.
         server: String,
         /// What it showed.
         found: String,
@@ -245,14 +232,10 @@ pub enum ServerError {
     },
     /// The server does not know us.
     #[error("{server} does not trust us (remedy: on the server, lxc config trust add CERTIFICATE)")]
-    Untrusted {
-        /// Which server.
-        server: String,
-    },
+    Untrusted { server: String },
     /// The server lacks something that the lab needs.
     #[error("{server} has no {what} (remedy: {mend})")]
     Lacks {
-        /// Which server.
         server: String,
         /// What it lacks.
         what: String,

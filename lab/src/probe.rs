@@ -64,7 +64,6 @@ pub enum ProbeError {
     /// The connection to the agent, or the agent itself, is gone, and the probe with it; it may or may not have fired.
     #[error("the probe on {node} was lost ({detail})")]
     Lost {
-        /// The node's name.
         node: String,
         /// What was noticed.
         detail: String,
@@ -72,7 +71,6 @@ pub enum ProbeError {
     /// It was disarmed first: it did not fire.
     #[error("the probe on {node} was disarmed after {hits} hits, and had not fired")]
     NotFired {
-        /// The node's name.
         node: String,
         /// Hits of all its sites.
         hits: u64,

@@ -95,7 +95,6 @@ pub enum StateError {
     Unusable {
         /// Which folder.
         path: PathBuf,
-        /// Why.
         reason: &'static str,
     },
 }

@@ -184,7 +184,6 @@ pub enum TransportError {
     /// No session could be had.
     #[error("{node} cannot be reached at {address}")]
     Unreachable {
-        /// The node's name.
         node: String,
         /// Where it was looked for.
         address: String,
@@ -195,7 +194,6 @@ pub enum TransportError {
     /// The node's host key is not the one that was expected.
     #[error("{node} shows a host key that is not the known one ({detail})")]
     HostKey {
-        /// The node's name.
         node: String,
         /// Expected and shown fingerprints, and the mend.
         detail: String,
@@ -203,7 +201,6 @@ pub enum TransportError {
     /// We have no key that can be used, or the node refused it.
     #[error("{user} cannot log in on {node}: {detail}")]
     Authentication {
-        /// The node's name.
         node: String,
         /// The user that was tried.
         user: String,
@@ -213,7 +210,6 @@ pub enum TransportError {
     /// The connection went away while something was under way; it may or may not have happened.
     #[error("the connection to {node} was lost ({detail})")]
     Lost {
-        /// The node's name.
         node: String,
         /// What was noticed.
         detail: String,
@@ -221,7 +217,6 @@ pub enum TransportError {
     /// The node did as told, and its kernel answered with an error, such as `ENOENT` or `ECONNREFUSED`.
     #[error("{node}: {what}")]
     Refused {
-        /// The node's name.
         node: String,
         /// What was asked, such as `read /etc/marker`.
         what: String,
@@ -241,7 +236,6 @@ pub enum TransportError {
     /// No answer within the time-out.
     #[error("{node} did not answer within {} ms", .timeout.as_millis())]
     TimedOut {
-        /// The node's name.
         node: String,
         /// How long was waited.
         timeout: Duration,
@@ -249,7 +243,6 @@ pub enum TransportError {
     /// The agent said something that makes no sense.
     #[error("{node}'s agent broke the protocol ({detail})")]
     Protocol {
-        /// The node's name.
         node: String,
         /// What was wrong.
         detail: String,
@@ -259,7 +252,6 @@ pub enum TransportError {
         "{node} has no marker file {marker}, so it is not ours to touch (remedy: harness lab down, then harness lab up; for machines of a lab.yaml, harness lab up --lab lab.yaml --adopt)"
     )]
     NotOurs {
-        /// The node's name.
         node: String,
         /// The path that was looked for.
         marker: String,

@@ -26,7 +26,6 @@ pub trait Watches: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("watching {node} ended ({detail})")]
 pub struct WatchLost {
-    /// The node's name.
     pub node: String,
     /// What was noticed.
     pub detail: String,

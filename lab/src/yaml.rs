@@ -42,7 +42,6 @@ pub struct Document {
 /// What is wrong with a YAML file, and where.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct YamlError {
-    /// The file.
     pub file: PathBuf,
     /// The place, if one is at fault.
     pub position: Option<Position>,
@@ -138,7 +137,6 @@ impl Document {
         Self::from_bytes(Path::new(name), text.as_bytes())
     }
 
-    /// The file.
     #[must_use]
     pub fn file(&self) -> &Path {
         &self.file

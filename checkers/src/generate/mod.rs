@@ -135,7 +135,6 @@ pub struct Parameters {
     pub processes: u64,
     /// Keys, or accounts; for list-append: keys in use at once.
     pub keys: u64,
-    /// The seed.
     pub seed: Seed,
     /// Share of reads, 0 to 1. In transactions: of micro-operations.
     pub reads: f64,
@@ -186,16 +185,10 @@ impl Parameters {
 pub enum GenerateError {
     /// A number that must be at least one.
     #[error("{what} must be at least 1")]
-    Zero {
-        /// Which.
-        what: &'static str,
-    },
+    Zero { what: &'static str },
     /// A number of things that are all held in memory.
     #[error("{what} must be at most {LIMIT}")]
-    Large {
-        /// Which.
-        what: &'static str,
-    },
+    Large { what: &'static str },
     /// A share that is none.
     #[error("the share of {what} must be between 0 and 1")]
     Share {

@@ -63,7 +63,6 @@ fn ended_before(first: &Operation, second: &Operation) -> bool {
 }
 
 impl Story<'_> {
-    /// The witness.
     pub fn witness(&self) -> Witness {
         let Some(culprit) = self.culprit() else {
             return words::witness(

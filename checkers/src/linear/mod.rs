@@ -178,7 +178,6 @@ fn key_name(key: &Value) -> Cow<'_, str> {
     }
 }
 
-/// The checker.
 #[derive(Clone, Debug)]
 pub struct Linearizable {
     name: &'static str,
@@ -192,7 +191,6 @@ impl Default for Linearizable {
 }
 
 impl Linearizable {
-    /// With these options.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self {

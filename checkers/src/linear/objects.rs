@@ -34,7 +34,6 @@ pub enum Kind {
     OwnedMutex,
     /// A number.
     Counter,
-    /// A set.
     Set,
     /// A list that is appended to.
     List,
@@ -126,7 +125,6 @@ pub enum ObjectOp {
     Transaction(Vec<(bool, String, Value)>),
 }
 
-/// An object.
 #[derive(Clone, Debug)]
 pub struct Object {
     kind: Kind,

@@ -53,7 +53,6 @@ pub(crate) enum Ending {
     Stuck(Stuck),
     /// A limit was reached.
     Exhausted {
-        /// Which.
         limit: Exhausted,
         /// Completions that were placed before.
         placed: usize,

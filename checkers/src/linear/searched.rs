@@ -20,7 +20,6 @@ use super::{
 
 /// What became of a key that has a legal order, or for which a limit was reached.
 pub(super) struct Searched {
-    /// Its number.
     pub number: usize,
     /// Itself, if values carry one.
     pub key: Option<Value>,

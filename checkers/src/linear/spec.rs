@@ -19,7 +19,6 @@ pub struct Call<'a> {
     pub process: u64,
     /// How it ended.
     pub outcome: Outcome,
-    /// Its argument.
     pub argument: &'a Value,
     /// Its result; null unless it ended.
     pub result: &'a Value,

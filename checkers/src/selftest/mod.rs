@@ -42,7 +42,6 @@ pub struct Cell {
 /// One bug of one family; or none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Line {
-    /// The family.
     pub family: String,
     /// The bug; none: clean histories.
     pub bug: Option<String>,

@@ -95,7 +95,6 @@ pub struct SetFull {
 }
 
 impl SetFull {
-    /// With these options.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }

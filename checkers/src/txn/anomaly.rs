@@ -129,7 +129,6 @@ pub(super) enum Anomaly {
     FracturedRead(Order),
     /// A transaction saw what came of another's work, and missed that.
     CausalityViolation(Order),
-    /// A cycle.
     Cycle(Order, Cycle),
     /// Whatever the order of versions, there is a cycle with one anti-dependency at most.
     NoViewOrder(Order),

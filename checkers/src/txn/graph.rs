@@ -152,7 +152,6 @@ impl Graph {
         (self.to[at], self.kind[at])
     }
 
-    /// A node's edges.
     pub fn edges(&self, node: u32) -> impl Iterator<Item = (u32, Kinds)> + '_ {
         self.row(node).map(|at| self.edge(at))
     }
@@ -225,7 +224,6 @@ impl Fan {
         fan
     }
 
-    /// The targets.
     pub fn targets(&self) -> &[u32] {
         &self.targets
     }

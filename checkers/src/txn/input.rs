@@ -202,7 +202,6 @@ impl Transactions {
         atoms.iter().map(|atom| self.atoms.value(*atom)).collect()
     }
 
-    /// A key.
     pub fn key(&self, key: u32) -> Value {
         self.atoms.value(self.keys[key as usize])
     }

@@ -98,7 +98,6 @@ pub fn models() -> Vec<&'static str> {
     model::names().collect()
 }
 
-/// The checker.
 #[derive(Clone, Debug)]
 pub struct Transactional {
     name: &'static str,

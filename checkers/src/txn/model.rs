@@ -242,7 +242,6 @@ impl Model {
         ROWS.iter().position(|row| row.name == name).map(Self)
     }
 
-    /// Its name.
     pub fn name(self) -> &'static str {
         ROWS[self.0].name
     }

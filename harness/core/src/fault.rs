@@ -31,7 +31,6 @@ pub const NEVER_FIRED: &str = "its trigger never fired";
 /// Undoes a fault on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heal {
-    /// The node's name.
     pub node: String,
     /// A script for `/bin/sh -c` on the node, idempotent.
     pub script: String,
@@ -113,10 +112,7 @@ pub enum Step {
         evidence: Vec<Evidence>,
     },
     /// It could not be injected, or was not seen to hold, or no more when it was to be healed.
-    NotObserved {
-        /// Why.
-        reason: String,
-    },
+    NotObserved { reason: String },
     /// The nodes were told to undo it.
     HealAsked,
     /// It was seen to be undone.
@@ -126,7 +122,6 @@ pub enum Step {
     },
     /// Undoing failed; the lab is dirty until another heal succeeds.
     HealFailed {
-        /// Why.
         reason: String,
         /// Whether nothing is left on the nodes but what the fault did to the system's data, which go when a new cluster is formed.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -158,7 +153,6 @@ pub struct LedgerLine {
 pub struct FaultRecord {
     /// Its number in this run, from 1.
     pub id: u32,
-    /// Its kind.
     pub kind: String,
     /// A line for people.
     pub label: String,

@@ -115,7 +115,6 @@ impl Kind {
     }
 }
 
-/// One frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The stream that it belongs to; [`CONNECTION_STREAM`] for the connection itself.

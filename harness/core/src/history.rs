@@ -129,7 +129,6 @@ pub enum HistoryError {
     Pairing {
         /// Index of the event.
         index: u64,
-        /// The process.
         process: Process,
         /// What is wrong.
         detail: &'static str,

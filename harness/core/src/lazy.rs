@@ -58,7 +58,6 @@ impl HistoryText {
         }
     }
 
-    /// Their format.
     #[must_use]
     pub fn format(&self) -> Format {
         self.format

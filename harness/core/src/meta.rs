@@ -45,7 +45,6 @@ pub struct ProcessExit {
 /// What is known of one node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeMeta {
-    /// Its name.
     pub name: String,
     /// Its address among the nodes.
     pub address: String,
@@ -97,7 +96,6 @@ pub struct Outage {
 /// Something on a node that was not read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unread {
-    /// What it is.
     pub what: NodeData,
     /// Why it was not read.
     pub why: String,
@@ -109,7 +107,6 @@ pub struct Unread {
 pub enum NodeData {
     /// How the system's processes ended.
     Exits,
-    /// Core dumps.
     CoreDumps,
     /// The system's logs.
     Logs,
@@ -159,7 +156,6 @@ pub struct Meta {
     /// Explanations for witnesses of membership; `None` in runs of versions that did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_behaviour: Option<KnownBehaviour>,
-    /// The workload's name.
     pub workload: String,
     /// The nemeses as asked, `none` if none.
     pub nemesis: Vec<String>,
@@ -172,9 +168,7 @@ pub struct Meta {
     /// Hash of the image's recipe.
     #[serde(default)]
     pub image_hash: String,
-    /// The nodes.
     pub nodes: Vec<NodeMeta>,
-    /// The seed.
     pub seed: u64,
     /// Seconds that load lasts, as asked.
     pub time_limit_s: f64,

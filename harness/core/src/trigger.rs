@@ -130,7 +130,6 @@ pub enum Watched {
         /// A regular expression that matches somewhere in the line.
         pattern: String,
     },
-    /// A file.
     File {
         /// What happens to it.
         event: FileEvent,
@@ -141,11 +140,9 @@ pub enum Watched {
     Query(Predicate),
     /// A source of membership shows a member in a state.
     View {
-        /// The source.
         source: Source,
         /// The member: a node's name.
         member: String,
-        /// The state.
         state: Shown,
     },
 }
@@ -233,7 +230,6 @@ pub struct FaultStep {
     pub lane: u32,
     /// Its name, for people.
     pub name: String,
-    /// Which step.
     pub step: FaultMoment,
     /// How long after it, milliseconds.
     pub delay_ms: u64,

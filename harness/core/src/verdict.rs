@@ -137,7 +137,6 @@ pub struct Witness {
 /// What a checker found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckResult {
-    /// The checker's name.
     pub checker: String,
     /// What it says.
     pub verdict: Verdict,
@@ -232,7 +231,6 @@ impl Budget for Unlimited {
 /// A log file of one node, as stored with the run.
 #[derive(Clone, Copy, Debug)]
 pub struct LogText<'a> {
-    /// The node.
     pub node: &'a str,
     /// Its path under `logs/<node>/`.
     pub path: &'a str,

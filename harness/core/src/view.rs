@@ -112,7 +112,6 @@ pub enum MemberState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
-    /// Its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Its address, with or without a port.
@@ -124,10 +123,8 @@ pub struct Member {
     /// Its number in raft.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_id: Option<u64>,
-    /// Its role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// Its state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<MemberState>,
 }
@@ -206,7 +203,6 @@ pub struct RaftPosition {
 pub struct View {
     /// The sampler's round.
     pub sample: u64,
-    /// The source.
     pub source: Source,
     /// Which one, where a system keeps a source in several places on a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

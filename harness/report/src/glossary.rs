@@ -7,7 +7,6 @@
 pub struct Term {
     /// As it stands in the text.
     pub word: &'static str,
-    /// Its anchor.
     pub anchor: &'static str,
     /// One sentence.
     pub help: &'static str,

@@ -20,7 +20,6 @@ use crate::model::Model;
 /// The version of [`RunSummary`].
 pub const FORMAT_VERSION: u32 = 1;
 
-/// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunSummary {
     /// [`FORMAT_VERSION`].
@@ -33,7 +32,6 @@ pub struct RunSummary {
     pub run: String,
     /// System and version.
     pub system: String,
-    /// The workload.
     pub workload: String,
     /// The nemeses.
     pub nemesis: String,
@@ -47,7 +45,6 @@ pub struct RunSummary {
     pub report: Option<String>,
     /// Operations by outcome.
     pub operations: Operations,
-    /// Faults.
     pub faults: Faults,
     /// What each checker found, the worst first.
     pub checkers: Vec<CheckerSummary>,
@@ -81,10 +78,8 @@ pub struct Faults {
     pub healed: u64,
 }
 
-/// One checker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckerSummary {
-    /// Its name.
     pub name: String,
     /// What it says.
     pub verdict: Verdict,

@@ -12,18 +12,8 @@ const STAMP_WITHIN_BYTES: usize = 80;
 /// `2026-11-22 04:14:11 UTC`.
 #[must_use]
 pub fn utc(wall_ns: u64) -> String {
-    format(wall_ns, "%F %T UTC")
-}
-
-/// `04:14:11.123`: the time of day, for what is known to be near.
-#[must_use]
-pub fn time_of_day(wall_ns: u64) -> String {
-    format(wall_ns, "%T%.3f")
-}
-
-fn format(wall_ns: u64, pattern: &str) -> String {
     let time = DateTime::UNIX_EPOCH + std::time::Duration::from_nanos(wall_ns);
-    time.format(pattern).to_string()
+    time.format("%F %T UTC").to_string()
 }
 
 /// Finds `2026-11-22T04:14:11.123Z`, with `/` for `-`, a space for `T`, `,` for `.`, or `+01:00` for `Z`, near the
@@ -116,7 +106,6 @@ mod tests {
         }
         assert_eq!(utc(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(utc(1_709_208_000 * NS_PER_S), "2024-02-29 12:00:00 UTC");
-        assert_eq!(time_of_day(1_709_208_000_123_000_000), "12:00:00.123");
     }
 
     #[test]

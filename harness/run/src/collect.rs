@@ -51,7 +51,6 @@ pub struct Causes<'a> {
 /// A join or a remove of a node: making ready, joining and leaving may end its process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeSpan {
-    /// The node.
     pub node: String,
     /// When it began, nanoseconds since the run began.
     pub start_ns: u64,

@@ -118,7 +118,6 @@ pub enum InterpreterError {
     },
 }
 
-/// See the module.
 pub struct Interpreter {
     generator: BoxGenerator,
     clients: Arc<dyn Clients>,
@@ -163,7 +162,6 @@ struct Open {
 enum Abandon {
     /// Those whose deadline is over.
     Overdue,
-    /// All.
     All,
 }
 

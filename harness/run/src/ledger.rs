@@ -35,7 +35,6 @@ pub enum LedgerOpenError {
     Broken {
         /// Which file.
         path: PathBuf,
-        /// Why.
         source: fault::LedgerError,
     },
     /// An earlier run left faults.

@@ -31,11 +31,9 @@ struct Inner {
 /// A moment of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Moment {
-    /// The phase.
     pub phase: String,
     /// Time left in it, if it has a length.
     pub left: Option<Duration>,
-    /// The leader's name.
     pub leader: Option<String>,
     /// Operations of this phase so far.
     pub operations: Snapshot,

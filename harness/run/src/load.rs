@@ -77,18 +77,15 @@ pub enum LoadError {
 /// A log of a node.
 #[derive(Debug)]
 pub struct LoadedLog {
-    /// The node.
     pub node: String,
     /// Its path under `logs/<node>/`.
     pub path: String,
-    /// Its bytes.
     pub bytes: Mapped,
 }
 
 /// A stored run.
 #[derive(Debug)]
 pub struct LoadedRun {
-    /// Its folder.
     pub folder: RunFolder,
     /// What was run.
     pub meta: Meta,

@@ -45,7 +45,6 @@ pub enum RecordError {
     /// The file cannot be made.
     #[error("create {path}: {detail}")]
     Create {
-        /// Its path.
         path: String,
         /// What the system said.
         detail: String,
@@ -64,7 +63,6 @@ pub enum RecordError {
 /// What was recorded in all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recorded {
-    /// Events.
     pub events: u64,
     /// Bytes of the file.
     pub bytes: u64,
@@ -194,7 +192,6 @@ impl Recorder {
         Ok(Self { shared, closing })
     }
 
-    /// The run's clock.
     #[must_use]
     pub fn clock(&self) -> RunClock {
         self.shared.clock

@@ -81,7 +81,6 @@ pub struct Sampling {
     pub interval: Duration,
     /// How long one reading may take.
     pub read_timeout: Duration,
-    /// The run's.
     pub clock: RunClock,
     /// Says which nodes are lost: they are not waited for.
     pub heartbeat: Option<Arc<Heartbeat>>,

@@ -100,7 +100,6 @@ pub struct RunStore {
 /// One run in a list.
 #[derive(Clone, Debug)]
 pub struct RunEntry {
-    /// Its folder.
     pub folder: RunFolder,
     /// `<system-workload-nemesis>`.
     pub name: String,
@@ -326,7 +325,6 @@ fn plain_name(text: &str) -> String {
     }
 }
 
-/// One run's folder.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
     path: PathBuf,
@@ -355,7 +353,6 @@ impl RunFolder {
         &self.id
     }
 
-    /// The folder.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.path

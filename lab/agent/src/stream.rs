@@ -32,7 +32,6 @@ pub enum Inbound {
     Nothing,
 }
 
-/// One stream.
 pub struct Stream {
     id: u32,
     outbox: Arc<Outbox>,

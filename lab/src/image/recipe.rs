@@ -179,13 +179,11 @@ impl Recipe {
         self.with_systems(others.cloned().chain([system.to_owned()]))
     }
 
-    /// Its suite.
     #[must_use]
     pub fn suite(&self) -> Suite {
         self.suite
     }
 
-    /// Its systems.
     #[must_use]
     pub fn systems(&self) -> &BTreeSet<String> {
         &self.systems

@@ -58,7 +58,6 @@ pub(crate) fn plan_nodes(
 /// What goes into a node.
 #[derive(Clone, Copy)]
 pub(super) struct Identity<'a> {
-    /// The lab.
     pub lab: &'a str,
     /// Who makes the node.
     pub provider: ProviderKind,
@@ -77,7 +76,6 @@ pub(super) struct Identity<'a> {
 pub(super) struct NodeFile {
     /// Where, as an absolute path.
     pub path: &'static str,
-    /// Its mode.
     pub mode: u32,
     /// What it holds.
     pub text: String,

@@ -26,9 +26,7 @@ pub(super) struct Config<'a> {
     pub bridge: &'a str,
     /// Name of its interface on the controller.
     pub veth: &'a str,
-    /// Its address.
     pub address: Ipv4Addr,
-    /// Its subnet.
     pub subnet: Subnet,
     /// Whether the controller's kernel has AppArmor.
     pub apparmor: bool,
@@ -37,7 +35,6 @@ pub(super) struct Config<'a> {
 }
 
 impl Config<'_> {
-    /// The text.
     pub(super) fn text(&self) -> String {
         let mut text =
             String::from("# Written by harness; it is replaced when the lab comes up.\n");

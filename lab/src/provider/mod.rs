@@ -53,9 +53,7 @@ pub enum NodeState {
 /// How a node is, with details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its name.
     pub name: NodeName,
-    /// Its address.
     pub address: IpAddr,
     /// How it is.
     pub state: NodeState,
@@ -70,7 +68,6 @@ pub enum LabProgress {
     Image(image::Progress),
     /// A node has come this far.
     Node {
-        /// Its name.
         node: NodeName,
         /// What has been done, such as `started`.
         step: &'static str,

@@ -164,7 +164,6 @@ impl Default for LabSpec {
 }
 
 impl LabSpec {
-    /// Its provider.
     #[must_use]
     pub fn kind(&self) -> ProviderKind {
         match self {
@@ -249,7 +248,6 @@ impl LabSpec {
 /// What is recorded about a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
-    /// Its name.
     pub name: NodeName,
     /// Its place, from 0.
     pub ordinal: usize,
@@ -308,7 +306,6 @@ pub struct LabRecord {
     pub on_demand: bool,
     /// The image that the nodes are made from, where we make them.
     pub image: Option<String>,
-    /// The nodes.
     pub nodes: Vec<NodeRecord>,
 }
 

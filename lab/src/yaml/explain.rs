@@ -7,7 +7,6 @@ const NAMES_MAX: usize = 12;
 
 /// An error without its file.
 pub struct Explained {
-    /// Where.
     pub position: Option<Position>,
     /// The field, or the mapping that it is in.
     pub field: String,

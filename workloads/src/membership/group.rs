@@ -31,7 +31,6 @@ struct Entry {
     generation: u64,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Group {
     nodes: Vec<Node>,
@@ -42,7 +41,6 @@ pub struct Group {
 /// A certain member, as it was when it was chosen.
 #[derive(Clone, Debug)]
 pub struct Chosen {
-    /// The node.
     pub node: Node,
     generation: u64,
 }

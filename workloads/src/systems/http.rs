@@ -27,13 +27,11 @@ pub enum HttpError {
 /// What is asked.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask<'a> {
-    /// The method.
     pub method: &'a Method,
     /// Path and query, with its leading slash.
     pub path: &'a str,
     /// The `Host` header.
     pub host: &'a str,
-    /// The body.
     pub body: &'a [u8],
     /// The longest answer that is read, in bytes.
     pub answer_limit_bytes: usize,

@@ -9,33 +9,6 @@ use rand::Rng;
 
 use super::{Config, MS, World, name};
 
-/// The sources that each node of the model has, with their labels.
-pub type Layout = &'static [(Source, Option<&'static str>)];
-
-/// Certificates are in the shared database, and each node keeps a copy.
-pub const REPLICATED_TRUST: Layout = &[
-    (Source::Database, None),
-    (Source::Truststore, Some("global")),
-    (Source::Truststore, Some("local")),
-    (Source::Raft, Some("socket")),
-    (Source::Raft, Some("disk")),
-    (Source::Cache, Some("raft_nodes")),
-    (Source::Cache, Some("list")),
-];
-/// Certificates are only in each node's own truststore.
-pub const LOCAL_TRUST: Layout = &[
-    (Source::Database, None),
-    (Source::Truststore, None),
-    (Source::Raft, Some("socket")),
-    (Source::Cache, Some("cluster.yaml")),
-];
-/// There is neither a database of members nor a truststore.
-pub const RAFT_ONLY: Layout = &[
-    (Source::Raft, Some("socket")),
-    (Source::Raft, Some("disk")),
-    (Source::Cache, Some("cluster.yaml")),
-];
-
 pub fn address(node: usize) -> String {
     format!("10.0.0.{node}:8443")
 }

@@ -29,11 +29,11 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-pub use emit::{LOCAL_TRUST, Layout, RAFT_ONLY, REPLICATED_TRUST};
 pub use family::consistent;
 pub(crate) use family::family;
 pub use mutations::{Mutation, TABLE, gain};
 use world::{Config, End, World, name};
+pub use world::{LOCAL_TRUST, Layout, RAFT_ONLY, REPLICATED_TRUST};
 
 /// A millisecond in nanoseconds.
 const MS: u64 = 1_000_000;

@@ -7,12 +7,41 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     fault::FaultRecord,
     seed::Seed,
-    view::{Role, View},
+    view::{Role, Source, View},
 };
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{Layout, MS, RECOVERY_MS, SETTLE};
+use super::{MS, RECOVERY_MS, SETTLE};
+
+/// The sources that each node of the model has, with their labels.
+pub type Layout = &'static [(Source, Option<&'static str>)];
+
+/// Certificates are in the shared database, and each node keeps a copy.
+pub const REPLICATED_TRUST: Layout = &[
+    (Source::Database, None),
+    (Source::Truststore, Some("global")),
+    (Source::Truststore, Some("local")),
+    (Source::Raft, Some("socket")),
+    (Source::Raft, Some("disk")),
+    (Source::Cache, Some("raft_nodes")),
+    (Source::Cache, Some("list")),
+];
+
+/// Certificates are only in each node's own truststore.
+pub const LOCAL_TRUST: Layout = &[
+    (Source::Database, None),
+    (Source::Truststore, None),
+    (Source::Raft, Some("socket")),
+    (Source::Cache, Some("cluster.yaml")),
+];
+
+/// There is neither a database of members nor a truststore.
+pub const RAFT_ONLY: Layout = &[
+    (Source::Raft, Some("socket")),
+    (Source::Raft, Some("disk")),
+    (Source::Cache, Some("cluster.yaml")),
+];
 
 /// How an operation ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

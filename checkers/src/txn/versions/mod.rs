@@ -72,7 +72,6 @@ pub(super) struct Step {
     pub why: Why,
 }
 
-/// The answer.
 pub(super) enum Answer {
     /// Versions have an order.
     Fits,

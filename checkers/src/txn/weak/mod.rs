@@ -108,7 +108,6 @@ pub fn models() -> Vec<&'static str> {
     Level::ALL.iter().map(|(_, name)| *name).collect()
 }
 
-/// The checker.
 #[derive(Clone, Debug)]
 pub struct WeakIsolation {
     level: Level,

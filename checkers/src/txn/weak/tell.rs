@@ -11,7 +11,6 @@ use super::{
     reads::{External, INITIAL, Sessions},
 };
 
-/// A witness.
 pub(super) fn witness(sessions: &Sessions, broken: &Broken, level: Level) -> Witness {
     match broken {
         Broken::Initial { txn, step, saw } => initial(sessions, *txn, *step as usize, *saw),

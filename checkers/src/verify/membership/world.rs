@@ -14,7 +14,6 @@ use serde_json::Value;
 const NS_PER_MS: u64 = 1_000_000;
 /// What holds if nothing else is said, milliseconds.
 const SETTLE_MS: u64 = 30_000;
-/// Likewise.
 const RECOVERY_MS: u64 = 60_000;
 /// Faults under which the system's process goes on, or is started again at once, whatever the ledger says.
 const RUNNING: [&str; 3] = ["partition", "restart", "leader-transfer"];

@@ -15,7 +15,6 @@ const DIGITS_LIMIT: usize = 18;
 pub enum Syntax {
     /// Clojure's data notation: commas are white space.
     Edn,
-    /// JSON.
     Json,
 }
 

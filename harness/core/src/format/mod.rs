@@ -104,7 +104,6 @@ impl Format {
             .map(|(format, _)| *format)
     }
 
-    /// Its name.
     #[must_use]
     pub fn name(self) -> &'static str {
         Self::ALL
@@ -143,7 +142,6 @@ pub enum FormatError {
     /// Not a text in UTF-8.
     #[error("this is {what}, not a text in UTF-8: {mend}")]
     NoText {
-        /// What it is.
         what: &'static str,
         /// What makes a text of it.
         mend: &'static str,

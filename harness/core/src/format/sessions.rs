@@ -31,13 +31,11 @@ pub const WITHOUT_TIMES: &str = "the format has no times: only the order within 
 pub struct Access {
     /// Whether it writes.
     pub write: bool,
-    /// The key.
     pub key: u64,
     /// What was written or read; None: what was there at first.
     pub value: Option<u64>,
 }
 
-/// A transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Transaction<'a> {
     /// The session, by any number.

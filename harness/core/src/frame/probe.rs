@@ -94,7 +94,6 @@ pub enum ProbeMethod {
 pub enum ProbeReport {
     /// The first line: from now on no hit is missed.
     Armed(ProbeArmed),
-    /// A hit.
     Hit(ProbeHit),
 }
 

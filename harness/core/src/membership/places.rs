@@ -21,7 +21,6 @@ use crate::{
 /// Where something is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
-    /// The source.
     pub source: Source,
     /// Which one, where a node has several.
     pub label: Option<&'a str>,
@@ -32,7 +31,6 @@ pub struct Place<'a> {
 /// A member as a place lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// Who.
     pub id: Id,
     /// What the place says of it.
     pub member: &'a Member,
@@ -84,7 +82,6 @@ impl<'a> Said<'a> {
 /// A stretch of equal readings of one place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SaidFrom<'a> {
-    /// The place.
     pub place: usize,
     /// When the sample of the first of them began.
     pub start_ns: u64,
@@ -102,9 +99,7 @@ pub struct SaidFrom<'a> {
 pub struct Lead {
     /// When the sample began.
     pub at_ns: u64,
-    /// The node.
     pub node: Id,
-    /// The term.
     pub term: Option<u64>,
     /// Raft id of the leader.
     pub leader: Option<u64>,

@@ -22,7 +22,6 @@ use super::{
 /// A join or a remove.
 #[derive(Clone, Copy, Debug)]
 pub struct Change<'a> {
-    /// The operation.
     pub operation: &'a Operation,
     /// What it does.
     pub kind: ChangeKind,
@@ -70,7 +69,6 @@ pub enum Status {
 /// A member's status, and what led to it.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing<'a> {
-    /// The status.
     pub status: Status,
     /// The last operation on it, if no other overlapped it; the latest indeterminate one if the status is open.
     pub cause: Option<Change<'a>>,

@@ -75,7 +75,6 @@ pub struct Stretch<T> {
 /// One source of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stripe {
-    /// The source.
     pub source: Source,
     /// From the first reading to the last.
     pub stretches: Vec<Stretch<Presence>>,

@@ -22,7 +22,6 @@ pub struct Came {
 }
 
 impl Came {
-    /// Of a point.
     #[must_use]
     pub fn of(result: &PointResult) -> Self {
         Self {

@@ -14,7 +14,6 @@ use crate::{
 /// A node of the lab, as sources may name it.
 #[derive(Clone, Copy, Debug)]
 pub struct Who<'a> {
-    /// Its name.
     pub name: &'a str,
     /// Its address, without a port.
     pub address: &'a str,

@@ -9,7 +9,6 @@ const SHORTEST_NS: u64 = 1_000_000;
 /// A phase with its place on the axis and its length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PhaseRow {
-    /// Its name.
     pub name: String,
     /// When it began; may be before the run.
     pub start_ns: i64,

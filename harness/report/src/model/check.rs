@@ -39,9 +39,7 @@ impl NoteView {
 /// What one checker found.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Check {
-    /// Its anchor.
     pub anchor: String,
-    /// Its name.
     pub name: String,
     /// The invariant of the membership checker that it judges, if it does.
     pub invariant: Option<Invariant>,

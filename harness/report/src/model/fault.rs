@@ -54,14 +54,11 @@ impl State {
     }
 }
 
-/// One fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultRow {
-    /// Its anchor.
     pub anchor: String,
     /// Its number in the run, or in the plan if it was never asked for.
     pub id: u32,
-    /// Its kind.
     pub kind: String,
     /// The look that the ledger gives its kind.
     pub hatch: Option<u8>,

@@ -37,7 +37,6 @@ pub struct Headline {
     pub system: String,
     /// All versions: name and version.
     pub versions: Vec<(String, String)>,
-    /// The workload.
     pub workload: String,
     /// The nemeses, joined.
     pub nemesis: String,

@@ -73,7 +73,6 @@ pub enum Line {
 pub struct Excerpt {
     /// Its path under the run's folder.
     pub path: String,
-    /// Its size.
     pub size: String,
     /// The lines, in order.
     pub lines: Vec<Line>,

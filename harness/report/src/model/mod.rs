@@ -38,7 +38,6 @@ use crate::text::Anchors;
 pub struct RunFile<'a> {
     /// Its path under the run's folder.
     pub path: &'a str,
-    /// Its size.
     pub size_bytes: u64,
 }
 
@@ -100,7 +99,6 @@ pub struct Model {
     pub membership: Option<membership::Membership>,
     /// Operations that have an anchor of their own: of witnesses, close to them, extreme.
     pub operations: Vec<near::Listed>,
-    /// The nodes.
     pub nodes: Vec<node::Node>,
     /// Log lines that were taken from whole logs, and what was left out.
     pub log_remarks: Vec<String>,

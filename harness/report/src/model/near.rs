@@ -77,7 +77,6 @@ const OPEN_LISTED: usize = 20;
 pub struct Listed {
     /// Its identity.
     pub index: u64,
-    /// Its process.
     pub process: String,
     /// The node that the process works on.
     pub node: String,

@@ -31,16 +31,11 @@ pub struct ExitRow {
     pub expected: bool,
 }
 
-/// One node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its anchor.
     pub anchor: String,
-    /// Its name.
     pub name: String,
-    /// Its address.
     pub address: String,
-    /// Its kernel.
     pub kernel: String,
     /// Versions by program, joined.
     pub versions: String,

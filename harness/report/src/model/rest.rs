@@ -10,7 +10,6 @@ const CONFIG_BYTES: usize = 64 * 1024;
 /// Files that are shown.
 const FILE_LIMIT: usize = 200;
 
-/// See the module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rest {
     /// The configuration as merged: a line an option with its origin; of an older run indented JSON.

@@ -60,7 +60,6 @@ pub struct Point {
     pub count: u32,
     /// The operation.
     pub index: u64,
-    /// Its process.
     pub process: u64,
     /// The place of its kind in [`Tally::kinds`].
     pub kind: usize,
@@ -82,9 +81,7 @@ pub struct Open {
 /// A stretch of load in which nothing ended ok.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Its start.
     pub start_ns: u64,
-    /// Its end.
     pub end_ns: u64,
 }
 

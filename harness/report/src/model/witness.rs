@@ -60,10 +60,8 @@ pub struct Reason {
     pub words: String,
 }
 
-/// A witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WitnessView {
-    /// Its anchor.
     pub anchor: String,
     /// Its number in this report, from 1.
     pub number: usize,

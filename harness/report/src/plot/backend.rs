@@ -23,7 +23,6 @@ pub const Y_UNITS_PER_PX: u32 = 10;
 /// How something is painted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Paint {
-    /// What it is.
     pub ink: Ink,
     /// Which kind of operation it belongs to, for filters; 0 for none, else its place + 1.
     pub kind: u8,

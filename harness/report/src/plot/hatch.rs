@@ -25,7 +25,6 @@ const PATTERNS: usize = 8;
 /// How bands of one kind look.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hatch {
-    /// The kind.
     pub kind: String,
     /// The id of its pattern.
     pub id: String,

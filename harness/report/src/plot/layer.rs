@@ -185,7 +185,6 @@ pub struct Row {
 /// A panel: what lies behind, the geometry that stretches, what lies above.
 #[derive(Clone, Debug, Default)]
 pub struct Panel {
-    /// Its height.
     pub height_px: u32,
     /// What it says to those who do not see it; None if its parts speak for themselves.
     pub words: Option<String>,

@@ -71,11 +71,9 @@ pub struct Setting {
     pub system: Arc<dyn System>,
     /// The nodes of the lab, or simulated ones.
     pub nodes: Vec<Node>,
-    /// The workload.
     pub workload: Arc<dyn Workload>,
     /// The faults.
     pub plan: Schedule,
-    /// The seed.
     pub seed: Seed,
     /// Clients.
     pub concurrency: usize,
@@ -97,7 +95,6 @@ pub struct Setting {
     pub leave_running: bool,
     /// What is known before it begins: written to `meta.json` and filled up as the run goes on.
     pub meta: Meta,
-    /// The run's folder.
     pub folder: RunFolder,
     /// A second place that gets every line of the ledger: the state folder's.
     pub active_ledger: Option<PathBuf>,
@@ -120,7 +117,6 @@ pub enum ConductError {
     /// The run's folder.
     #[error("the run cannot be stored")]
     Store(#[from] StoreError),
-    /// The ledger.
     #[error("the ledger cannot be begun")]
     Ledger(#[from] LedgerOpenError),
     /// The history could not be written.

@@ -28,7 +28,6 @@ const LEAD_LIMIT: Duration = Duration::from_secs(10);
 /// How often it is asked who leads.
 const LEAD_POLL: Duration = Duration::from_millis(200);
 
-/// See the module.
 #[derive(Clone)]
 pub struct Cell {
     /// Its nodes: members first, then who stands by.

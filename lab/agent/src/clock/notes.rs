@@ -55,7 +55,6 @@ pub struct Notes {
     pub shift: Shift,
     /// The code that is jumped to.
     pub cave: Patch,
-    /// The jumps.
     pub jumps: Vec<Patch>,
     /// Where the jump of `clock_gettime` is, counted from the vDSO's start.
     pub gettime: usize,

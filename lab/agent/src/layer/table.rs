@@ -76,7 +76,6 @@ impl Inode {
         open(self.link(), access | OFlags::CLOEXEC, Mode::empty())
     }
 
-    /// What it is.
     pub fn stat(&self) -> Result<Stat, Errno> {
         fstat(&self.fd)
     }
@@ -215,9 +214,7 @@ fn is_owed(inode: &Inode) -> bool {
 /// What is open.
 #[derive(Debug)]
 pub enum Handle {
-    /// A file.
     File {
-        /// Which.
         inode: Arc<Inode>,
         /// By which it is read and written.
         fd: OwnedFd,
@@ -228,7 +225,6 @@ pub enum Handle {
     },
     /// A folder, with what was in it when it was read from its beginning.
     Folder {
-        /// Which.
         inode: Arc<Inode>,
         /// Number, kind and name of each.
         entries: Mutex<Vec<(u64, u32, Vec<u8>)>>,

@@ -75,7 +75,6 @@ pub struct Event {
     pub pid: u32,
     /// Thread, likewise.
     pub tid: u32,
-    /// Which site.
     pub site: u32,
     /// Whether it is the hit that fires.
     pub fired: bool,

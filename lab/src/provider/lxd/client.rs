@@ -61,7 +61,6 @@ pub(super) struct Client {
     project: String,
 }
 
-/// One call.
 struct Call<'a> {
     method: Method,
     path: &'a str,

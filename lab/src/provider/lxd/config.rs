@@ -96,7 +96,6 @@ pub(super) struct NodeConfig<'a> {
     pub lab: &'a str,
     /// The node's name.
     pub node: &'a str,
-    /// Its address.
     pub address: Ipv4Addr,
     /// Its public host key.
     pub host_key: &'a str,

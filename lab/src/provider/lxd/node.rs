@@ -47,7 +47,6 @@ const JUMP_POLL: Duration = Duration::from_millis(250);
 /// An instance as the server lists it; only what is needed of it.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Listed {
-    /// Its name.
     pub name: String,
     /// `Running`, `Stopped`, `Frozen`, `Error`, …
     pub status: String,

@@ -38,7 +38,6 @@ struct Environment {
 /// `GET /1.0/cluster/members`; only what is needed of it.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct ClusterMember {
-    /// Its name.
     pub server_name: String,
 }
 

@@ -84,9 +84,7 @@ impl Connector for FromNode<'_> {
 pub struct Member {
     /// Its raft id.
     pub id: u64,
-    /// Its address.
     pub address: String,
-    /// Its role.
     pub role: Option<Role>,
 }
 

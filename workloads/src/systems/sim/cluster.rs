@@ -71,7 +71,6 @@ struct State {
     returning: Vec<(Instant, Peer)>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Cluster {
     plant: Option<Plant>,

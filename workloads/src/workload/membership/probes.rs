@@ -60,7 +60,6 @@ enum Step {
     RemovedProbe,
 }
 
-/// See the module.
 pub struct Probes {
     steps: VecDeque<(Step, String)>,
     tried: u32,

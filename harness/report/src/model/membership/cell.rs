@@ -67,7 +67,6 @@ pub enum Kind {
 /// What one place says of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
-    /// What it is.
     pub kind: Kind,
     /// What differs, in a word or two; empty if nothing does.
     pub differs: String,

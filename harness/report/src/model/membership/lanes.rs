@@ -20,7 +20,6 @@ const WORDS_CHARS: usize = 200;
 /// One source in a lane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stripe {
-    /// The source.
     pub source: Source,
     /// From the first reading to the last.
     pub stretches: Vec<Stretch<Presence>>,
@@ -79,11 +78,8 @@ fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool
 /// One member.
 #[derive(Clone, Debug)]
 pub struct Lane {
-    /// Its anchor.
     pub anchor: String,
-    /// Who.
     pub member: Id,
-    /// Its name.
     pub name: String,
     /// Its sources.
     pub stripes: Vec<Stripe>,

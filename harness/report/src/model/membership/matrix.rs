@@ -57,14 +57,12 @@ pub struct Column {
 pub struct Group {
     /// `truststore (local)`.
     pub name: String,
-    /// Its columns.
     pub columns: Vec<Column>,
 }
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Its name.
     pub name: String,
     /// Its lane's anchor, if it has one.
     pub lane: Option<String>,
@@ -91,7 +89,6 @@ impl Row {
 pub struct Matrix {
     /// Columns.
     pub groups: Vec<Group>,
-    /// Rows.
     pub rows: Vec<Row>,
     /// Places that could not be read, and why.
     pub unread: Vec<String>,

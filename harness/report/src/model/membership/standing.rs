@@ -15,11 +15,8 @@ use crate::{model::ReportInput, number, text};
 /// A join or a remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Who.
     pub member: Id,
-    /// What.
     pub kind: ChangeKind,
-    /// Why.
     pub purpose: Purpose,
     /// Its place in the history.
     pub place: usize,
