@@ -11,7 +11,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use harness_core::{
     event::OpError,
-    membership::Obstacle,
+    membership::FailBy,
     view::{RaftPosition, Reading, Source},
 };
 use serde_json::Value;
@@ -302,7 +302,7 @@ pub trait Membership: Send + Sync {
         &self,
         via: &Node,
         member: &Node,
-        obstacle: Obstacle,
+        obstacle: FailBy,
         other: &Node,
         deadline: Duration,
     ) -> Result<(), ChangeError> {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_core::{event::OpError, membership::Obstacle};
+use harness_core::{event::OpError, membership::FailBy};
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Invitation, Membership, Seen},
@@ -102,7 +102,7 @@ impl Membership for Made {
         &self,
         via: &Node,
         member: &Node,
-        obstacle: Obstacle,
+        obstacle: FailBy,
         other: &Node,
         _deadline: Duration,
     ) -> Result<(), ChangeError> {
@@ -263,9 +263,9 @@ async fn a_retry_that_is_to_be_unwiped_leaves_the_node_as_it_is() {
 #[tokio::test(start_paused = true)]
 async fn a_join_against_an_obstacle_asks_a_member_that_it_reaches_and_leaves_who_failed_in_doubt() {
     for (field, obstacle) in [
-        ("under", "Name"),
-        ("at", "Address"),
-        ("cut_from", "Unreachable"),
+        ("under", "NameClash"),
+        ("at", "RefusedAddress"),
+        ("cut_from", "UnreachableMember"),
     ] {
         let world = World::new(&Parameters::default());
         // Two answer: sim1, which the obstacle has to do with, and sim2.
@@ -298,7 +298,7 @@ async fn a_join_against_an_obstacle_asks_a_member_that_it_reaches_and_leaves_who
         world.made.0.lock().unwrap().join = None;
         let joined = world.ask("join", value.clone()).await;
         assert_eq!(joined, Completion::Ok(value), "{field}");
-        let certain = if obstacle == "Name" { 3 } else { 4 };
+        let certain = if obstacle == "NameClash" { 3 } else { 4 };
         assert_eq!(world.group.certain(None).len(), certain, "{field}");
     }
 }

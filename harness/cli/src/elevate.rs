@@ -13,7 +13,7 @@ use crate::failure::Failure;
 /// Set for the elevated process, so that it never tries again.
 const ELEVATED: &str = "HARNESS_ELEVATED";
 /// Variables that the elevated process needs besides our own `HARNESS_*`. A lab.yaml means the user's own `~` and ssh-agent.
-const PASSED: [&str; 7] = [
+const PASSED: [&str; 9] = [
     "NO_COLOR",
     "TERM",
     "LANG",
@@ -21,6 +21,8 @@ const PASSED: [&str; 7] = [
     "COLUMNS",
     "HOME",
     "SSH_AUTH_SOCK",
+    "GOPROXY",
+    "GOSUMDB",
 ];
 
 /// Whether we are root.

@@ -166,6 +166,9 @@ fn configure_workload(
     }
     let all = declared::of_workloads();
     system::refuse_foreign(values, "workload", chosen.name, chosen.options, all)?;
+    if let Some(given) = values.text("fail-by") {
+        system.join_failure(Some(given))?;
+    }
     values.set_default("rate", chosen.rate);
     values.set_defaults(chosen.options);
     (chosen.configure)(values)

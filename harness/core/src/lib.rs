@@ -39,6 +39,7 @@ mod line;
 pub mod membership;
 #[cfg(feature = "model")]
 pub mod meta;
+mod named;
 #[cfg(feature = "model")]
 mod pieces;
 #[cfg(feature = "model")]

@@ -7,6 +7,7 @@
 //! | | `{"member":"n4","under":"n2"}` | likewise | n4 asks to join under a name that is taken: the join fails, and reverts what it did |
 //! | | `{"member":"n4","at":"n3"}` | likewise | n4 asks to join at the address that the member n3 has: likewise |
 //! | | `{"member":"n4","cut_from":"n1"}` | likewise | n4 and the member n1 are cut from each other while n4 joins: likewise, if it needs n1 |
+//! | | `{"member":"n4","fail_by":"port-taken"}` | likewise | something on n4 itself makes the join fail: see [`FailBy`] |
 //! | `remove` | `{"member":"n4","force":true}` | the same | n4 is removed; `force` is false if absent |
 //! | `list` | null | `["n1","n2"]` | the product's own list of full members |
 //! | `canary-join`, `canary-remove` | as `join`, `remove` | | final phase: a node that was never touched is joined and removed |
@@ -32,7 +33,7 @@ pub mod stripes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::history::Operation;
+use crate::{history::Operation, named::words};
 
 /// A node joins.
 pub const JOIN: &str = "join";
@@ -80,31 +81,61 @@ pub struct JoinValue {
     /// The member that it cannot reach while it joins, and that cannot reach it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_from: Option<String>,
+    /// What makes the join fail, where that involves no other member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fail_by: Option<FailBy>,
+    /// The member that must issue the token; any member if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
 }
 
 impl JoinValue {
-    /// How it is made to fail; none of a join that is to go through.
+    /// Makes the join fail. `other` is the member whose name or address is taken, or that is unreachable.
+    pub fn make_fail(&mut self, by: FailBy, other: &str) {
+        let other = Some(other.to_owned());
+        match by {
+            FailBy::NameClash => self.under = other,
+            FailBy::RefusedAddress => self.at = other,
+            FailBy::UnreachableMember => self.cut_from = other,
+            _ => self.fail_by = Some(by),
+        }
+    }
+
+    /// How the join is made to fail, and the node involved: another member, or the joiner itself.
     #[must_use]
-    pub fn obstacle(&self) -> Option<(Obstacle, &str)> {
-        let all = [
-            (Obstacle::Name, self.under.as_deref()),
-            (Obstacle::Address, self.at.as_deref()),
-            (Obstacle::Unreachable, self.cut_from.as_deref()),
+    pub fn obstacle(&self) -> Option<(FailBy, &str)> {
+        let with_member = [
+            (FailBy::NameClash, &self.under),
+            (FailBy::RefusedAddress, &self.at),
+            (FailBy::UnreachableMember, &self.cut_from),
         ];
-        all.into_iter()
-            .find_map(|(obstacle, member)| Some((obstacle, member?)))
+        with_member
+            .into_iter()
+            .find_map(|(by, member)| Some((by, member.as_deref()?)))
+            .or_else(|| Some((self.fail_by?, self.member.as_str())))
     }
 }
 
-/// What makes a join fail; each has to do with a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
-    /// It asks for that member's name.
-    Name,
-    /// It asks for that member's address.
-    Address,
-    /// It and that member do not reach each other.
-    Unreachable,
+words! {
+    /// What makes a join fail. Each system lists the ways that it offers.
+    FailBy {
+        /// The joiner asks for the name of a member.
+        NameClash = "name-clash",
+        /// The joiner and the leader do not reach each other, and it asks another member.
+        UnreachableMember = "unreachable-member",
+        /// The joiner asks for the address of a member.
+        RefusedAddress = "refused-address",
+        /// Another process listens on the joiner's port.
+        PortTaken = "port-taken",
+        /// The joiner fails to update the schema, after raft has added it.
+        SchemaError = "schema-error",
+        /// The product's hook fails before the joiner contacts the cluster.
+        PreInitHook = "pre-init-hook",
+        /// The product's hook fails after raft has added the joiner, before the other members are notified.
+        PreJoinHook = "pre-join-hook",
+        /// The product's hook fails as the last step.
+        PostJoinHook = "post-join-hook",
+    }
 }
 
 /// Value of a remove.

@@ -14,6 +14,7 @@
 
 mod debootstrap;
 mod finish;
+mod go;
 mod recipe;
 pub(crate) mod software;
 
@@ -31,6 +32,7 @@ use thiserror::Error;
 pub(crate) use self::debootstrap::{KEYRINGS, keyring, script};
 pub use self::{
     finish::INIT,
+    go::GoProgram,
     recipe::{MAX_EXTRA_PACKAGES, Recipe, RecipeError, Suite},
     software::{Catalog, Contents, RECIPE_VERSION, Software},
 };
@@ -137,6 +139,8 @@ pub enum Phase {
     Unpack,
     /// All packages are set up.
     Configure,
+    /// A program is compiled.
+    Compile,
     /// Cleaning up.
     Finish,
 }
@@ -286,7 +290,7 @@ impl ImageStore {
         state::remove_folder(&building)?;
         state::make_folder(&building, 0o755)?;
         let rootfs = building.join("rootfs");
-        if let Err(error) = debootstrap::run(contents, options, &rootfs, progress) {
+        if let Err(error) = fill(contents, options, &rootfs, progress) {
             state::remove_folder(&building)?;
             return Err(error);
         }
@@ -368,6 +372,26 @@ impl ImageStore {
             _ => Ok(()),
         }
     }
+}
+
+/// Installs the packages and builds the programs.
+fn fill(
+    contents: &Contents,
+    options: &BuildOptions,
+    rootfs: &Path,
+    progress: &mut dyn FnMut(&Progress),
+) -> Result<(), ImageError> {
+    // Report a missing compiler before the packages take their minute.
+    if contents.programs().next().is_some() {
+        go::installed()?;
+    }
+    debootstrap::run(contents, options, rootfs, progress)?;
+    let rootfs = fs::canonicalize(rootfs).map_err(StateError::io("cannot find", rootfs))?;
+    for program in contents.programs() {
+        progress(&Progress::at(Phase::Compile, program.name));
+        program.build(&program.write_source(&rootfs)?, &rootfs)?;
+    }
+    Ok(())
 }
 
 /// Space that is free at a path for us, in bytes; none if nobody knows.

@@ -8,7 +8,10 @@ use std::collections::BTreeSet;
 
 use sha2::{Digest as _, Sha256};
 
-use super::recipe::{Recipe, RecipeError, Suite, without_version};
+use super::{
+    go::GoProgram,
+    recipe::{Recipe, RecipeError, Suite, without_version},
+};
 
 /// Raised whenever an image of the same recipe is made differently.
 pub const RECIPE_VERSION: u32 = 1;
@@ -24,6 +27,8 @@ pub struct Software {
     pub name: &'static str,
     /// Its Debian packages in each suite that has it. The first suite is its default.
     pub packages: &'static [(Suite, &'static [&'static str])],
+    /// A program that is built into the image, against those packages.
+    pub program: Option<GoProgram>,
 }
 
 /// All software that recipes may name. A name without a version means the first entry of that system.
@@ -122,6 +127,12 @@ impl Contents {
             .collect()
     }
 
+    pub(super) fn programs(&self) -> impl Iterator<Item = &GoProgram> {
+        self.software
+            .iter()
+            .filter_map(|software| software.program.as_ref())
+    }
+
     /// SHA-256 over a canonical text, in hexadecimal.
     #[must_use]
     pub fn hash(&self) -> String {
@@ -135,6 +146,7 @@ impl Contents {
         for package in self.packages() {
             text.push_str(&format!("package {package}\n"));
         }
+        text.extend(self.programs().map(GoProgram::canonical_text));
         Sha256::digest(text)
             .iter()
             .map(|byte| format!("{byte:02x}"))
@@ -163,7 +175,11 @@ pub(crate) mod tests {
         name: &'static str,
         packages: &'static [(Suite, &'static [&'static str])],
     ) -> Software {
-        Software { name, packages }
+        Software {
+            name,
+            packages,
+            program: None,
+        }
     }
 
     pub(crate) const CATALOG: Catalog = &[

@@ -9,10 +9,12 @@ const CATALOG: Catalog = &[
     &Software {
         name: "dqlite",
         packages: &[(Suite::Bookworm, &["go-dqlite"])],
+        program: None,
     },
     &Software {
         name: "lxd",
         packages: &[(Suite::Bookworm, &["lxd", "lxd-client", "sqlite3"])],
+        program: None,
     },
 ];
 

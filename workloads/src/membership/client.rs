@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use harness_core::{
     event::OpError,
     membership::{
-        ChangeKind, JoinValue, LIST, Obstacle, Purpose, REMOVED_PROBE, RETRY_UNWIPED, RemoveValue,
+        ChangeKind, FailBy, JoinValue, LIST, Purpose, REMOVED_PROBE, RETRY_UNWIPED, RemoveValue,
         RemovedProbeValue, change,
     },
 };
@@ -186,10 +186,10 @@ impl Shared {
     }
 
     /// A certain member that answers; looked for before anything is sent that changes something.
-    async fn member(&self, but: &[Option<&str>]) -> Result<Chosen, Completion> {
+    async fn member(&self, eligible: impl Fn(&str) -> bool) -> Result<Chosen, Completion> {
         let mut last = String::from("nobody is certainly a member");
         let certain = self.group.certain(None).into_iter();
-        let asked = certain.filter(|chosen| !but.contains(&Some(chosen.node.name.as_str())));
+        let asked = certain.filter(|chosen| eligible(chosen.node.name.as_str()));
         for chosen in asked.take(ANSWER_TRIES) {
             let asked = self.needs.membership.list(&chosen.node, ANSWER_TIMEOUT);
             match timeout(ANSWER_TIMEOUT + END_MARGIN, asked).await {
@@ -220,7 +220,10 @@ impl Shared {
         }
         let until = Instant::now() + self.parameters.change_timeout;
         let away = [Some(join.member.as_str()), join.cut_from.as_deref()];
-        let via = self.member(&away).await?;
+        let issues = |name: &str| join.issuer.as_deref().is_none_or(|issuer| issuer == name);
+        let via = self
+            .member(|name| issues(name) && !away.contains(&Some(name)))
+            .await?;
         let left = || until.saturating_duration_since(Instant::now());
         if let Some((obstacle, other)) = join.obstacle() {
             let other = self.node(other)?;
@@ -269,7 +272,7 @@ impl Shared {
         &self,
         via: &Node,
         join: &JoinValue,
-        (obstacle, other): (Obstacle, &Node),
+        (obstacle, other): (FailBy, &Node),
         left: Duration,
     ) -> Done {
         let (member, node) = (join.member.as_str(), self.node(&join.member)?);
@@ -279,7 +282,7 @@ impl Shared {
         match joined.await {
             Ok(()) => {
                 // Under another name it is not the member that it says it is.
-                if obstacle != Obstacle::Name {
+                if obstacle != FailBy::NameClash {
                     self.group.end(member, Standing::In);
                 }
                 Ok(Completion::Ok(json!(join)))
@@ -361,7 +364,7 @@ impl Shared {
             }
         }
         let until = Instant::now() + self.parameters.change_timeout;
-        let via = self.member(&[Some(name)]).await?;
+        let via = self.member(|other| other != name).await?;
         let before = self.group.begin(name);
         let left = until.saturating_duration_since(Instant::now());
         let removed = self

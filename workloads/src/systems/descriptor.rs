@@ -2,7 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use harness_core::{membership::known::KnownBehaviour, meta::Meta, seed::Seed};
+use harness_core::{
+    membership::{FailBy, known::KnownBehaviour},
+    meta::Meta,
+    seed::Seed,
+};
 use harness_lab::{Node, image::Software};
 use serde_json::Value;
 
@@ -26,6 +30,8 @@ pub struct Descriptor {
     pub software: &'static [Software],
     /// The workloads that it offers; the first is the default.
     pub workloads: &'static [&'static workload::Descriptor],
+    /// The values of `--fail-by` that it offers; the first is the default.
+    pub join_failures: &'static [FailBy],
     /// The share of each node in the default `--sample-interval`; zero if its sources are cheap to read.
     pub sample_interval_per_node: Duration,
     /// Reads and checks its options, whose declared defaults are set. In a run, the common options are there too.
@@ -83,6 +89,24 @@ impl Descriptor {
             .iter()
             .find(|software| Some(software.name) == values.text("system"));
         named.or(self.software.first())
+    }
+
+    /// The way to fail a join that `--fail-by` names, else the default one.
+    pub fn join_failure(&self, given: Option<&str>) -> Result<FailBy, OptionError> {
+        let offered = || self.join_failures.iter().copied();
+        let found = offered().find(|by| given.is_none_or(|given| given == by.as_str()));
+        found.ok_or_else(|| {
+            let names: Vec<&str> = offered().map(FailBy::as_str).collect();
+            let remedy = match names.is_empty() {
+                true => "leave it out".to_owned(),
+                false => format!("there are {}", names.join(", ")),
+            };
+            let (system, given) = (self.name, given.unwrap_or_default());
+            OptionError::new(
+                "fail-by",
+                format!("{given:?} is not offered by {system}; {remedy}"),
+            )
+        })
     }
 
     /// Sets the defaults of its options and reads them.

@@ -70,7 +70,7 @@ pub(super) async fn kept(node: &Node, system: &str) -> Result<Option<String>, Ca
 /// A shell command that puts the copy in a folder's place; the folder must be gone.
 pub(super) fn put_back_command(system: &str, folder: &str) -> String {
     format!(
-        "cp -a --reflink=auto --sparse=always {} {}",
+        "mkdir -p \"$(dirname {1})\" && cp -a --reflink=auto --sparse=always {0} {1}",
         scripts::quote(&format!("{KEPT}/{system}/data")),
         scripts::quote(folder)
     )

@@ -27,24 +27,33 @@ use thiserror::Error;
 use crate::{client::Clients, options::OptionError, workload::Workload};
 
 mod asking;
+mod cluster_yaml;
 pub(crate) mod data_layer;
 pub mod data_mount;
 mod descriptor;
 pub mod fresh;
 pub mod http;
 pub mod raft_disk;
+pub mod rest_daemon;
 pub mod sampling;
 pub mod scripts;
+mod storage;
 pub mod supervised;
 
 pub use descriptor::{Configured, Descriptor, Symptom};
 
 pub mod dqlite;
 pub mod lxd;
+pub mod microcluster;
 pub mod sim;
 
 /// Every system. The default of a command is the first that can do what the command needs.
-pub static ALL: &[&Descriptor] = &[&dqlite::DESCRIPTOR, &lxd::DESCRIPTOR, &sim::DESCRIPTOR];
+pub static ALL: &[&Descriptor] = &[
+    &dqlite::DESCRIPTOR,
+    &lxd::DESCRIPTOR,
+    &microcluster::DESCRIPTOR,
+    &sim::DESCRIPTOR,
+];
 
 /// The system that `NAME` or `NAME@VERSION` means.
 pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {

@@ -21,10 +21,11 @@ pub struct SweepArgs {
     /// The operation whose functions are the crash points: join, remove or failed-join
     #[arg(long, value_name = "OP", required_unless_present = "resume")]
     pub op: Option<String>,
-    /// What makes a failed-join fail: name-clash, unreachable-member or refused-address [default: name-clash]
+    /// What makes a failed-join fail: name-clash, unreachable-member, refused-address, port-taken, schema-error, pre-init-hook,
+    /// pre-join-hook or post-join-hook, as far as the system offers it [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
-    /// Whom the fault strikes: joiner, leader, follower or removed
+    /// Whom the fault strikes: joiner, issuer (of the token), leader, follower or removed
     #[arg(long, value_name = "WHO", required_unless_present = "resume")]
     pub victim: Option<String>,
     /// Only functions whose names match, of all functions of the program; without it, the system's own about clusters

@@ -16,7 +16,8 @@ pub struct TraceArgs {
     /// Watch one operation on a fresh cluster instead, on every node: join, remove or failed-join
     #[arg(long, value_name = "OP", conflicts_with_all = ["node", "binary"])]
     pub op: Option<String>,
-    /// What makes a failed-join fail: name-clash, unreachable-member or refused-address [default: name-clash]
+    /// What makes a failed-join fail: name-clash, unreachable-member, refused-address, port-taken, schema-error, pre-init-hook,
+    /// pre-join-hook or post-join-hook, as far as the system offers it [default: the system's first]
     #[arg(long, value_name = "HOW", requires = "op")]
     pub fail_by: Option<String>,
     /// With --op: members at first [default: 3; 4 where one is removed]

@@ -160,6 +160,8 @@ async fn begin(
     let head = Head {
         format_version: sweep::FORMAT_VERSION,
         system: asked.system.descriptor.name.to_owned(),
+        system_arguments: asked.system.arguments.clone(),
+        system_config: asked.system.configured.stored.clone(),
         system_versions,
         suite: up
             .record
@@ -233,6 +235,7 @@ pub(super) fn meta(system: &ChosenSystem, head: &Head, up: &Lab) -> Meta {
         harness_version: env!("CARGO_PKG_VERSION").to_owned(),
         git_commit: option_env!("HARNESS_GIT_COMMIT").map(ToOwned::to_owned),
         system: head.system.clone(),
+        config: system.configured.stored.clone(),
         known_behaviour: Some((system.descriptor.known_behaviour)()),
         provider: up.record.spec.kind().name().to_owned(),
         suite: head.suite.clone(),

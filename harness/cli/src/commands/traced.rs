@@ -106,10 +106,12 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
         head: Head {
             format_version: sweep::FORMAT_VERSION,
             system: system.descriptor.name.to_owned(),
+            system_arguments: system.arguments.clone(),
+            system_config: system.configured.stored.clone(),
             system_versions: std::collections::BTreeMap::new(),
             suite: String::new(),
             op,
-            fail_by: fail_by(op, args.fail_by.as_deref())?,
+            fail_by: fail_by(&system, op, args.fail_by.as_deref())?,
             victim,
             fault: Strike::Kill,
             members,

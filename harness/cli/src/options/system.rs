@@ -18,6 +18,8 @@ use crate::failure::Failure;
 pub struct ChosenSystem {
     pub descriptor: &'static Descriptor,
     pub configured: Configured,
+    /// The flags that choose it again, `--system` among them.
+    pub arguments: Vec<String>,
 }
 
 impl SystemOptions {
@@ -31,11 +33,13 @@ impl SystemOptions {
                 values.remove(option);
             }
         }
+        let arguments = values.arguments();
         let configured = configure(descriptor, &mut values)
             .map_err(|error| file::with_origin(&values, error.into()))?;
         Ok(ChosenSystem {
             descriptor,
             configured,
+            arguments,
         })
     }
 }

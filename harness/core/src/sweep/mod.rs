@@ -13,7 +13,8 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{history::Outcome, verdict::Verdict};
+pub use crate::membership::FailBy;
+use crate::{history::Outcome, named::words, verdict::Verdict};
 
 mod fold;
 mod remains;
@@ -23,41 +24,6 @@ pub use remains::{Held, Holds, Place, Remains, Standing, Who, remains};
 
 /// The version of `sweep.jsonl` and `sweep.json`.
 pub const FORMAT_VERSION: u32 = 1;
-
-macro_rules! words {
-    ($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $variant:ident = $word:literal),+ $(,)? }) => {
-        $(#[$meta])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-        pub enum $name {
-            $($(#[$doc])* #[serde(rename = $word)] $variant),+
-        }
-
-        impl $name {
-            /// All.
-            pub const ALL: &'static [Self] = &[$(Self::$variant),+];
-
-            /// As on the command line and in files.
-            #[must_use]
-            pub fn as_str(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $word),+
-                }
-            }
-
-            /// The one of that name.
-            #[must_use]
-            pub fn from_word(word: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|one| one.as_str() == word)
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.as_str())
-            }
-        }
-    };
-}
 
 words! {
     /// The operation whose functions are the crash points.
@@ -72,22 +38,12 @@ words! {
 }
 
 words! {
-    /// What makes a failed join fail.
-    FailBy {
-        /// The joiner asks for the name of a member.
-        NameClash = "name-clash",
-        /// The joiner and the leader do not reach each other, and it asks another member.
-        UnreachableMember = "unreachable-member",
-        /// The joiner asks for the address of a member.
-        RefusedAddress = "refused-address",
-    }
-}
-
-words! {
     /// Whom the fault strikes.
     Victim {
         /// The node that joins.
         Joiner = "joiner",
+        /// The member that issues the join token: a follower that votes.
+        Issuer = "issuer",
         /// The member that leads.
         Leader = "leader",
         /// A member that votes, does not lead, and is not what the operation is about.
@@ -128,6 +84,12 @@ pub struct Head {
     pub format_version: u32,
     /// The system under test.
     pub system: String,
+    /// The flags that chose the system, its version and its options; empty in older files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub system_arguments: Vec<String>,
+    /// The system's options as it stores them, for `--resume`; null in older files.
+    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
+    pub system_config: serde_json::Value,
     /// Its versions, by package.
     #[serde(default)]
     pub system_versions: BTreeMap<String, String>,

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use harness_core::sweep::{Came, CrashPoint, Head, MendKind, PointResult, Range, Sweep};
 
+use crate::text::shell_word;
+
 mod page;
 mod table;
 
@@ -122,9 +124,18 @@ pub fn command(head: &Head, point: &CrashPoint) -> String {
     let by = head
         .fails_by()
         .map_or_else(String::new, |by| format!(" --fail-by {by}"));
+    let words: Vec<_> = head
+        .system_arguments
+        .iter()
+        .map(|word| shell_word(word))
+        .collect();
+    let system = match words.is_empty() {
+        true => format!("--system {}", head.system),
+        false => words.join(" "),
+    };
     format!(
-        "harness sweep --system {} --op {}{by} --victim {} --fault {} --members {} --match '{pattern}'",
-        head.system, head.op, head.victim, head.fault, head.members
+        "harness sweep {system} --op {}{by} --victim {} --fault {} --members {} --match '{pattern}'",
+        head.op, head.victim, head.fault, head.members
     )
 }
 
@@ -205,6 +216,8 @@ mod tests {
 
     fn sweep() -> Sweep {
         let head = Head {
+            system_arguments: Vec::new(),
+            system_config: serde_json::Value::Null,
             format_version: FORMAT_VERSION,
             system: "lxd".to_owned(),
             system_versions: BTreeMap::from([("lxd".to_owned(), "5.0.2".to_owned())]),

@@ -165,6 +165,8 @@ mod tests {
 
     fn head() -> Head {
         Head {
+            system_arguments: Vec::new(),
+            system_config: serde_json::Value::Null,
             format_version: FORMAT_VERSION,
             system: "lxd".to_owned(),
             system_versions: [("lxd".to_owned(), "5.0.2".to_owned())].into(),

@@ -12,7 +12,7 @@
 //! 4. Cells (a cluster each, on nodes of their own) work at the same time, and share nothing but the journal.
 //!
 //! `cell` is a cluster that is put back; `trace` finds the points; `point` tries one; `mend` tries to mend what it left; `journal`
-//! keeps what is finished. `traced` only watches an operation, on every node.
+//! keeps what is finished.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -45,11 +45,10 @@ mod look;
 mod mend;
 mod point;
 mod trace;
-mod traced;
 
 pub use cell::Cell;
 pub use journal::{Journal, JournalError};
-pub use traced::{Entered, Traced, Watched, traced};
+pub use trace::{Entered, Traced, Watched, traced};
 
 /// How often a point is tried before it is told as never entered, or as not to be had.
 pub const TRIES: u32 = 2;
@@ -318,7 +317,7 @@ async fn work(
                 }
                 Err(SweepError::Interrupted) => return,
                 Err(error) => {
-                    let said = crate::conduct::told(&error);
+                    let said = harness_lab::remedy::chain(&error);
                     tracing::warn!("{}: {said}", next.function);
                     // A result of an earlier try is worth more than a failure of ours.
                     last = Some(last.and_then(Result::ok).ok_or(said));
@@ -361,7 +360,7 @@ pub fn nodes_needed(head: &Head) -> usize {
 fn needed<T>(what: &str, system: &dyn System, handle: Option<T>) -> Result<T, SweepError> {
     handle.ok_or_else(|| {
         SweepError::Refused(format!(
-            "system: {} offers no {what}, which a sweep needs (mend: lxd)",
+            "system: {} offers no {what}, which a sweep needs; choose another --system",
             system.name()
         ))
     })

@@ -8,7 +8,7 @@ use harness_core::{
     membership::{JOIN, JoinValue, REMOVE, RemoveValue},
     meta::FunctionEntry,
     seed::Seed,
-    sweep::{CrashPoint, FailBy, OpEnd, PointResult, Strike, SweepOp},
+    sweep::{CrashPoint, FailBy, OpEnd, PointResult, Strike, SweepOp, Victim},
     verdict::Verdict,
 };
 use harness_nemesis::{faults, plan::Schedule};
@@ -67,11 +67,13 @@ async fn operation(ask: &Ask, cell: &Cell) -> Result<OpSpec, SweepError> {
             };
             match ask.head.fails_by() {
                 None => {}
-                Some(FailBy::NameClash) => join.under = Some(bystander(cell)),
-                Some(FailBy::RefusedAddress) => join.at = Some(bystander(cell)),
-                Some(FailBy::UnreachableMember) => {
-                    join.cut_from = Some(cell.leader(ask).await?.name.to_string());
+                Some(by @ FailBy::UnreachableMember) => {
+                    join.make_fail(by, cell.leader(ask).await?.name.as_str())
                 }
+                Some(by) => join.make_fail(by, &bystander(cell)),
+            }
+            if ask.head.victim == Victim::Issuer {
+                join.issuer = Some(cell.victim(ask).await?.name.to_string());
             }
             OpSpec::new(JOIN, join)
         }

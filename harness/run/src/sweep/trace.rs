@@ -1,87 +1,327 @@
-//! The points of an operation: functions that it enters on the victim's node, and an idle cluster does not.
+//! Traces one operation on a fresh cluster: on every node for `harness trace`, on the victim for the crash points of a sweep.
 //!
-//! 1. An idle cluster is watched on the victim's node and on two members, while its sources are read and it lists its members: what
-//!    is entered then is no point.
-//! 2. The operation is done on a fresh cluster, with every function watched; what the daemon first enters before it completed is
-//!    a point, in the order of first entries. Twice, each time on a fresh cluster: see [`Trace::union`].
-//! 3. Commands run the same program (`lxd init`): what only they enter is no point, and what they enter before the daemon is counted,
-//!    so that the fault strikes at the daemon's entry.
+//! - An entry counts if the node's daemon made it between invocation and completion. Commands that run the same program do not.
+//! - Functions that an idle cluster enters, while its sources are read and its members listed, are left out.
+//! - Times are those of the nodes' wall clocks, corrected by their offsets. The order of entries on two nodes is certain only
+//!   if they are further apart than the error bounds of both offsets.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use harness_core::sweep::{CrashPoint, Trace};
-use harness_lab::Node;
-use harness_nemesis::{points::Program, symbols::Function};
+use harness_core::sweep::{CrashPoint, OpEnd, SweepOp, Trace};
+use harness_lab::{BoxFuture, Node, capability};
+use harness_nemesis::{
+    points::{Program, Trace as Watch},
+    symbols::Function,
+};
+use serde::Serialize;
 use tokio::time::sleep;
 
-use super::{Cell, Points, SweepError, Works, look, named, needed, point};
+use super::{Cell, Points, SweepError, Works, cell, look, named, needed, point, subject};
 
-/// How long between two looks at an idle cluster.
+/// Pause between two reads of an idle cluster.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
-/// How long the product's own list may take.
 const LIST_LIMIT: Duration = Duration::from_secs(5);
-/// Entries of each function that are told, so that the daemon's first is among them.
-const TOLD_HITS: u64 = 64;
-/// How often the operation is traced: points that only some traces have depend on chance (who was given which role), and say so.
+/// Entries that a node reports per function, including those of commands and those before the invocation.
+const REPORTED_HITS: u64 = 64;
+/// A sweep traces more than once, to mark the points that depend on chance.
 const TRACES: u32 = 2;
-/// Members that are watched while they are idle, besides the victim.
+/// Members that a sweep watches while idle, besides the victim.
 const IDLE_MEMBERS: usize = 2;
 
-/// Finds the points.
-pub(super) async fn points(works: &Works, cell: &Cell) -> Result<Trace, SweepError> {
-    let system = &*cell.system;
-    let program = needed(
-        "program with functions to watch",
-        system,
-        system.handles().program,
-    )?
-    .program();
-    works.now("trace: reading the program");
-    let program = works.programs.read(&cell.nodes[0], &program).await?;
-    if let Points::Named(names) = &works.ask.points {
-        for name in names {
-            program
-                .symbols
-                .find(name)
-                .map_err(|error| SweepError::Refused(format!("points: {error}")))?;
-        }
-        return Ok(named(names));
-    }
-    let functions = functions(works, cell, &program);
-    if functions.is_empty() {
-        return Err(SweepError::Refused(
-            "match: no function of the program matches".to_owned(),
-        ));
-    }
-    works.go_on()?;
-    let idle = idle(works, cell, &program, &functions).await?;
-    works.go_on()?;
-    let mut traces = Vec::new();
-    for number in 1..=TRACES {
-        works.go_on()?;
-        traces.push(operation(works, cell, &program, &functions, &idle, number).await?);
-    }
-    let mut trace = Trace::union(traces).unwrap_or_default();
-    trace.watched = functions.len();
-    Ok(trace)
+/// A function that a node entered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Entered {
+    /// Nanoseconds from the invocation to the first entry.
+    pub at_ns: u64,
+    /// The node's name.
+    pub node: String,
+    /// The function, with its address if several have that name.
+    pub function: String,
+    /// Entries until completion.
+    pub hits: u64,
+    /// Whether there may have been more: only the first entries of a function are told.
+    pub more: bool,
+    /// The daemon's process, as the node numbers it.
+    pub pid: u32,
+    /// Which entry was the daemon's first, counting those of all processes of the program.
+    #[serde(skip)]
+    pub nth: u64,
 }
 
-pub(super) fn functions(works: &Works, cell: &Cell, program: &Program) -> Vec<Function> {
-    let all = program.symbols.functions().iter();
-    let wanted = all.filter(|function| match &works.ask.points {
-        Points::Matching(pattern) => pattern.is_match(&function.name),
-        _ => cell
-            .system
-            .is_crash_point(&function.name, function.file.as_deref()),
-    });
-    wanted.cloned().collect()
+/// A node that was watched.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Watched {
+    /// Its name.
+    pub node: String,
+    /// What it was to the operation: `joiner`, `removed`, `leader` or `member`.
+    pub role: &'static str,
+    /// The true times lie within this many nanoseconds of those that are told.
+    pub clock_bound_ns: u64,
+    /// Functions that could not be watched there.
+    pub unprobed: usize,
+    /// Entries that found no room and are not told.
+    pub lost: u64,
+    /// Functions whose entries were all told before the operation began; whether it enters them is not known.
+    pub unclear: usize,
+}
+
+/// An operation that was watched.
+#[derive(Clone, Debug)]
+pub struct Traced {
+    /// How the operation ended.
+    pub outcome: OpEnd,
+    /// From invocation to completion, nanoseconds; none if it never completed.
+    pub took_ns: Option<u64>,
+    /// Functions that were watched, on each node.
+    pub functions: usize,
+    /// Functions that the operation enters and an idle cluster too; they are left out of `entered`.
+    pub idle: usize,
+    /// The nodes, as the cluster was formed.
+    pub nodes: Vec<Watched>,
+    /// What was entered, in order of time.
+    pub entered: Vec<Entered>,
+}
+
+/// Forms or restores the cluster, and traces the operation on every node.
+///
+/// # Errors
+/// [`SweepError::Refused`] if no function matches or the system lacks a capability; others if the cluster or a probe fails.
+pub fn traced(
+    works: Works,
+    cell: Cell,
+    keep_idle: bool,
+) -> BoxFuture<'static, Result<Traced, SweepError>> {
+    Box::pin(async move {
+        let works = Arc::new(works);
+        let ready = cell::make_ready(&works, vec![cell]).await?;
+        let cell = ready
+            .first()
+            .ok_or_else(|| SweepError::Refused("nodes: there is no cell".to_owned()))?;
+        let mut tracer = Tracer::new(&works, cell).await?;
+        if !keep_idle {
+            tracer.restore("a fresh cluster, left idle").await?;
+            tracer.learn_idle(&cell.nodes).await?;
+        }
+        tracer.restore(&format!("a {}", works.ask.head.op)).await?;
+        tracer.operation(&cell.nodes, "trace").await
+    })
+}
+
+/// The crash points of a sweep, in the order in which the victim first enters them.
+pub(super) async fn points(works: &Works, cell: &Cell) -> Result<Trace, SweepError> {
+    let ask = &works.ask;
+    let mut tracer = Tracer::new(works, cell).await?;
+    if let Points::Named(names) = &ask.points {
+        return Ok(named(names));
+    }
+    tracer.restore("a fresh cluster, left idle").await?;
+    let victim = cell.victim(ask).await?;
+    let members = cell.members(ask).iter().take(IDLE_MEMBERS);
+    let mut watched: Vec<Node> = members
+        .filter(|node| node.name != victim.name)
+        .cloned()
+        .collect();
+    watched.push(victim);
+    tracer.learn_idle(&watched).await?;
+    let mut traces = Vec::new();
+    for number in 1..=TRACES {
+        tracer
+            .restore(&format!("a {}, {number} of {TRACES}", ask.head.op))
+            .await?;
+        let (victim, name) = (cell.victim(ask).await?, format!("000-trace-{number}"));
+        traces.push(crash_points(tracer.operation(&[victim], &name).await?));
+    }
+    Ok(Trace::union(traces).unwrap_or_default())
+}
+
+fn crash_points(traced: Traced) -> Trace {
+    let points = traced
+        .entered
+        .iter()
+        .zip(1..)
+        .map(|(entered, number)| CrashPoint {
+            number,
+            function: entered.function.clone(),
+            at_ns: Some(entered.at_ns),
+            hits: entered.hits,
+            nth: entered.nth,
+            traced: None,
+        });
+    Trace {
+        points: points.collect(),
+        watched: traced.functions,
+        entered: traced.entered.len() + traced.idle,
+        idle: traced.idle,
+        outcome: Some(traced.outcome),
+        took_ms: traced.took_ns.unwrap_or(0) / 1_000_000,
+    }
+}
+
+struct Tracer<'a> {
+    works: &'a Works,
+    cell: &'a Cell,
+    daemon: Arc<dyn capability::Program>,
+    program: Program,
+    functions: Vec<Function>,
+    /// Addresses of the functions that an idle cluster enters.
+    idle: BTreeSet<u64>,
+}
+
+impl<'a> Tracer<'a> {
+    async fn new(works: &'a Works, cell: &'a Cell) -> Result<Self, SweepError> {
+        let system = &*cell.system;
+        let daemon = needed(
+            "program with functions to watch",
+            system,
+            system.handles().program,
+        )?;
+        works.now("trace: reading the program");
+        let program = works
+            .programs
+            .read(&cell.nodes[0], &daemon.program())
+            .await?;
+        let all = program.symbols.functions().iter();
+        let functions: Vec<Function> = match &works.ask.points {
+            Points::Own => all
+                .filter(|one| system.is_crash_point(&one.name, one.file.as_deref()))
+                .cloned()
+                .collect(),
+            Points::Matching(pattern) => all
+                .filter(|one| pattern.is_match(&one.name))
+                .cloned()
+                .collect(),
+            Points::Named(names) => names
+                .iter()
+                .map(|name| program.symbols.find(name).cloned())
+                .collect::<Result<_, _>>()
+                .map_err(|error| SweepError::Refused(format!("points: {error}")))?,
+        };
+        if functions.is_empty() {
+            return Err(SweepError::Refused(
+                "match: no function of the program matches".to_owned(),
+            ));
+        }
+        Ok(Self {
+            works,
+            cell,
+            daemon,
+            program,
+            functions,
+            idle: BTreeSet::new(),
+        })
+    }
+
+    async fn restore(&self, step: &str) -> Result<(), SweepError> {
+        self.works.go_on()?;
+        self.works.now(format!("trace: {step}"));
+        self.cell.put_back(&self.works.ask).await.map(drop)
+    }
+
+    async fn watch(&self, node: &Node, hits: u64) -> Result<Watch, SweepError> {
+        let (programs, functions) = (&self.works.programs, self.functions.clone());
+        Ok(programs.trace(node, &self.program, functions, hits).await?)
+    }
+
+    async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
+        let (ask, system) = (&self.works.ask, &*self.cell.system);
+        let sources = needed("sources", system, system.handles().sources)?;
+        let membership = needed("membership", system, system.handles().membership)?;
+        let mut watches = Vec::new();
+        for node in nodes {
+            watches.push(self.watch(node, 1).await?);
+        }
+        let until = Instant::now() + ask.unchanged;
+        while Instant::now() < until {
+            self.works.go_on()?;
+            look::views(&self.cell.nodes, &sources).await?;
+            for node in self.cell.members(ask) {
+                // Only the functions that it enters matter, not the answer.
+                let _ = membership.list(node, LIST_LIMIT).await;
+            }
+            sleep(IDLE_PAUSE).await;
+        }
+        for watch in watches {
+            let end = watch.probe.disarm().await?;
+            let entered = end
+                .hits
+                .iter()
+                .zip(&watch.functions)
+                .filter(|(hits, _)| **hits > 0);
+            self.idle
+                .extend(entered.map(|(_, function)| function.address));
+        }
+        Ok(())
+    }
+
+    /// Does the operation as a run called `name`, and watches these nodes.
+    async fn operation(&self, nodes: &[Node], name: &str) -> Result<Traced, SweepError> {
+        let (works, cell) = (self.works, self.cell);
+        let leader = cell.leader(&works.ask).await.ok();
+        let mut watches = Vec::new();
+        for node in nodes {
+            let before = self.daemon.newest_process(node).await?;
+            watches.push((node, before, self.watch(node, REPORTED_HITS).await?));
+        }
+        let done = point::conduct(works, cell, name, point::no_faults()).await?;
+        let (invoked_ns, completed_ns) = done.span_ns;
+        let took_ns = completed_ns.saturating_sub(invoked_ns);
+        let signed = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
+        let invoked_wall_ns = signed(done.run.meta.started_wall_ns.saturating_add(invoked_ns));
+        let (mut watched, mut entered, mut also_idle) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for (node, before, watch) in watches {
+            let end = watch.probe.disarm().await?;
+            let offset = node.transport.clock_offset().await?;
+            // The daemon may have restarted during the operation.
+            let daemons = [before, self.daemon.newest_process(node).await?];
+            let progress = watch.probe.progress();
+            let zero_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);
+            let reported = progress.hits.iter().map(|hit| Entry {
+                site: hit.site,
+                at_ns: hit.wall_ns.saturating_sub(zero_ns),
+                nth: hit.hit,
+                pid: hit.pid,
+            });
+            let sites = entries(reported, &daemons, signed(took_ns));
+            let mut unclear = 0;
+            for (function, number) in watch.functions.iter().zip(0..) {
+                let Some(site) = sites.get(&number) else {
+                    continue;
+                };
+                if self.idle.contains(&function.address) {
+                    also_idle.extend((site.hits > 0).then_some(function.address));
+                } else if site.hits > 0 {
+                    entered.push(site.entered(node, full_name(function, &watch.functions)));
+                } else if site.is_unclear() {
+                    unclear += 1;
+                }
+            }
+            watched.push(Watched {
+                node: node.name.to_string(),
+                role: role(works, cell, node, leader.as_ref()),
+                clock_bound_ns: offset.bound_ns,
+                unprobed: watch.probe.armed().unprobed.len(),
+                lost: end.lost.saturating_add(progress.dropped),
+                unclear,
+            });
+        }
+        entered.sort_by_key(|entered| entered.at_ns);
+        Ok(Traced {
+            outcome: done.operation,
+            took_ns: (completed_ns != u64::MAX).then_some(took_ns),
+            functions: self.functions.len(),
+            idle: also_idle.len(),
+            nodes: watched,
+            entered,
+        })
+    }
 }
 
 /// The name by which one of several functions of a name is found again.
-pub(super) fn full_name(function: &Function, all: &[Function]) -> String {
+fn full_name(function: &Function, all: &[Function]) -> String {
     let same = all
         .iter()
         .filter(|other| other.name == function.name)
@@ -92,159 +332,163 @@ pub(super) fn full_name(function: &Function, all: &[Function]) -> String {
     }
 }
 
-/// Names that an idle cluster enters.
-async fn idle(
-    works: &Works,
-    cell: &Cell,
-    program: &Program,
-    functions: &[Function],
-) -> Result<BTreeSet<u64>, SweepError> {
+/// What a node is to the operation.
+fn role(works: &Works, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
     let ask = &works.ask;
-    works.now("trace: a fresh cluster, left idle");
-    cell.put_back(ask).await?;
-    let victim = cell.victim(ask).await?;
-    let mut watched: Vec<Node> = vec![victim];
-    for node in cell.members(ask).iter().take(IDLE_MEMBERS) {
-        if watched.iter().all(|other| other.name != node.name) {
-            watched.push(node.clone());
-        }
+    if node.name == subject(ask, &cell.nodes).name {
+        return match ask.head.op {
+            SweepOp::Remove => "removed",
+            SweepOp::Join | SweepOp::FailedJoin => "joiner",
+        };
     }
-    entered_idle(works, cell, &watched, program, functions).await
+    match leader.is_some_and(|leader| leader.name == node.name) {
+        true => "leader",
+        false => "member",
+    }
 }
 
-/// Addresses of what these nodes enter while nobody changes the cluster that stands.
-pub(super) async fn entered_idle(
-    works: &Works,
-    cell: &Cell,
-    watched: &[Node],
-    program: &Program,
-    functions: &[Function],
-) -> Result<BTreeSet<u64>, SweepError> {
-    let ask = &works.ask;
-    let mut traces = Vec::new();
-    for node in watched {
-        traces.push(
-            works
-                .programs
-                .trace(node, program, functions.to_vec(), 1)
-                .await?,
-        );
-    }
-    let system = &*cell.system;
-    let sources = needed("sources", system, system.handles().sources)?;
-    let membership = needed("membership", system, system.handles().membership)?;
-    let until = Instant::now() + ask.unchanged;
-    while Instant::now() < until {
-        works.go_on()?;
-        look::views(&cell.nodes, &sources).await?;
-        for node in cell.members(ask) {
-            // What it says is nothing to us; that it was asked is.
-            let _ = membership.list(node, LIST_LIMIT).await;
-        }
-        sleep(IDLE_PAUSE).await;
-    }
-    let mut entered = BTreeSet::new();
-    for trace in traces {
-        let end = trace.probe.disarm().await?;
-        let hits = end.hits.iter().zip(&trace.functions);
-        entered.extend(
-            hits.filter(|(hits, _)| **hits > 0)
-                .map(|(_, function)| function.address),
-        );
-    }
-    Ok(entered)
+/// An entry, reported by a node: nanoseconds since the invocation, on our clock.
+struct Entry {
+    site: u32,
+    at_ns: i64,
+    nth: u64,
+    pid: u32,
 }
 
-async fn operation(
-    works: &Works,
-    cell: &Cell,
-    program: &Program,
-    functions: &[Function],
-    idle: &BTreeSet<u64>,
-    number: u32,
-) -> Result<Trace, SweepError> {
-    let ask = &works.ask;
-    works.now(format!("trace: a {}, {number} of {TRACES}", ask.head.op));
-    cell.put_back(ask).await?;
-    let victim = cell.victim(ask).await?;
-    let trace = works
-        .programs
-        .trace(&victim, program, functions.to_vec(), TOLD_HITS)
-        .await?;
-    let handle = needed(
-        "program with functions to watch",
-        &*cell.system,
-        cell.system.handles().program,
-    )?;
-    let daemon = handle.newest_process(&victim).await?;
-    let done = point::conduct(
-        works,
-        cell,
-        &format!("000-trace-{number}"),
-        point::no_faults(),
-    )
-    .await?;
-    let end = trace.probe.disarm().await?;
-    let offset = victim.transport.clock_offset().await?;
-    let (invoked_ns, completed_ns) = done.span_ns;
-    let began_wall_ns = i64::try_from(done.run.meta.started_wall_ns).unwrap_or(i64::MAX);
-    // Nanoseconds since the run began, of the node's wall clock.
-    let at = |wall_ns: i64| {
-        wall_ns
-            .saturating_sub(offset.wall_offset_ns)
-            .saturating_sub(began_wall_ns)
-    };
-    let completed_ns = i64::try_from(completed_ns).unwrap_or(i64::MAX);
-    let invoked_ns = i64::try_from(invoked_ns).unwrap_or(i64::MAX);
-    let mut first: BTreeMap<u32, (i64, u64)> = BTreeMap::new();
-    for hit in trace.probe.progress().hits {
-        let at_ns = at(hit.wall_ns);
-        if at_ns <= completed_ns && daemon == Some(hit.pid) {
-            let found = (at_ns, hit.hit);
-            first
-                .entry(hit.site)
-                .and_modify(|known| *known = found.min(*known))
-                .or_insert(found);
+/// What is known of a function on one node.
+#[derive(Debug, PartialEq, Eq)]
+struct Site {
+    first_ns: i64,
+    nth: u64,
+    pid: u32,
+    /// Entries of a daemon within the operation.
+    hits: u64,
+    /// All entries that were reported, whoever made them and when.
+    reported: u64,
+    /// Whether one after the completion was reported: then all before it were.
+    beyond: bool,
+}
+
+impl Site {
+    fn entered(&self, node: &Node, function: String) -> Entered {
+        Entered {
+            at_ns: u64::try_from(self.first_ns).unwrap_or(0),
+            node: node.name.to_string(),
+            function,
+            hits: self.hits,
+            more: self.may_have_more(),
+            pid: self.pid,
+            nth: self.nth,
         }
     }
-    let mut entered: Vec<(i64, u32, u64)> = first
-        .iter()
-        .map(|(site, (at_ns, nth))| (*at_ns, *site, *nth))
-        .collect();
-    entered.sort_unstable();
-    let of = |site: u32| {
-        usize::try_from(site)
-            .ok()
-            .and_then(|site| trace.functions.get(site))
-    };
-    let is_idle = |site: u32| of(site).is_none_or(|function| idle.contains(&function.address));
-    let (own, both): (Vec<_>, Vec<_>) = entered
-        .iter()
-        .copied()
-        .partition(|(_, site, _)| !is_idle(*site));
-    let points = own
-        .iter()
-        .zip(1..)
-        .filter_map(|((at_ns, site, nth), number)| {
-            let function = of(*site)?;
-            let hits = usize::try_from(*site)
-                .ok()
-                .and_then(|site| end.hits.get(site));
-            Some(CrashPoint {
-                number,
-                function: full_name(function, functions),
-                at_ns: u64::try_from(at_ns.saturating_sub(invoked_ns)).ok(),
-                hits: hits.copied().unwrap_or(0),
-                nth: *nth,
-                traced: None,
-            })
+
+    /// Whether entries of the operation may not have been reported.
+    fn may_have_more(&self) -> bool {
+        self.reported >= REPORTED_HITS && !self.beyond
+    }
+
+    /// Whether it is not known that the operation enters it, nor that it does not.
+    fn is_unclear(&self) -> bool {
+        self.hits == 0 && self.may_have_more()
+    }
+}
+
+/// Folds the entries of one node, by site.
+fn entries(
+    reported: impl Iterator<Item = Entry>,
+    daemons: &[Option<u32>],
+    took_ns: i64,
+) -> BTreeMap<u32, Site> {
+    let mut sites: BTreeMap<u32, Site> = BTreeMap::new();
+    for entry in reported {
+        let site = sites.entry(entry.site).or_insert(Site {
+            first_ns: i64::MAX,
+            nth: entry.nth,
+            pid: entry.pid,
+            hits: 0,
+            reported: 0,
+            beyond: false,
         });
-    Ok(Trace {
-        points: points.collect(),
-        watched: functions.len(),
-        entered: entered.len(),
-        idle: both.len(),
-        outcome: Some(done.operation),
-        took_ms: u64::try_from(completed_ns.saturating_sub(invoked_ns)).unwrap_or(0) / 1_000_000,
-    })
+        site.reported += 1;
+        site.beyond |= entry.at_ns > took_ns;
+        let within = (0..=took_ns).contains(&entry.at_ns);
+        if within && daemons.contains(&Some(entry.pid)) {
+            site.hits += 1;
+            if entry.at_ns < site.first_ns {
+                (site.first_ns, site.nth, site.pid) = (entry.at_ns, entry.nth, entry.pid);
+            }
+        }
+    }
+    sites
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAEMON: u32 = 10;
+    const AFTER: u32 = 20;
+    const COMMAND: u32 = 11;
+
+    fn folded(reported: &[(u32, i64, u32)]) -> BTreeMap<u32, Site> {
+        let reported = reported
+            .iter()
+            .zip(1..)
+            .map(|((site, at_ns, pid), nth)| Entry {
+                nth,
+                site: *site,
+                at_ns: *at_ns,
+                pid: *pid,
+            });
+        entries(reported, &[Some(DAEMON), Some(AFTER)], 100)
+    }
+
+    #[test]
+    fn only_what_a_daemon_enters_within_the_operation_counts() {
+        let sites = folded(&[
+            // Before the invocation, by a command, after the completion: none of them is an entry.
+            (1, -5, DAEMON),
+            (2, 50, COMMAND),
+            (3, 101, DAEMON),
+            // The order in which entries are reported is not that of time.
+            (4, 60, DAEMON),
+            (4, 30, AFTER),
+            (4, 40, COMMAND),
+            (4, -1, DAEMON),
+            (4, 200, DAEMON),
+            (5, 0, DAEMON),
+            (5, 100, DAEMON),
+        ]);
+        let entered = sites.iter().filter(|(_, site)| site.hits > 0);
+        let entered: Vec<u32> = entered.map(|(number, _)| *number).collect();
+        assert_eq!(entered, [4, 5]);
+        let expected = Site {
+            first_ns: 30,
+            nth: 5,
+            pid: AFTER,
+            hits: 2,
+            reported: 5,
+            beyond: true,
+        };
+        assert_eq!(sites[&4], expected);
+        assert_eq!(
+            (sites[&5].first_ns, sites[&5].hits, sites[&5].beyond),
+            (0, 2, false)
+        );
+    }
+
+    #[test]
+    fn what_was_not_reported_to_the_end_is_said() {
+        let all_reported = |at_ns: i64| -> Vec<(u32, i64, u32)> {
+            (0..REPORTED_HITS).map(|_| (1, at_ns, DAEMON)).collect()
+        };
+        let before = &folded(&all_reported(-1))[&1];
+        assert!(before.is_unclear() && before.hits == 0);
+        let within = &folded(&all_reported(1))[&1];
+        assert!(within.may_have_more() && !within.is_unclear());
+        // One after the completion was reported, so all before it were.
+        let mut over = all_reported(1);
+        over[0].1 = 101;
+        assert!(!folded(&over)[&1].may_have_more());
+    }
 }

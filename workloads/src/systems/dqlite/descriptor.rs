@@ -9,8 +9,11 @@ use serde_json::json;
 
 use super::{Dqlite, Options, facts};
 use crate::{
-    options::{OptionError, OptionSpec, Type, Values},
-    systems::{Configured, Descriptor, Symptom, data_mount},
+    options::{OptionError, Values},
+    systems::{
+        Configured, Descriptor, Symptom,
+        storage::{self, Storage},
+    },
     workload,
 };
 
@@ -18,7 +21,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     name: "dqlite",
     description: "Debian's dqlite-demo, on go-dqlite",
     simulated: false,
-    options: OPTIONS,
+    options: &[storage::SIZE_OPTION, storage::LAYER_OPTION],
     software: &[Software {
         name: "dqlite",
         packages: &[
@@ -26,7 +29,9 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
             (Suite::Trixie, PACKAGES),
             (Suite::Forky, PACKAGES),
         ],
+        program: None,
     }],
+    join_failures: &[],
     workloads: workload::ALL,
     sample_interval_per_node: Duration::ZERO,
     configure,
@@ -38,39 +43,13 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
 /// Holds `dqlite-demo` and the `dqlite` shell.
 const PACKAGES: &[&str] = &["go-dqlite"];
 
-const OPTIONS: &[OptionSpec] = &[
-    OptionSpec::new(
-        "data-size",
-        Type::Text("BYTES"),
-        "Give each node's data folder a file system of its own of this size, such as 64MiB, so that it can be full \
-         [default: a folder like any other]",
-    ),
-    OptionSpec::new(
-        "data-layer",
-        Type::Switch,
-        "Put a layer over each node's data folder, which can fail its reads and writes and lose what was not synced, for the \
-         faults io-error and lose-writes; not with --data-size",
-    )
-    .default("false"),
-];
-
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
-    let size = values
-        .text("data-size")
-        .map(data_mount::parse_size)
-        .transpose();
-    let options = Options {
+    let storage = Storage::from_values(values)?;
+    Ok(configured(Options {
         trace: values.switch("trace"),
-        data_size_bytes: size.map_err(|error| OptionError::new("data-size", error))?,
-        data_layer: values.switch("data-layer"),
-    };
-    if options.data_layer && options.data_size_bytes.is_some() {
-        return Err(OptionError::new(
-            "data-layer",
-            "a data folder with a layer cannot have a size as well; leave out data-size, and let writes fail with io-error/errno=ENOSPC/ops=write",
-        ));
-    }
-    Ok(configured(options))
+        data_size_bytes: storage.size_bytes,
+        data_layer: storage.layer,
+    }))
 }
 
 fn configured(options: Options) -> Configured {

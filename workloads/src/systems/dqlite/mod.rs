@@ -23,7 +23,7 @@ use harness_lab::{
 use serde::{Deserialize, Serialize};
 
 use self::origin::Origin;
-use super::{CoreDump, System, SystemError, Timing, data_layer, data_mount, packages, raft_disk};
+use super::{CoreDump, System, SystemError, Timing, packages, raft_disk, storage::Storage};
 use crate::{client::Clients, sql, workload::Workload};
 
 mod descriptor;
@@ -202,18 +202,11 @@ impl System for Dqlite {
     }
 
     async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
-        let unmount = [
-            data_layer::unmount(paths::BASE),
-            data_mount::unmount(paths::BASE),
-        ];
-        paths::PROCESS.wipe(node, &unmount.join("\n")).await?;
-        if let Some(size_bytes) = self.options.data_size_bytes {
-            data_mount::limit(node, paths::BASE, size_bytes).await?;
-        }
-        if self.options.data_layer {
-            data_layer::put(node, paths::BASE).await?;
-        }
-        Ok(())
+        let storage = Storage {
+            size_bytes: self.options.data_size_bytes,
+            layer: self.options.data_layer,
+        };
+        Ok(storage.wipe(node, &paths::PROCESS, "").await?)
     }
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {

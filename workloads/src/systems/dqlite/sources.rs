@@ -16,27 +16,22 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use dqlite_wire::{
-    Role as WireRole,
     client::{ClientError, Deadline, Limits, LostCause, NotSentCause, connect},
     raft::{Metadata, metadata::METADATA_BYTES},
 };
 use harness_core::view::{Member, RaftPosition, Reading, Source, UnreadKind};
 use harness_lab::{
-    Node, TransportError,
+    Node,
     capability::{Cost, Place, PlaceReading, Sources, Start},
-    yaml::{Document, YamlError},
 };
-use serde::Deserialize;
 
 use super::{Dqlite, outcome, paths, session::FromNode};
-use crate::systems::raft_disk;
+use crate::systems::{cluster_yaml, raft_disk};
 
 /// The label of the node's own answer.
 pub const SOCKET: &str = "socket";
 /// The label of go-dqlite's file.
-pub const CLUSTER_YAML: &str = "cluster.yaml";
-/// The longest `cluster.yaml` that is read, in bytes.
-const YAML_LIMIT_BYTES: usize = 256 * 1024;
+pub const CLUSTER_YAML: &str = cluster_yaml::LABEL;
 
 const PLACES: [Place; 3] = [
     Place {
@@ -55,44 +50,6 @@ const PLACES: [Place; 3] = [
         cost: Cost::Low,
     },
 ];
-
-/// One server in `cluster.yaml`. Other fields may come: it is not our file.
-#[derive(Debug, Deserialize)]
-struct Known {
-    #[serde(rename = "Address")]
-    address: String,
-    /// 0 until go-dqlite has heard of it: of those that it was told to join.
-    #[serde(rename = "ID", default)]
-    id: u64,
-    /// As on the wire.
-    #[serde(rename = "Role", default)]
-    role: Option<u64>,
-}
-
-/// The members in a `cluster.yaml`.
-fn cluster_yaml(text: &str) -> Result<Vec<Member>, String> {
-    let known: Result<Option<Vec<Known>>, YamlError> =
-        Document::from_text(CLUSTER_YAML, text).and_then(|document| document.parse());
-    let known = known.map_err(|error| error.to_string())?;
-    let member = |known: Known| {
-        let role = match known.role {
-            None => None,
-            Some(code) => Some(WireRole::from_wire_code(code).ok_or_else(|| {
-                format!(
-                    "{} has the role {code}, which is not known here",
-                    known.address
-                )
-            })?),
-        };
-        let mut member = raft_disk::member(known.id, &known.address, role);
-        if known.id == 0 {
-            // An address to ask at; nothing is known of the node there.
-            (member.raft_id, member.role) = (None, None);
-        }
-        Ok(member)
-    };
-    known.into_iter().flatten().map(member).collect()
-}
 
 /// The term that two metadata files tell: that of the newer one that is whole.
 fn term_in(files: [&[u8]; 2]) -> Option<u64> {
@@ -200,17 +157,7 @@ impl Dqlite {
 
 /// The members in a node's `cluster.yaml`, or why they could not be read. A node that stands by knows nobody.
 pub(super) async fn cluster_yaml_of(node: &Node) -> Result<Vec<Member>, String> {
-    let file = paths::data_folder(node).join(CLUSTER_YAML);
-    match node.transport.read_file(&file, 0, YAML_LIMIT_BYTES).await {
-        Ok(bytes) => cluster_yaml(&String::from_utf8_lossy(&bytes))
-            .map_err(|error| format!("{CLUSTER_YAML}: {error}")),
-        Err(TransportError::Refused { source, .. })
-            if source.kind() == std::io::ErrorKind::NotFound =>
-        {
-            Ok(Vec::new())
-        }
-        Err(error) => Err(outcome::with_sources(&error)),
-    }
+    cluster_yaml::read(node, &paths::data_folder(node)).await
 }
 
 #[async_trait]
@@ -248,60 +195,7 @@ impl Sources for Dqlite {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::view::Role;
-
     use super::*;
-
-    fn member(address: &str, raft_id: Option<u64>, role: Option<Role>) -> Member {
-        Member {
-            address: Some(address.to_owned()),
-            raft_id,
-            role,
-            ..Member::default()
-        }
-    }
-
-    #[test]
-    fn the_file_of_go_dqlite_is_read() {
-        let text = "- Address: 10.0.0.1:9001\n  ID: 3297041220608546238\n  Role: 0\n- Address: 10.0.0.2:9001\n  ID: 11215693560500176219\n  Role: 1\n- Address: 10.0.0.3:9001\n  ID: 7\n  Role: 2\n";
-        let expected = [
-            member(
-                "10.0.0.1:9001",
-                Some(3_297_041_220_608_546_238),
-                Some(Role::Voter),
-            ),
-            member(
-                "10.0.0.2:9001",
-                Some(11_215_693_560_500_176_219),
-                Some(Role::StandBy),
-            ),
-            member("10.0.0.3:9001", Some(7), Some(Role::Spare)),
-        ];
-        assert_eq!(cluster_yaml(text).unwrap(), expected);
-        // A role that is not given is not taken for a voter's.
-        let bare = "- Address: 10.0.0.1:9001\n  ID: 7\n";
-        assert_eq!(
-            cluster_yaml(bare).unwrap(),
-            [member("10.0.0.1:9001", Some(7), None)]
-        );
-        // Whom it was told to join: an address, and no more.
-        let told = "- Address: 10.0.0.1:9001\n  ID: 0\n  Role: 0\n";
-        assert_eq!(
-            cluster_yaml(told).unwrap(),
-            [member("10.0.0.1:9001", None, None)]
-        );
-        for empty in ["", "[]\n"] {
-            assert!(cluster_yaml(empty).unwrap().is_empty(), "{empty:?}");
-        }
-        for wrong in [
-            "- ID: 1\n",
-            "Address: a\n",
-            "- Address: a\n  ID: -1\n",
-            "- Address: a\n  ID: 1\n  Role: 3\n",
-        ] {
-            assert!(cluster_yaml(wrong).is_err(), "{wrong:?}");
-        }
-    }
 
     #[test]
     fn the_newer_metadata_that_is_whole_tells_the_term() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, capability::CapabilityError};
 
 use super::Lxd;
+use crate::systems::rest_daemon::Product;
 
 /// Time for a command of an operator.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,7 +29,7 @@ impl Lxd {
     /// A command with the variables that LXD's programs need.
     pub(super) fn command<S: Into<String>>(&self, argv: impl IntoIterator<Item = S>) -> Exec {
         let mut exec = Exec::new(argv);
-        exec.env = self.environment();
+        exec.env = self.options.environment();
         exec
     }
 

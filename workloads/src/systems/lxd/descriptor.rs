@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_core::membership::FailBy;
 use harness_lab::{
     image::{Software, Suite},
     yaml::Document,
@@ -24,7 +25,13 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     software: &[Software {
         name: "lxd",
         packages: &[(Suite::Bookworm, PACKAGES), (Suite::Trixie, PACKAGES)],
+        program: None,
     }],
+    join_failures: &[
+        FailBy::NameClash,
+        FailBy::UnreachableMember,
+        FailBy::RefusedAddress,
+    ],
     workloads: workload::ALL,
     // Most sources are read through the daemon, over TLS or its socket.
     sample_interval_per_node: Duration::from_millis(500),
@@ -121,6 +128,6 @@ fn configured(options: Options) -> Result<Configured, super::options::FieldError
     Ok(Configured {
         software: DESCRIPTOR.software.first(),
         stored: json!({ "lxd": options }),
-        make: Arc::new(move |nodes, _| Arc::new(Lxd::with_checked(nodes, options.clone()))),
+        make: Arc::new(move |nodes, _| Arc::new(Lxd::on(nodes, options.clone()))),
     })
 }

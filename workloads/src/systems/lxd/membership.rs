@@ -3,74 +3,32 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use harness_core::{
-    event::{ANSWERED_ERROR, OpError},
-    membership::Obstacle,
-};
+use harness_core::membership::FailBy;
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Invitation, Kill, Membership, Seen, Start},
+    capability::{CapabilityError, ChangeError, Invitation, Membership, Seen},
 };
 use hyper::Method;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{
-    Lxd, commands,
-    obstacle::{self, Way},
-    refusals,
-    rest::{Database, RestError},
-    token,
+use super::{Lxd, refusals, rest::Database, token};
+use crate::systems::rest_daemon::{
+    obstacle::{self, Obstacle},
+    rest::{RestError, op_error},
 };
 
-/// How long a daemon that was just started may take to answer.
-pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// What LXD keeps as the address of a daemon that is in no cluster.
 pub(super) const NO_ADDRESS: &str = "0.0.0.0";
 /// What LXD answers where a cluster is asked about and there is none.
 const NOT_CLUSTERED: &str = "not clustered";
 
-fn op_error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
-}
-
-/// What an error means for a request that changes nothing: an answer is a refusal.
-fn of_read(error: &RestError) -> ChangeError {
-    let told = op_error(error.word(), error.told());
-    match error.word() {
-        "not-sent" | ANSWERED_ERROR => ChangeError::Refused(told),
-        _ => ChangeError::Unclear(told),
-    }
-}
-
 /// Whether LXD says that there is no cluster.
 pub(super) fn not_clustered(error: &RestError) -> bool {
-    matches!(error, RestError::Answer { message, .. } if message.contains(NOT_CLUSTERED))
+    error.says(NOT_CLUSTERED)
 }
 
 impl Lxd {
-    /// Starts the daemon and waits until it answers.
-    pub(super) async fn start_and_wait(&self, node: &Node) -> Result<Seen, CapabilityError> {
-        let seen = self.start(node).await?;
-        let timeout_s = READY_TIMEOUT.as_secs().to_string();
-        let arguments = ["waitready", "--timeout", &timeout_s];
-        // The program's own time-out is to be the one that ends it: it says why.
-        let timeout = READY_TIMEOUT + Duration::from_secs(5);
-        let output = self.lxd(node, &arguments, "", timeout).await?;
-        if !output.status.success() && super::PROCESS.running(node).await?.is_none() {
-            return Err(CapabilityError::Failed {
-                what: "start lxd".to_owned(),
-                node: node.name.to_string(),
-                detail: super::PROCESS.last_words(node).await,
-            });
-        }
-        commands::succeeded(node, "lxd waitready", output)?;
-        Ok(seen)
-    }
-
     /// The product's own list of members, as one daemon gives it.
     pub(super) async fn listed(
         &self,
@@ -129,9 +87,7 @@ impl Lxd {
 #[async_trait]
 impl Membership for Lxd {
     async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
-        self.kill(node).await?;
-        self.remove_data(node).await?;
-        self.start_and_wait(node).await
+        self.start_empty(node).await
     }
 
     /// `lxd init --preseed` once more, with a new token.
@@ -174,36 +130,32 @@ impl Membership for Lxd {
         &self,
         via: &Node,
         member: &Node,
-        obstacle: Obstacle,
+        fail_by: FailBy,
         other: &Node,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
         let until = Instant::now() + deadline;
         let own = self.address(member);
-        let (name, address, way) = match obstacle {
-            Obstacle::Name => (&other.name, own, None),
-            Obstacle::Address => (
+        let (name, address, obstacle) = match fail_by {
+            FailBy::NameClash => (&other.name, own, None),
+            FailBy::RefusedAddress => (
                 &member.name,
                 self.address(other),
-                Some(Way::ForeignAddress(other.address)),
+                Some(Obstacle::ForeignAddress(other.address)),
             ),
-            Obstacle::Unreachable => (&member.name, own, Some(Way::Cut(self.socket(other)))),
+            FailBy::UnreachableMember => {
+                (&member.name, own, Some(Obstacle::Cut(self.socket(other))))
+            }
+            _ => {
+                let message = format!("a join of LXD cannot fail by {fail_by}");
+                return Err(ChangeError::Refused(op_error("not-offered", message)));
+            }
         };
         let name = name.as_str();
         let left = || until.saturating_duration_since(Instant::now());
         let token = self.token(via, name, deadline).await?;
-        let Some(way) = way else {
-            return self.join_as(member, name, &address, &token, left()).await;
-        };
-        let joined = match obstacle::raise(member, way).await {
-            Ok(()) => self.join_as(member, name, &address, &token, left()).await,
-            Err(said) => Err(ChangeError::Refused(op_error("no-obstacle", said))),
-        };
-        // What it leaves in the way would be found by whatever comes next: `put_back`, wiping and `lab heal` take it down as well.
-        match obstacle::lower(member).await {
-            Ok(()) => joined,
-            Err(said) => Err(ChangeError::Unclear(op_error("obstacle-stays", said))),
-        }
+        let join = async { self.join_as(member, name, &address, &token, left()).await };
+        obstacle::during(member, obstacle, join).await
     }
 
     async fn remove(
@@ -229,7 +181,7 @@ impl Membership for Lxd {
         let listed = self
             .listed(via, deadline)
             .await
-            .map_err(|error| of_read(&error))?;
+            .map_err(RestError::into_read_error)?;
         listed
             .iter()
             .map(|member| member["server_name"].as_str().map(str::to_owned))
@@ -248,14 +200,7 @@ impl Membership for Lxd {
             Err(RestError::Answer { .. }) => return Ok(false),
             Err(error) => error,
         };
-        let running = super::PROCESS.running_by_files(node).await;
-        if error.nobody_listens() && matches!(running, Ok(None)) {
-            return Ok(false);
-        }
-        if self.is_forbidden(node, half).await {
-            return Ok(false);
-        }
-        Err(ChangeError::Unclear(op_error(error.word(), error.told())))
+        self.takes_part_unanswered(node, &error, half).await
     }
 }
 

@@ -17,26 +17,22 @@
 //! | --- | --- |
 //! | [`options`] | what can be chosen, and the preseeds |
 //! | [`rest`], [`commands`] | asking a daemon; running LXD's programs, recovery |
-//! | `wire` | dqlite inside a daemon |
-//! | `process`, `form`, `fresh` | starting and stopping; forming a cluster; keeping one and putting it back |
-//! | `obstacle` | what stands in a joiner's way, so that a join fails |
+//! | `form` | starting a daemon, forming a cluster |
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
 //! | `sources`, `rows` | the places where membership is kept, and what they say in each version |
-//! | `transfer` | making another member lead |
-//! | [`probes`] | writes as users do |
 
-use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use harness_core::meta::ProcessExit;
 use harness_lab::{
     Exec, Node,
-    capability::{Capabilities, CapabilityError, Leader, LogFiles},
+    capability::{Capabilities, CapabilityError},
     doctor::SystemNeeds,
 };
 
 use super::{
-    CoreDump, System, SystemError, Timing, fresh::Fresh, packages, raft_disk,
+    CoreDump, System, SystemError, Timing, fresh::Fresh, packages, rest_daemon::RestDaemon,
     supervised::Supervised,
 };
 use crate::{
@@ -49,23 +45,15 @@ pub mod commands;
 mod descriptor;
 mod facts;
 mod form;
-mod fresh;
 pub mod membership;
-mod obstacle;
 pub mod options;
-pub mod probes;
-mod process;
-mod query;
 pub mod refusals;
 pub mod rest;
 mod rows;
 mod sources;
 pub mod token;
-mod transfer;
-mod wire;
 
 pub use descriptor::DESCRIPTOR;
-pub use form::FORM_TIMEOUT;
 pub use options::{FieldError, Options};
 
 /// The folder of everything that we put on a node for this system.
@@ -77,16 +65,9 @@ pub const PROCESS: Supervised = Supervised {
     log: "lxd.log",
     stop_wait_s: 75,
 };
-/// How long the leader may take to list the servers of raft.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// LXD on the nodes of a lab. Cheap to clone.
-#[derive(Clone)]
-pub struct Lxd {
-    options: Arc<Options>,
-    nodes: Arc<[Node]>,
-    disk: Arc<raft_disk::Reader>,
-}
+pub type Lxd = RestDaemon<Options>;
 
 impl Lxd {
     /// LXD on these nodes.
@@ -95,40 +76,7 @@ impl Lxd {
     /// If the options are not what LXD takes.
     pub fn new(nodes: &[Node], options: Options) -> Result<Self, FieldError> {
         options.check()?;
-        Ok(Self::with_checked(nodes, options))
-    }
-
-    fn with_checked(nodes: &[Node], options: Options) -> Self {
-        Self {
-            options: Arc::new(options),
-            nodes: nodes.into(),
-            disk: Arc::default(),
-        }
-    }
-
-    /// What was chosen.
-    #[must_use]
-    pub fn options(&self) -> &Options {
-        &self.options
-    }
-
-    /// The address that a node has as a member.
-    #[must_use]
-    pub fn address(&self, node: &Node) -> String {
-        self.socket(node).to_string()
-    }
-
-    fn socket(&self, node: &Node) -> SocketAddr {
-        SocketAddr::new(node.address, self.options.port)
-    }
-
-    /// The servers of raft as the leader has them, or why they could not be learnt.
-    async fn servers_of_leader(&self, nodes: &[Node]) -> Result<Vec<dqlite_wire::Server>, String> {
-        let first = nodes.first().ok_or("there is no node")?;
-        let found = self.leading_dqlite(first, nodes, ASK_TIMEOUT).await;
-        let mut leader = found.map_err(|error| error.to_string())?;
-        let servers = leader.connection.cluster(ASK_TIMEOUT).await;
-        servers.map_err(|error| error.to_string())
+        Ok(Self::on(nodes, options))
     }
 }
 
@@ -219,7 +167,7 @@ impl System for Lxd {
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
-        probes::probes(self, nodes)
+        self.write_probes(nodes)
     }
 
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
@@ -228,32 +176,6 @@ impl System for Lxd {
 
     async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {
         Ok(PROCESS.core_dumps(node).await?)
-    }
-}
-
-#[async_trait]
-impl Leader for Lxd {
-    async fn leader(&self, nodes: &[Node]) -> Option<Node> {
-        let address = self.leader_address(nodes).await?;
-        self.node_at(&self.nodes, &address).cloned()
-    }
-
-    async fn voters(&self, nodes: &[Node]) -> Option<Vec<Node>> {
-        let servers = self.servers_of_leader(nodes).await.ok()?;
-        let voters = servers
-            .iter()
-            .filter(|server| server.role == Some(dqlite_wire::Role::Voter));
-        Some(
-            voters
-                .filter_map(|server| self.node_at(&self.nodes, &server.address).cloned())
-                .collect(),
-        )
-    }
-}
-
-impl LogFiles for Lxd {
-    fn log_files(&self, _node: &Node) -> Vec<PathBuf> {
-        vec![PROCESS.log_file()]
     }
 }
 

@@ -13,16 +13,14 @@
 //!     - { entity: storage-pool, name: local, key: source, value: "" }
 //! ```
 
-use std::{
-    collections::BTreeMap,
-    path::{Component, Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use harness_lab::yaml::Document;
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 use thiserror::Error;
+
+use crate::systems::rest_daemon::{check_state_folder, is_variable};
 
 /// The smallest `cluster.offline_threshold` that LXD takes, in seconds.
 pub const MIN_OFFLINE_THRESHOLD_S: u64 = 11;
@@ -36,8 +34,6 @@ pub const MAX_STANDBY: usize = 5;
 pub const MIN_VOTERS: usize = 3;
 /// Longest fragment of a preseed, in bytes.
 pub const FRAGMENT_LIMIT_BYTES: usize = 64 * 1024;
-/// Fewest folders below `/` of a state folder, which is removed whole when a node is wiped.
-const MIN_STATE_DEPTH: usize = 3;
 
 /// What can be chosen. Each field has a default.
 ///
@@ -142,13 +138,17 @@ impl Options {
         if self.port == 0 {
             return Err(wrong("port", "0 is no port; leave it out for 8443"));
         }
-        check_state_folder(&self.state_folder)?;
+        check_state_folder(&self.state_folder).map_err(|message| wrong("state_folder", message))?;
         for (field, program) in [("lxd", &self.lxd), ("lxc", &self.lxc)] {
             if program.trim().is_empty() {
                 return Err(wrong(field, "is empty; name a program"));
             }
         }
-        if let Some(name) = self.environment.keys().find(|name| !is_variable(name)) {
+        if let Some(name) = self
+            .environment
+            .keys()
+            .find(|name| *name == "LXD_DIR" || !is_variable(name))
+        {
             return Err(wrong(
                 "environment",
                 format!("`{name}` is no name of a variable, or one that is set by the harness"),
@@ -238,28 +238,6 @@ impl Options {
         ]);
         preseed("join", map([("cluster", cluster)]), self.join.as_deref())
     }
-}
-
-fn check_state_folder(folder: &Path) -> Result<(), FieldError> {
-    let plain = folder
-        .components()
-        .all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
-    // The root is a component too.
-    if !folder.is_absolute() || !plain || folder.components().count() <= MIN_STATE_DEPTH {
-        return Err(wrong(
-            "state_folder",
-            format!(
-                "{} is no absolute path at least {MIN_STATE_DEPTH} folders deep; it is removed when a node is wiped",
-                folder.display()
-            ),
-        ));
-    }
-    Ok(())
-}
-
-fn is_variable(name: &str) -> bool {
-    let good = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    name != "LXD_DIR" && name.chars().all(good) && name.starts_with(|c: char| !c.is_ascii_digit())
 }
 
 fn text(text: &str) -> Value {

@@ -16,6 +16,7 @@ use harness_core::view::{Member, MemberState, Role, UnreadKind};
 use serde_json::Value;
 
 use super::membership::NO_ADDRESS;
+use crate::systems::rest_daemon::reading::{Unread, nonsense, unread};
 
 /// Columns and table of a query; rows come in this order of columns.
 pub(super) type Query = (&'static str, &'static str);
@@ -29,24 +30,6 @@ pub(super) const HAS_IDENTITIES: Query = (
     "name",
     "sqlite_master WHERE type = 'table' AND name = 'identities'",
 );
-
-/// Why a place could not be read.
-#[derive(Debug)]
-pub(super) struct Unread {
-    pub kind: UnreadKind,
-    pub message: String,
-}
-
-pub(super) fn unread(kind: UnreadKind, message: impl Into<String>) -> Unread {
-    Unread {
-        kind,
-        message: message.into(),
-    }
-}
-
-pub(super) fn nonsense(what: &str, row: &impl Debug) -> Unread {
-    unread(UnreadKind::Error, format!("{what} makes no sense: {row:?}"))
-}
 
 pub(super) type Rows = Result<Vec<Vec<Value>>, Unread>;
 

@@ -5,7 +5,7 @@
 //! | `database` | `nodes` of the global database, through that node's daemon (answered by the leader) | `stopped` |
 //! | `truststore` (`global`) | members' certificates in the same | `stopped` |
 //! | `truststore` (`local`) | members' certificates in the daemon's own database | `sqlite3 -readonly` on its file |
-//! | `raft` (`socket`) | CLUSTER asked of that daemon (see `wire`): its own configuration, committed or not | `stopped` |
+//! | `raft` (`socket`) | CLUSTER asked of that daemon: its own configuration, committed or not | `stopped` |
 //! | `raft` (`disk`, `log`) | the data folder of its global database: see [`raft_disk`] | read |
 //! | `cache` (`raft_nodes`) | that table of the daemon's own database | `sqlite3 -readonly` on its file |
 //! | `cache` (`list`) | what `lxc cluster list` shows | `stopped` |
@@ -18,11 +18,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use dqlite_wire::client::{ClientError, LostCause, NotSentCause};
-use harness_core::{
-    event::ANSWERED_ERROR,
-    view::{Member, RaftPosition, Reading, Role, Source, UnreadKind},
-};
+use harness_core::view::{Reading, Source, UnreadKind};
 use harness_lab::{
     Node,
     capability::{Cost, Place, PlaceReading, Sources},
@@ -30,15 +26,17 @@ use harness_lab::{
 use hyper::Method;
 
 use super::{
-    super::raft_disk,
-    Lxd, PROCESS,
+    Lxd,
     membership::not_clustered,
-    rest::{Database, RestError},
+    rest::Database,
     rows::{
-        CERTIFICATES, HAS_IDENTITIES, MEMBERS, Query, Rows, SERVERS, Unread, all,
-        global_certificates, listed, member, nonsense, server, trusted, unread,
+        CERTIFICATES, HAS_IDENTITIES, MEMBERS, Query, Rows, SERVERS, all, global_certificates,
+        listed, member, server, trusted,
     },
-    wire,
+};
+use crate::systems::{
+    raft_disk,
+    rest_daemon::reading::{SourceResult, nonsense, place, read_within, unread},
 };
 
 const DATABASE: Place = place(Source::Database, None, Cost::Low);
@@ -59,14 +57,6 @@ const PLACES: [Place; 7] = [
     LIST,
 ];
 
-const fn place(source: Source, label: Option<&'static str>, cost: Cost) -> Place {
-    Place {
-        source,
-        label,
-        cost,
-    }
-}
-
 /// A configuration of a daemon that is in no cluster stands for nobody, and says nothing of a cluster's log.
 fn clustered(mut read: PlaceReading) -> PlaceReading {
     if let Reading::Members(members) = &mut read.reading {
@@ -81,38 +71,7 @@ fn clustered(mut read: PlaceReading) -> PlaceReading {
     read
 }
 
-fn with_cause(error: &ClientError) -> String {
-    match std::error::Error::source(error) {
-        Some(cause) => format!("{error}: {cause}"),
-        None => error.to_string(),
-    }
-}
-
 impl Lxd {
-    /// Nobody listens: whether that is because the daemon does not run.
-    async fn why_nobody_listens(&self, node: &Node) -> Unread {
-        match PROCESS.running_by_files(node).await {
-            Ok(None) => unread(UnreadKind::Stopped, "no process of lxd is there"),
-            Ok(Some(pid)) => unread(
-                UnreadKind::Refused,
-                format!("process {pid} runs, and nobody listens on its socket"),
-            ),
-            Err(error) => unread(UnreadKind::Error, error.to_string()),
-        }
-    }
-
-    async fn why(&self, node: &Node, error: RestError) -> Unread {
-        if error.nobody_listens() {
-            return self.why_nobody_listens(node).await;
-        }
-        let kind = match error.word() {
-            "timeout" => UnreadKind::Timeout,
-            ANSWERED_ERROR => UnreadKind::Refused,
-            _ => UnreadKind::Error,
-        };
-        unread(kind, error.told())
-    }
-
     async fn rows(
         &self,
         node: &Node,
@@ -123,7 +82,7 @@ impl Lxd {
         let query = format!("SELECT {columns} FROM {table}");
         let error = match self.sql(node, database, &query, deadline).await {
             Ok(rows) => return Ok(rows),
-            Err(error) => self.why(node, error).await,
+            Err(error) => self.why_unread(node, error).await,
         };
         if database == Database::Local && error.kind == UnreadKind::Stopped {
             return self.rows_of_stopped(node, columns, table, deadline).await;
@@ -162,78 +121,15 @@ impl Lxd {
             .collect()
     }
 
-    async fn raft(
-        &self,
-        node: &Node,
-        deadline: Duration,
-    ) -> Result<(Vec<Member>, Option<RaftPosition>), Unread> {
-        match self.ask_raft(node, deadline).await {
-            Ok(answer) => Ok(answer),
-            Err(error) if wire::not_served(&error) => self.no_raft(node, &error, deadline).await,
-            Err(error) => {
-                let kind = match &error {
-                    ClientError::Lost(LostCause::Timeout)
-                    | ClientError::NotSent(NotSentCause::ConnectTimeout) => UnreadKind::Timeout,
-                    ClientError::Rejected { .. } => UnreadKind::Refused,
-                    _ => UnreadKind::Error,
-                };
-                Err(unread(kind, with_cause(&error)))
-            }
-        }
+    async fn raft(&self, node: &Node, deadline: Duration) -> SourceResult {
+        let clustered = async {
+            let cluster = self.rest(node, &Method::GET, "/1.0/cluster", None, deadline);
+            Ok(cluster.await?["enabled"] != false)
+        };
+        self.read_raft(node, deadline, clustered).await
     }
 
-    /// The daemon speaks no dqlite to us: because it does not run, or is in no cluster, or should and does not.
-    async fn no_raft(
-        &self,
-        node: &Node,
-        error: &ClientError,
-        deadline: Duration,
-    ) -> Result<(Vec<Member>, Option<RaftPosition>), Unread> {
-        let asked = self.rest(node, &Method::GET, "/1.0/cluster", None, deadline);
-        match asked.await {
-            Ok(cluster) if cluster["enabled"] == false => Ok((Vec::new(), None)),
-            Ok(_) => Err(unread(UnreadKind::Refused, with_cause(error))),
-            Err(error) => Err(self.why(node, error).await),
-        }
-    }
-
-    async fn ask_raft(
-        &self,
-        node: &Node,
-        deadline: Duration,
-    ) -> Result<(Vec<Member>, Option<RaftPosition>), ClientError> {
-        let mut own = self.own_dqlite(node, deadline).await?;
-        let servers = own.cluster(deadline).await?;
-        let leader = own.leader(deadline).await?;
-        let members: Vec<Member> = servers
-            .into_iter()
-            .filter(|server| server.address.contains(':'))
-            .map(|server| Member {
-                address: Some(server.address),
-                raft_id: Some(server.id),
-                role: server.role.map(|role| match role {
-                    dqlite_wire::Role::Voter => Role::Voter,
-                    dqlite_wire::Role::StandBy => Role::StandBy,
-                    dqlite_wire::Role::Spare => Role::Spare,
-                }),
-                ..Member::default()
-            })
-            .collect();
-        let position = leader
-            .filter(|_| !members.is_empty())
-            .map(|leader| RaftPosition {
-                leader: Some(leader.id),
-                ..RaftPosition::default()
-            });
-        Ok((members, position))
-    }
-
-    async fn read_place(
-        &self,
-        node: &Node,
-        place: &Place,
-        deadline: Duration,
-    ) -> Result<(Vec<Member>, Option<RaftPosition>), Unread> {
+    async fn read_place(&self, node: &Node, place: &Place, deadline: Duration) -> SourceResult {
         let rows = |database, query| self.rows(node, database, query, deadline);
         let members = match (place.source, place.label) {
             (Source::Database, None) => {
@@ -255,7 +151,7 @@ impl Lxd {
             (Source::Cache, Some("list")) => match self.listed(node, deadline).await {
                 Ok(entries) => all(&entries, listed)?,
                 Err(error) if not_clustered(&error) => Vec::new(),
-                Err(error) => return Err(self.why(node, error).await),
+                Err(error) => return Err(self.why_unread(node, error).await),
             },
             (Source::Raft, Some("socket")) => return self.raft(node, deadline).await,
             _ => {
@@ -279,19 +175,6 @@ impl Sources for Lxd {
             let read = self.disk.read(node, &folder, deadline).await;
             return read.into_iter().map(clustered).collect();
         }
-        let read = tokio::time::timeout(deadline, self.read_place(node, place, deadline));
-        let read = read.await.unwrap_or_else(|_| {
-            let message = format!("no answer within {} ms", deadline.as_millis());
-            Err(unread(UnreadKind::Timeout, message))
-        });
-        let (reading, raft) = match read {
-            Ok((members, raft)) => (Reading::Members(members), raft),
-            Err(Unread { kind, message }) => (Reading::Unread { kind, message }, None),
-        };
-        vec![PlaceReading {
-            label: place.label,
-            reading,
-            raft,
-        }]
+        read_within(deadline, place, self.read_place(node, place, deadline)).await
     }
 }

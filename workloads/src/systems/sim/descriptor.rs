@@ -17,6 +17,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     simulated: true,
     options: OPTIONS,
     software: &[],
+    join_failures: &[],
     workloads: &[
         &membership::DESCRIPTOR,
         &register::DESCRIPTOR,

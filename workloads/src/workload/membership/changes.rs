@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use harness_core::{
     event::{Event, EventType},
     generator::{Context, Generator, Next, OpSpec},
-    membership::{ChangeKind, JOIN, JoinValue, REMOVE, RemoveValue},
+    membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
     seed::{Seed, Stream},
 };
 use rand::{Rng, seq::IndexedRandom};
@@ -135,6 +135,16 @@ impl Changes {
             .values()
             .filter(|known| known.standing == Standing::In && !known.busy)
             .count()
+    }
+
+    /// How the next join is to fail, and the member that is in its way.
+    fn failure(&self) -> Option<(FailBy, &str)> {
+        let by = self.parameters.fail_by?;
+        let (member, _) = self
+            .known
+            .iter()
+            .find(|(_, known)| known.standing == Standing::In)?;
+        Some((by, member))
     }
 
     fn may_join(&self, past: Past) -> bool {
@@ -291,19 +301,21 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-fn spec(change: &Decided) -> OpSpec {
+fn spec(change: &Decided, failure: Option<(FailBy, &str)>) -> OpSpec {
     let member = change.member.to_string();
     match change.kind {
-        ChangeKind::Join => OpSpec::new(
-            JOIN,
-            JoinValue {
+        ChangeKind::Join => {
+            let mut join = JoinValue {
                 member,
-                token: None,
                 batch: change.batch.map(|(number, _)| number),
                 together: change.batch.map(|(_, size)| size),
                 ..JoinValue::default()
-            },
-        ),
+            };
+            if let Some((by, other)) = failure {
+                join.make_fail(by, other);
+            }
+            OpSpec::new(JOIN, join)
+        }
         ChangeKind::Remove => OpSpec::new(
             REMOVE,
             RemoveValue {
@@ -320,7 +332,7 @@ impl Generator for Changes {
             return Next::Pending { until_ns: None };
         }
         match self.decide(context) {
-            Decision::Do(change, _) => spec(&change).now(context),
+            Decision::Do(change, _) => spec(&change, self.failure()).now(context),
             Decision::Wait(until_ns) => Next::Pending { until_ns },
         }
     }
@@ -341,6 +353,10 @@ impl Generator for Changes {
                     known.busy = true;
                 }
             }
+        }
+        if change.kind == ChangeKind::Join {
+            // Only the first join fails.
+            self.parameters.fail_by = None;
         }
         self.rest = rest;
         self.open.insert(op.thread, change);

@@ -16,7 +16,7 @@ use harness_checkers::membership::INVARIANTS;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
-    membership::{DATA_WRITE, JOIN, LIST, REMOVE},
+    membership::{DATA_WRITE, FailBy, JOIN, LIST, REMOVE},
 };
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -72,6 +72,11 @@ const OPTIONS: &[OptionSpec] = &[
          [default: all but force]",
     ),
     OptionSpec::new(
+        "fail-by",
+        Type::Text("HOW"),
+        "Make the first join fail, so that the system reverts it; the values are those of `sweep --fail-by`",
+    ),
+    OptionSpec::new(
         "change-timeout",
         Type::Text("TIME"),
         "Deadline of each join and remove [default: 60s]",
@@ -102,6 +107,8 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
             .map_err(|error| OptionError::new("changes", error))?,
         change_timeout: values.time("change-timeout")?.unwrap_or_default(),
         change_interval: values.time("change-interval")?.unwrap_or_default(),
+        // The caller has checked that the system offers it.
+        fail_by: values.text("fail-by").and_then(FailBy::from_word),
         only: None,
     }))
 }
@@ -229,6 +236,9 @@ pub struct Parameters {
     /// How long the load waits on average before it begins another change.
     #[serde(rename = "change_interval_ms", serialize_with = "as_ms")]
     pub change_interval: Duration,
+    /// What makes the first join of the load fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fail_by: Option<FailBy>,
     /// The one operation that the load does, instead of all that; then there is no canary that must be kept apart.
     #[serde(skip)]
     pub only: Option<OpSpec>,
@@ -247,6 +257,7 @@ impl Default for Parameters {
             changes: Change::USUAL.into_iter().collect(),
             change_timeout: CHANGE_TIMEOUT,
             change_interval: CHANGE_INTERVAL,
+            fail_by: None,
             only: None,
         }
     }

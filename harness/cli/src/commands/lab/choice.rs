@@ -83,6 +83,13 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
                 .on_suite(suite)
                 .with_systems([DEFAULT_SYSTEM.to_owned()]);
         }
+        // Compiling takes minutes, so use the image that `lab image build --with NAME` makes.
+        if software.program.is_some()
+            && choice.lab.is_none()
+            && !image.systems().contains(software.name)
+        {
+            *image = image.with_systems([]);
+        }
         *image = resolved(&image.with_system(software.name))?;
     }
     Ok(spec)

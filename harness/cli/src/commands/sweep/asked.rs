@@ -68,8 +68,12 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
             Some(_) => Points::Own,
             None => points(head.pattern.as_deref(), &head.named)?,
         };
+        let mut system = system(&head.system)?;
+        if let Some(stored) = (system.descriptor.restore)(&head.system_config) {
+            system.configured = stored;
+        }
         return Ok(Asked {
-            system: system(&head.system)?,
+            system,
             op: head.op,
             fail_by: head.fails_by(),
             victim: head.victim,
@@ -82,7 +86,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
     }
     let system = system(&args.system)?;
     let op = op(args.op.as_deref())?;
-    let fail_by = fail_by(op, args.fail_by.as_deref())?;
+    let fail_by = fail_by(&system, op, args.fail_by.as_deref())?;
     let victim = word(
         "victim",
         args.victim.as_deref(),
@@ -96,7 +100,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
         &words(Strike::ALL, Strike::as_str),
     )?;
     let fits = match victim {
-        Victim::Joiner => op != SweepOp::Remove,
+        Victim::Joiner | Victim::Issuer => op != SweepOp::Remove,
         Victim::Removed => op == SweepOp::Remove,
         Victim::Leader | Victim::Follower => true,
     };
@@ -151,18 +155,12 @@ pub(in crate::commands) fn members(op: SweepOp, given: Option<usize>) -> Result<
 
 /// What makes the join fail, where one is to fail.
 pub(in crate::commands) fn fail_by(
+    system: &ChosenSystem,
     op: SweepOp,
     given: Option<&str>,
 ) -> Result<Option<FailBy>, Failure> {
     match (op, given) {
-        (SweepOp::FailedJoin, None) => Ok(Some(FailBy::NameClash)),
-        (SweepOp::FailedJoin, given) => word(
-            "fail-by",
-            given,
-            FailBy::from_word,
-            &words(FailBy::ALL, FailBy::as_str),
-        )
-        .map(Some),
+        (SweepOp::FailedJoin, given) => Ok(Some(system.descriptor.join_failure(given)?)),
         (_, None) => Ok(None),
         (op, Some(_)) => Err(Failure::usage(format!(
             "fail-by: a {op} is to go through; leave it out, or use --op failed-join"

@@ -1,32 +1,18 @@
-//! What stands in a joiner's way while it joins, so that the join fails: put up before it, taken down after it.
+//! Obstacles that make a join fail: put on the joiner before the join, and removed after it.
 //!
-//! 1. Before anything is changed on a node, the way to undo it is left there as faults leave theirs: `harness lab heal` and the start
-//!    of a sweep run it, whoever put it up. Nothing else is named: a table of its own, beside the one of the nemesis.
-//! 2. Taking down what is not there is nothing. Whatever removes a daemon's data takes it down as well ([`TAKE_DOWN`]): a node that is
-//!    wiped or put back has none.
-//!
-//! - A member's address is asked for by letting the joiner listen at an address that is not its own (`ip_nonlocal_bind`). The address
-//!   itself is not put on it: that would answer for the member in the whole network, and hide the member from the joiner.
-//! - An unreachable member is one whose daemon the joiner's packets do not get to, nor its to the joiner's. Only what is sent to or
-//!   from the daemons' port is dropped: a partition that strikes meanwhile is healed, and by a ledger after a `kill -9` as well, before
-//!   this is taken down, and is healed once the nodes connect to each other, which they are asked at another port. (With all packets
-//!   dropped, the next sweep called such a partition not healed, and did not begin.)
-//!
-//! Seen on bookworm's 5.0.2, three members, by hand, nothing struck:
-//! - at the address of n3: `Failed request to add member: The cluster already has a member with address: …` after 1.6 s. The joiner's
-//!   certificate stays in all truststores, and the joiner keeps the address as its own; started again without being allowed to listen
-//!   there, it is not ready after 20 s (`Unable to bind https address …, re-trying for a minute`);
-//! - cut off from the leader n1: 10 s to find that n1 does not answer, n2 is asked and takes the certificate, and sends the request to
-//!   be accepted on to n1: `Failed request to add member: Post "https://…/internal/cluster/accept": … i/o timeout` after 31 s. The
-//!   certificate stays in all truststores, nothing in `nodes` and in raft;
-//! - cut off from the follower n3 instead: the join is ok after 6.5 s. So it is the leader that it is cut off from.
+//! The script that removes an obstacle is written first, beside those of faults, where `harness lab heal` and the start of a
+//! sweep find it. Wiping or restoring a node runs it too.
 
 use std::{
     net::{IpAddr, SocketAddr},
+    path::PathBuf,
     time::Duration,
 };
 
-use harness_lab::{Exec, Node};
+use harness_lab::{Exec, Node, capability::ChangeError};
+
+use super::rest::op_error;
+use crate::systems::scripts::quote;
 
 /// Where the way to undo it is left: below the folder of the nemesis's notes.
 const NOTES: &str = "/var/lib/harness/faults/join";
@@ -35,30 +21,38 @@ const GONE: &str = "what stood in the way of its join is gone";
 /// How long a script may take.
 const LIMIT: Duration = Duration::from_secs(10);
 /// Takes down what stands; nothing if nothing does. Says nothing: it is a part of scripts whose words are read.
-pub(super) const TAKE_DOWN: &str =
+pub(crate) const TAKE_DOWN: &str =
     "[ ! -e /var/lib/harness/faults/join/heal ] || sh /var/lib/harness/faults/join/heal >/dev/null";
 
-/// Something in the way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
-    /// It may listen where others live.
+/// Listens at the address in its argument and hangs up on every caller, in the background, for an hour at most.
+const PORT_HOLDER: &str = r#"$s = IO::Socket::IP->new(LocalHost => $ARGV[0], Listen => 16, ReuseAddr => 1) or die "$@\n";
+if ($pid = fork) { print $pid; exit } POSIX::setsid(); close STDOUT; close STDERR; alarm 3600; $s->accept while 1"#;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// Lets the joiner listen at a member's address. Assigning the address to it would hide that member from it.
     ForeignAddress(IpAddr),
-    /// It and the daemon at this address do not hear each other, nor the daemon there and its own at the same port.
+    /// Drops the traffic of this port between the joiner and this host. Other ports stay open, because healing a partition
+    /// waits until the nodes connect again.
     Cut(SocketAddr),
+    /// Another process listens at the joiner's address.
+    PortTaken(SocketAddr),
+    /// A file with one line of text.
+    File(PathBuf, &'static str),
 }
 
 const SETUP: &str = "set -e\nPATH=\"$PATH:/usr/sbin:/sbin\"\n";
 
 /// The script that puts it up.
-fn put_up(way: Way) -> String {
+fn put_up(obstacle: Obstacle) -> String {
     let heal = |undo: &str| {
         format!(
             "{TAKE_DOWN}\nmkdir -p {NOTES}\ncat >{NOTES}/heal <<HEAL_ENDS\n{SETUP_QUOTED}{undo}\nrm -rf {NOTES}\necho {GONE}\nHEAL_ENDS\n",
             SETUP_QUOTED = SETUP.replace('$', "\\$"),
         )
     };
-    match way {
-        Way::ForeignAddress(address) => {
+    match obstacle {
+        Obstacle::ForeignAddress(address) => {
             let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
             let switch = format!("/proc/sys/net/{family}/ip_nonlocal_bind");
             format!(
@@ -67,7 +61,22 @@ fn put_up(way: Way) -> String {
                 heal(&format!("echo $(cat {switch}) >{switch}")),
             )
         }
-        Way::Cut(daemon) => {
+        Obstacle::PortTaken(address) => format!(
+            "{SETUP}{}perl -MIO::Socket::IP -MPOSIX -e '{PORT_HOLDER}' '{address}' harness-port-holder </dev/null >{NOTES}/pid\n",
+            // After a reboot the id may be another process's.
+            heal(&format!(
+                r"pid=\$(cat {NOTES}/pid) && grep -qs harness-port-holder /proc/\$pid/cmdline && kill \$pid || true"
+            )),
+        ),
+        Obstacle::File(path, text) => {
+            let path = quote(&path.display().to_string());
+            format!(
+                "{SETUP}{}printf %s {path} >{NOTES}/path\nmkdir -p \"$(dirname {path})\"\necho {} >{path}\n",
+                heal(&format!(r#"rm -f "\$(cat {NOTES}/path)""#)),
+                quote(text)
+            )
+        }
+        Obstacle::Cut(daemon) => {
             let (address, port) = (daemon.ip(), daemon.port());
             let family = if address.is_ipv4() { "ip" } else { "ip6" };
             let chain = |hook: &str, side: &str| {
@@ -103,14 +112,23 @@ async fn run(node: &Node, script: String) -> Result<(), String> {
     }
 }
 
-/// Puts it up on a node; why not, if it could not be.
-pub(super) async fn raise(node: &Node, way: Way) -> Result<(), String> {
-    run(node, put_up(way)).await
-}
-
-/// Takes down what stands on a node; why not, if it could not be.
-pub(super) async fn lower(node: &Node) -> Result<(), String> {
-    run(node, TAKE_DOWN.to_owned()).await
+/// Runs a join while the obstacle stands on the joiner.
+pub(crate) async fn during(
+    joiner: &Node,
+    obstacle: Option<Obstacle>,
+    join: impl Future<Output = Result<(), ChangeError>>,
+) -> Result<(), ChangeError> {
+    let Some(obstacle) = obstacle else {
+        return join.await;
+    };
+    let joined = match run(joiner, put_up(obstacle)).await {
+        Ok(()) => join.await,
+        Err(message) => Err(ChangeError::Refused(op_error("no-obstacle", message))),
+    };
+    match run(joiner, TAKE_DOWN.to_owned()).await {
+        Ok(()) => joined,
+        Err(message) => Err(ChangeError::Unclear(op_error("obstacle-stays", message))),
+    }
 }
 
 #[cfg(test)]
@@ -119,25 +137,30 @@ mod tests {
 
     #[test]
     fn the_way_back_is_written_down_before_anything_is_changed() {
-        for (way, changes) in [
+        for (obstacle, changes) in [
             (
-                Way::ForeignAddress("10.0.0.3".parse().unwrap()),
+                Obstacle::ForeignAddress("10.0.0.3".parse().unwrap()),
                 "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind",
             ),
             (
-                Way::ForeignAddress("fd00::3".parse().unwrap()),
+                Obstacle::ForeignAddress("fd00::3".parse().unwrap()),
                 "echo 1 >/proc/sys/net/ipv6/ip_nonlocal_bind",
             ),
             (
-                Way::Cut("10.0.0.1:8443".parse().unwrap()),
+                Obstacle::Cut("10.0.0.1:8443".parse().unwrap()),
                 "ip daddr 10.0.0.1 tcp dport 8443 counter drop",
             ),
             (
-                Way::Cut("[fd00::1]:8443".parse().unwrap()),
+                Obstacle::Cut("[fd00::1]:8443".parse().unwrap()),
                 "ip6 saddr fd00::1 tcp sport 8443 counter drop",
             ),
+            (
+                Obstacle::PortTaken("10.0.0.4:8443".parse().unwrap()),
+                "perl -M",
+            ),
+            (Obstacle::File("/a/b".into(), "x"), "mkdir -p \"$(dirname"),
         ] {
-            let script = put_up(way);
+            let script = put_up(obstacle);
             let written = script.find("\nHEAL_ENDS\n").expect("the way back");
             let changed = script.find(changes).expect("the change");
             assert!(written < changed, "{script}");

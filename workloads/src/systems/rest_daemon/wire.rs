@@ -1,8 +1,8 @@
 //! dqlite inside a daemon, reached as members reach it: through the daemon's HTTPS interface.
 //!
 //! Each daemon also has an abstract unix socket for dqlite, but dqlite hangs up on every process except its own (it looks
-//! at the peer's credentials; seen on bookworm, before a byte is sent). So a connection is made as LXD makes its own: TCP
-//! from the node, TLS with that node's certificate, and `POST /internal/database` with `Upgrade: dqlite`.
+//! at the peer's credentials; seen on bookworm, before a byte is sent). So a connection is made as members make theirs: TCP
+//! from the node, TLS with that node's certificate, and a POST with `Upgrade: dqlite`.
 //!
 //! | who | connects to | what that means |
 //! | --- | --- | --- |
@@ -16,7 +16,10 @@ use dqlite_wire::client::{
     ClientError, Connection, Connector, Deadline, DiscoverError, DiscoverOptions, LeaderConnection,
     Limits, NotSentCause, connect, connect_leader,
 };
-use harness_lab::{Address, Node, NodeStream, TransportError};
+use harness_lab::{
+    Address, Node, NodeStream, TransportError,
+    capability::{CapabilityError, Leader, Seen, Transfer},
+};
 use openssl::{
     pkey::PKey,
     ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion},
@@ -25,10 +28,11 @@ use openssl::{
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,
+    time::{Instant, sleep},
 };
 use tokio_openssl::SslStream;
 
-use super::Lxd;
+use super::{Product, RestDaemon};
 use crate::{
     sql::{Stream, Way},
     systems::asking::{most_say, socket_address},
@@ -42,8 +46,16 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2000);
 const PEM_LIMIT_BYTES: usize = 64 * 1024;
 /// Longest head of an answer to the upgrade, in bytes.
 const HEAD_LIMIT_BYTES: usize = 4096;
-/// The version of the upgrade that LXD 5 speaks.
+/// The version of the upgrade that the daemons speak.
 const UPGRADE_VERSION: u32 = 1;
+/// How long finding the leader may take.
+const FIND_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the hand-over may take: raft itself gives up after an election time-out.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the new leader may take to be called that by most members.
+const SEEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause between two looks.
+const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::other(error)
@@ -60,7 +72,7 @@ fn as_io(error: TransportError) -> io::Error {
 /// What the status line of an answer to the upgrade says; an error unless it is 101.
 fn upgraded(head: &str) -> io::Result<()> {
     let line = head.lines().next().unwrap_or_default();
-    let said = format!("LXD answered the upgrade with {line:?}");
+    let said = format!("the daemon answered the upgrade with {line:?}");
     match line.split_whitespace().nth(1) {
         Some("101") => Ok(()),
         Some("403") => Err(io::Error::new(io::ErrorKind::PermissionDenied, said)),
@@ -68,9 +80,9 @@ fn upgraded(head: &str) -> io::Result<()> {
     }
 }
 
-impl Lxd {
+impl<P: Product> RestDaemon<P> {
     async fn pem(&self, node: &Node, name: &str) -> io::Result<Vec<u8>> {
-        let path = self.options().state_folder.join(name);
+        let path = self.options.state_folder().join(name);
         let read = node
             .transport
             .read_file(Path::new(&path), 0, PEM_LIMIT_BYTES);
@@ -116,7 +128,8 @@ impl Lxd {
         let plain = node.transport.connect(&member, timeout).await;
         let mut stream = self.tls(node, plain.map_err(as_io)?).await?;
         let request = format!(
-            "POST /internal/database HTTP/1.1\r\nHost: {address}\r\nUpgrade: dqlite\r\nX-Dqlite-Version: {UPGRADE_VERSION}\r\nContent-Length: 0\r\n\r\n"
+            "POST {} HTTP/1.1\r\nHost: {address}\r\nUpgrade: dqlite\r\nX-Dqlite-Version: {UPGRADE_VERSION}\r\nContent-Length: 0\r\n\r\n",
+            P::DQLITE_PATH
         );
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
@@ -124,7 +137,7 @@ impl Lxd {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             if head.len() > HEAD_LIMIT_BYTES {
-                return Err(other("LXD's answer to the upgrade has no end"));
+                return Err(other("the answer to the upgrade has no end"));
             }
             if stream.read_buf(&mut head).await? == 0 {
                 break;
@@ -139,11 +152,11 @@ impl Lxd {
     }
 
     /// Whether at least one of the other nodes refuses this node's certificate, and none lets it in.
-    pub(super) async fn is_forbidden(&self, node: &Node, timeout: Duration) -> bool {
+    pub(crate) async fn is_forbidden(&self, node: &Node, timeout: Duration) -> bool {
         let mut asked = JoinSet::new();
         for other in self.nodes.iter().filter(|other| other.name != node.name) {
             let (this, node) = (self.clone(), node.clone());
-            let address = SocketAddr::new(other.address, self.options().port);
+            let address = SocketAddr::new(other.address, self.options.port());
             asked.spawn(tokio::time::timeout(timeout, async move {
                 this.dqlite(&node, address, timeout).await.map(drop)
             }));
@@ -162,13 +175,13 @@ impl Lxd {
     }
 
     /// A connection to the node's own dqlite.
-    pub(super) async fn own_dqlite(
+    pub(crate) async fn own_dqlite(
         &self,
         node: &Node,
         deadline: Duration,
     ) -> Result<Connection<Stream>, ClientError> {
         let from = FromNode {
-            lxd: self,
+            daemon: self,
             node,
             timeout: deadline,
         };
@@ -177,7 +190,7 @@ impl Lxd {
     }
 
     /// A connection to the leader, for a client on `node`.
-    pub(super) async fn leading_dqlite(
+    pub(crate) async fn leading_dqlite(
         &self,
         node: &Node,
         nodes: &[Node],
@@ -195,7 +208,7 @@ impl Lxd {
             limits: Limits::default(),
         };
         let from = FromNode {
-            lxd: self,
+            daemon: self,
             node,
             timeout: options.attempt_timeout,
         };
@@ -203,7 +216,7 @@ impl Lxd {
     }
 
     /// The address that most of the nodes that answer call the leader; a tie is nobody.
-    pub(super) async fn leader_address(&self, nodes: &[Node]) -> Option<String> {
+    pub(crate) async fn leader_address(&self, nodes: &[Node]) -> Option<String> {
         let asked = nodes.iter().map(|node| {
             let (this, node) = (self.clone(), node.clone());
             async move {
@@ -214,31 +227,119 @@ impl Lxd {
         most_say(asked, ASK_TIMEOUT).await
     }
 
+    /// The servers of raft as the leader has them, or why they could not be learnt.
+    pub(crate) async fn servers_of_leader(
+        &self,
+        nodes: &[Node],
+    ) -> Result<Vec<dqlite_wire::Server>, String> {
+        let first = nodes.first().ok_or("there is no node")?;
+        let found = self.leading_dqlite(first, nodes, ATTEMPT_TIMEOUT).await;
+        let mut leader = found.map_err(|error| error.to_string())?;
+        let servers = leader.connection.cluster(ATTEMPT_TIMEOUT).await;
+        servers.map_err(|error| error.to_string())
+    }
+
+    /// Sends dqlite's TRANSFER to the leader: the products have no command for it.
+    pub(crate) async fn request_transfer(
+        &self,
+        nodes: &[Node],
+        to: &Node,
+    ) -> Result<(), CapabilityError> {
+        let address = self.address(to);
+        let failed = |detail: String| CapabilityError::Failed {
+            what: "hand leadership over".to_owned(),
+            node: to.name.to_string(),
+            detail,
+        };
+        let mut leader = self
+            .leading_dqlite(to, nodes, FIND_TIMEOUT)
+            .await
+            .map_err(|error| failed(error.to_string()))?;
+        let servers = leader.connection.cluster(FIND_TIMEOUT).await;
+        let servers = servers.map_err(|error| failed(error.to_string()))?;
+        let target = servers
+            .iter()
+            .find(|server| server.address == address)
+            .ok_or_else(|| failed(format!("the leader lists no member at {address}")))?;
+        if target.role != Some(dqlite_wire::Role::Voter) {
+            return Err(failed(format!(
+                "{} has no vote, so it cannot lead",
+                to.name
+            )));
+        }
+        leader
+            .connection
+            .transfer(target.id, Deadline::after(TRANSFER_TIMEOUT))
+            .await
+            .map_err(|error| failed(error.to_string()))
+    }
+
     /// The node that a member's address belongs to.
-    pub(super) fn node_at<'a>(&self, nodes: &'a [Node], address: &str) -> Option<&'a Node> {
+    pub(crate) fn node_at<'a>(&self, nodes: &'a [Node], address: &str) -> Option<&'a Node> {
         let address: SocketAddr = address.parse().ok()?;
         nodes.iter().find(|node| node.address == address.ip())
     }
 }
 
-/// Connects from one node.
-struct FromNode<'a> {
-    lxd: &'a Lxd,
-    node: &'a Node,
-    timeout: Duration,
-}
+#[async_trait]
+impl<P: Product> Leader for RestDaemon<P> {
+    async fn leader(&self, nodes: &[Node]) -> Option<Node> {
+        let address = self.leader_address(nodes).await?;
+        self.node_at(&self.nodes, &address).cloned()
+    }
 
-impl Connector for FromNode<'_> {
-    type Stream = Stream;
-
-    async fn connect(&self, address: &str) -> io::Result<Stream> {
-        let address = socket_address(address)?;
-        self.lxd.dqlite(self.node, address, self.timeout).await
+    async fn voters(&self, nodes: &[Node]) -> Option<Vec<Node>> {
+        let servers = self.servers_of_leader(nodes).await.ok()?;
+        let voters = servers
+            .iter()
+            .filter(|server| server.role == Some(dqlite_wire::Role::Voter));
+        Some(
+            voters
+                .filter_map(|server| self.node_at(&self.nodes, &server.address).cloned())
+                .collect(),
+        )
     }
 }
 
 #[async_trait]
-impl Way for Lxd {
+impl<P: Product> Transfer for RestDaemon<P> {
+    async fn transfer(&self, nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError> {
+        let address = self.address(to);
+        self.request_transfer(nodes, to).await?;
+        let until = Instant::now() + SEEN_TIMEOUT;
+        while Instant::now() < until {
+            if self.leader_address(nodes).await.as_ref() == Some(&address) {
+                let detail = format!("{} leads ({address})", to.name);
+                return Ok(Seen { pid: None, detail });
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+        Err(CapabilityError::NotSeen {
+            what: format!("most members to call {address} the leader"),
+            node: to.name.to_string(),
+            waited_ms: u64::try_from(SEEN_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+}
+
+/// Connects from one node.
+struct FromNode<'a, P> {
+    daemon: &'a RestDaemon<P>,
+    node: &'a Node,
+    timeout: Duration,
+}
+
+impl<P: Product> Connector for FromNode<'_, P> {
+    type Stream = Stream;
+
+    async fn connect(&self, address: &str) -> io::Result<Stream> {
+        let address = socket_address(address)?;
+        self.daemon.dqlite(self.node, address, self.timeout).await
+    }
+}
+
+#[async_trait]
+impl<P: Product> Way for RestDaemon<P> {
     async fn to_leader(
         &self,
         node: &Node,
@@ -251,7 +352,7 @@ impl Way for Lxd {
 
 /// Whether an error says that no connection came to be for another reason than time: nobody listens, the daemon has no
 /// certificate yet, or it speaks no dqlite.
-pub(super) fn not_served(error: &ClientError) -> bool {
+pub(crate) fn not_served(error: &ClientError) -> bool {
     matches!(error, ClientError::NotSent(NotSentCause::Connect { source, .. }) if source.kind() != io::ErrorKind::TimedOut)
 }
 

@@ -1,0 +1,129 @@
+//! go-dqlite's `cluster.yaml`: the members that a node last heard of.
+
+use std::path::Path;
+
+use dqlite_wire::Role as WireRole;
+use harness_core::view::Member;
+use harness_lab::{
+    Node, TransportError,
+    yaml::{Document, YamlError},
+};
+use serde::Deserialize;
+
+use super::raft_disk;
+
+/// The file's name, and its label in views.
+pub const LABEL: &str = "cluster.yaml";
+const YAML_LIMIT_BYTES: usize = 256 * 1024;
+
+/// One server in `cluster.yaml`. Other fields may come: it is not our file.
+#[derive(Debug, Deserialize)]
+struct Known {
+    #[serde(rename = "Address")]
+    address: String,
+    /// 0 until go-dqlite has heard of it: of those that it was told to join.
+    #[serde(rename = "ID", default)]
+    id: u64,
+    /// As on the wire.
+    #[serde(rename = "Role", default)]
+    role: Option<u64>,
+}
+
+/// The members in a `cluster.yaml`.
+fn parse(text: &str) -> Result<Vec<Member>, String> {
+    let known: Result<Option<Vec<Known>>, YamlError> =
+        Document::from_text(LABEL, text).and_then(|document| document.parse());
+    let known = known.map_err(|error| error.to_string())?;
+    let member = |known: Known| {
+        let role = match known.role {
+            None => None,
+            Some(code) => Some(WireRole::from_wire_code(code).ok_or_else(|| {
+                format!(
+                    "{} has the role {code}, which is not known here",
+                    known.address
+                )
+            })?),
+        };
+        let mut member = raft_disk::member(known.id, &known.address, role);
+        if known.id == 0 {
+            // An address to ask at; nothing is known of the node there.
+            (member.raft_id, member.role) = (None, None);
+        }
+        Ok(member)
+    };
+    known.into_iter().flatten().map(member).collect()
+}
+
+/// Reads the file in a data folder. A node without one knows no members.
+pub(crate) async fn read(node: &Node, folder: &Path) -> Result<Vec<Member>, String> {
+    let file = folder.join(LABEL);
+    match node.transport.read_file(&file, 0, YAML_LIMIT_BYTES).await {
+        Ok(bytes) => {
+            parse(&String::from_utf8_lossy(&bytes)).map_err(|error| format!("{LABEL}: {error}"))
+        }
+        Err(TransportError::Refused { source, .. })
+            if source.kind() == std::io::ErrorKind::NotFound =>
+        {
+            Ok(Vec::new())
+        }
+        Err(error) => Err(match std::error::Error::source(&error) {
+            Some(cause) => format!("{error}: {cause}"),
+            None => error.to_string(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::view::Role;
+
+    use super::*;
+
+    fn member(address: &str, raft_id: Option<u64>, role: Option<Role>) -> Member {
+        Member {
+            address: Some(address.to_owned()),
+            raft_id,
+            role,
+            ..Member::default()
+        }
+    }
+
+    #[test]
+    fn the_file_of_go_dqlite_is_read() {
+        let text = "- Address: 10.0.0.1:9001\n  ID: 3297041220608546238\n  Role: 0\n- Address: 10.0.0.2:9001\n  ID: 11215693560500176219\n  Role: 1\n- Address: 10.0.0.3:9001\n  ID: 7\n  Role: 2\n";
+        let expected = [
+            member(
+                "10.0.0.1:9001",
+                Some(3_297_041_220_608_546_238),
+                Some(Role::Voter),
+            ),
+            member(
+                "10.0.0.2:9001",
+                Some(11_215_693_560_500_176_219),
+                Some(Role::StandBy),
+            ),
+            member("10.0.0.3:9001", Some(7), Some(Role::Spare)),
+        ];
+        assert_eq!(parse(text).unwrap(), expected);
+        // A role that is not given is not taken for a voter's.
+        let bare = "- Address: 10.0.0.1:9001\n  ID: 7\n";
+        assert_eq!(
+            parse(bare).unwrap(),
+            [member("10.0.0.1:9001", Some(7), None)]
+        );
+        // Whom it was told to join: an address, and no more.
+        let told = "- Address: 10.0.0.1:9001\n  ID: 0\n  Role: 0\n";
+        assert_eq!(parse(told).unwrap(), [member("10.0.0.1:9001", None, None)]);
+        for empty in ["", "[]\n"] {
+            assert!(parse(empty).unwrap().is_empty(), "{empty:?}");
+        }
+        for wrong in [
+            "- ID: 1\n",
+            "Address: a\n",
+            "- Address: a\n  ID: -1\n",
+            "- Address: a\n  ID: 1\n  Role: 3\n",
+        ] {
+            assert!(parse(wrong).is_err(), "{wrong:?}");
+        }
+    }
+}

@@ -1,0 +1,170 @@
+// Command microd is the smallest product that embeds microcluster: a daemon and its command line.
+//
+// It uses only the library's public interface. It never ends itself and never writes membership
+// rows, so whatever a test finds is the behaviour of the unmodified library.
+// v2.go and v3.go adapt it to the two major versions; a build takes one of them.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"gopkg.in/yaml.v3"
+)
+
+const usage = `usage: microd [FLAGS] COMMAND
+
+  daemon                   run the daemon
+  waitready                wait until the daemon answers
+  shutdown                 stop the daemon
+  bootstrap NAME ADDRESS   start a cluster
+  token NAME               print a join token
+  revoke NAME              revoke a join token
+  join NAME ADDRESS TOKEN  join a cluster
+  list                     list the members
+  remove NAME              remove a member; see --force and --address
+  sql QUERY                run SQL on the cluster's database
+  cluster show             print the local dqlite configuration as YAML
+  cluster edit             replace it with the YAML on standard input; stop all daemons first
+  version                  print the version of the library
+
+flags:
+`
+
+const (
+	tokenLifetime = 3 * time.Hour
+	// Lets a daemon that resets itself finish the answers that it is writing.
+	drainTimeout = 2 * time.Second
+)
+
+var (
+	stateDir  = flag.String("state-dir", "/srv/harness/microcluster/data/state", "state folder")
+	hooksDir  = flag.String("hooks-dir", "/srv/harness/microcluster/hooks", "daemon: folder of the files HOOK.fail and HOOK.wait")
+	heartbeat = flag.Duration("heartbeat", 10*time.Second, "daemon: heartbeat interval")
+	timeout   = flag.Duration("timeout", time.Minute, "time limit of every command but daemon")
+	force     = flag.Bool("force", false, "remove: go on when the member does not answer")
+	address   = flag.String("address", "", "remove: address of a member that is not in the truststore (v3 only)")
+)
+
+func main() {
+	flag.Usage = func() {
+		fmt.Fprint(os.Stderr, usage)
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	if err := run(flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, "Error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	is := func(command string, operands int) bool {
+		return len(args) == operands+1 && args[0] == command
+	}
+	if is("version", 0) {
+		return printLine(libraryVersion(), nil)
+	}
+	app, err := newApp(*stateDir)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), *timeout)
+	defer cancel()
+	switch {
+	case is("daemon", 0):
+		return serve(app)
+	case is("waitready", 0):
+		return app.Ready(ctx)
+	case is("shutdown", 0):
+		return app.Shutdown(ctx)
+	case is("bootstrap", 2):
+		return app.NewCluster(ctx, args[1], args[2], nil)
+	case is("token", 1):
+		return printLine(app.NewJoinToken(ctx, args[1], tokenLifetime))
+	case is("revoke", 1):
+		return app.RevokeJoinToken(ctx, args[1])
+	case is("join", 3):
+		return app.JoinCluster(ctx, args[1], args[2], args[3], nil)
+	case is("list", 0):
+		return list(ctx, app)
+	case is("remove", 1):
+		return app.RemoveClusterMember(ctx, args[1], *address, *force)
+	case is("sql", 1):
+		return query(ctx, app, args[1])
+	case is("cluster", 1) && args[1] == "show":
+		return showCluster(app)
+	case is("cluster", 1) && args[1] == "edit":
+		return editCluster(app, os.Stdin)
+	}
+	flag.Usage()
+	return errors.New("unknown command or wrong number of operands; flags come before the command")
+}
+
+func serve(app application) error {
+	args := daemonArgs()
+	args.Version = libraryVersion()
+	args.HeartbeatInterval = *heartbeat
+	args.DrainConnectionsTimeout = drainTimeout
+	args.Hooks = hooksIn(*hooksDir)
+	return app.Start(context.Background(), args)
+}
+
+func libraryVersion() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, module := range info.Deps {
+			if strings.Contains(module.Path, "/canonical/microcluster/") {
+				return module.Version
+			}
+		}
+	}
+	return "unknown"
+}
+
+func printLine(line string, err error) error {
+	if err == nil {
+		fmt.Println(line)
+	}
+	return err
+}
+
+func list(ctx context.Context, app application) error {
+	members, err := app.GetClusterMembers(ctx)
+	for _, member := range members {
+		fmt.Println(member.Name, member.Address, member.Role, member.Status)
+	}
+	return err
+}
+
+func query(ctx context.Context, app application, statement string) error {
+	dump, batch, err := app.SQL(ctx, statement)
+	if err != nil || batch == nil {
+		return printLine(dump, err)
+	}
+	return json.NewEncoder(os.Stdout).Encode(batch.Results)
+}
+
+func showCluster(app application) error {
+	members, err := app.GetDqliteClusterMembers()
+	if err != nil {
+		return err
+	}
+	return yaml.NewEncoder(os.Stdout).Encode(members)
+}
+
+// editCluster prints the path of the recovery archive, which the other members need in their state folders.
+func editCluster(app application, input io.Reader) error {
+	var members []dqliteMember
+	if err := yaml.NewDecoder(input).Decode(&members); err != nil {
+		return fmt.Errorf("standard input is not what `cluster show` prints: %w", err)
+	}
+	return printLine(app.RecoverFromQuorumLoss(members))
+}

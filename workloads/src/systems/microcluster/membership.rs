@@ -1,0 +1,320 @@
+//! Joining and removing members, and which errors prove that nothing changed.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use harness_core::membership::FailBy;
+use harness_lab::{
+    Node,
+    capability::{CapabilityError, ChangeError, Invitation, Leader, Membership, Seen},
+};
+use hyper::Method;
+use serde_json::json;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{
+    Microcluster,
+    options::{Options, hook_file},
+};
+use crate::systems::rest_daemon::{
+    POLL_INTERVAL, Product,
+    obstacle::{self, Obstacle},
+    rest::{RestError, op_error},
+};
+
+/// The library reverts a failed join, and resets a removed member, after it has answered. The operation stays open for up to
+/// this long, so that traces and function triggers cover that work.
+const CLEANUP_TIME: Duration = Duration::from_secs(3);
+
+/// Parts of error messages that prove a rejection before any effect, each with its kind in the history.
+type Refusals = [(&'static str, &'static str)];
+
+/// A joiner tries one member after another and reports only the last error, so no error of a member proves anything.
+const JOIN_REFUSALS: &Refusals = &[
+    ("Unable to initialize cluster: ", "already-clustered"),
+    ("Failed to run pre-init hook", "hook-failed"),
+];
+const REMOVE_REFUSALS: &Refusals = &[
+    ("Membership consistency check failed", "inconsistent"),
+    ("Failed to gather membership data", "unavailable"),
+    ("No remote exists with the given name", "not-found"),
+    ("not found in truststore", "not-found"),
+    ("not found in dqlite or database", "not-found"),
+    ("Cannot leave a cluster with", "last-member"),
+    ("no remaining non-pending members", "last-member"),
+];
+
+fn classify(refusals: &Refusals, error: &RestError) -> ChangeError {
+    match refusals.iter().find(|(text, _)| error.says(text)) {
+        Some((_, kind)) => ChangeError::Refused(op_error(kind, error.describe())),
+        None if error.word() == "not-sent" => ChangeError::Refused(error.to_op_error()),
+        None => ChangeError::Unclear(error.to_op_error()),
+    }
+}
+
+fn left(until: Instant) -> Duration {
+    until.saturating_duration_since(Instant::now())
+}
+
+impl Microcluster {
+    /// Joins with a token, or bootstraps a cluster without one.
+    pub(super) async fn initialize(
+        &self,
+        node: &Node,
+        name: &str,
+        address: &str,
+        token: Option<&str>,
+        timeout: Duration,
+    ) -> Result<(), RestError> {
+        let request = json!({
+            "name": name,
+            "address": address,
+            "bootstrap": token.is_none(),
+            "join_token": token.unwrap_or_default(),
+            "config": self.options.daemon.init_config,
+        });
+        let answer = self.rest(
+            node,
+            &Method::POST,
+            "/core/control",
+            Some(&request),
+            timeout,
+        );
+        answer.await.map(drop)
+    }
+
+    /// Names of the members that are not pending.
+    pub(super) async fn full_members(
+        &self,
+        node: &Node,
+        timeout: Duration,
+    ) -> Result<Vec<String>, RestError> {
+        let query = "SELECT name FROM core_cluster_members WHERE role <> 'PENDING'";
+        let names = Options::query(self, node, query, timeout).await?.concat();
+        serde_json::from_value(names.into()).map_err(|error| RestError::Nonsense(error.to_string()))
+    }
+
+    /// A name has one token at a time, so one that a failed join left unused is revoked.
+    async fn token(&self, via: &Node, name: &str, until: Instant) -> Result<String, RestError> {
+        let request = json!({ "name": name });
+        let issue = || {
+            self.rest(
+                via,
+                &Method::POST,
+                "/core/control/tokens",
+                Some(&request),
+                left(until),
+            )
+        };
+        let token = match issue().await {
+            Err(error) if error.says("UNIQUE constraint") || error.says("already exists") => {
+                let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
+                self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
+                    .await?;
+                issue().await?
+            }
+            answer => answer?,
+        };
+        serde_json::from_value(token).map_err(|error| RestError::Nonsense(error.to_string()))
+    }
+
+    /// Returns once a heartbeat has given the new member a role.
+    async fn join_as(
+        &self,
+        node: &Node,
+        name: &str,
+        address: &str,
+        token: &str,
+        until: Instant,
+    ) -> Result<(), ChangeError> {
+        if let Err(error) = self
+            .initialize(node, name, address, Some(token), left(until))
+            .await
+        {
+            let error = classify(JOIN_REFUSALS, &error);
+            if matches!(error, ChangeError::Unclear(_)) {
+                sleep_until(until.min(Instant::now() + CLEANUP_TIME)).await;
+            }
+            return Err(error);
+        }
+        while Instant::now() < until {
+            let members = self.full_members(node, left(until)).await;
+            if members.is_ok_and(|members| members.iter().any(|member| member == name)) {
+                return Ok(());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let message =
+            format!("the join succeeded, but {name} was not seen to leave the role PENDING");
+        Err(ChangeError::Unclear(op_error("timeout", message)))
+    }
+
+    async fn wait_for_reset(&self, node: &Node, until: Instant) {
+        while Instant::now() < until
+            && !matches!(self.is_initialized(node, left(until)).await, Ok(false))
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn obstacle(&self, fail_by: FailBy, joiner: &Node, other: &Node) -> Option<Obstacle> {
+        let failing = |hook| Obstacle::File(hook_file(hook, "fail"), "");
+        Some(match fail_by {
+            FailBy::NameClash | FailBy::RefusedAddress => return None,
+            FailBy::UnreachableMember => Obstacle::Cut(self.socket(other)),
+            FailBy::PortTaken => Obstacle::PortTaken(self.socket(joiner)),
+            // The library runs this file whenever it opens the database.
+            FailBy::SchemaError => Obstacle::File(
+                self.options.state_folder().join("patch.global.sql"),
+                "SELECT * FROM no_such_table;",
+            ),
+            FailBy::PreInitHook => failing("pre-init"),
+            FailBy::PreJoinHook => failing("pre-join"),
+            FailBy::PostJoinHook => failing("post-join"),
+        })
+    }
+}
+
+#[async_trait]
+impl Membership for Microcluster {
+    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        self.start_empty(node).await
+    }
+
+    fn joins_unwiped(&self) -> bool {
+        true
+    }
+
+    async fn invite(
+        &self,
+        via: &Node,
+        member: &Node,
+        deadline: Duration,
+    ) -> Result<Invitation, ChangeError> {
+        let token = self.token(via, member.name.as_str(), Instant::now() + deadline);
+        let token = token.await.map_err(RestError::into_read_error)?;
+        Ok(Invitation { token: Some(token) })
+    }
+
+    /// The token lists all members, in random order, and the joiner contacts the first that answers.
+    async fn join(
+        &self,
+        _via: &Node,
+        member: &Node,
+        invitation: &Invitation,
+        deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        let missing = || ChangeError::Refused(op_error("not-sent", "a join needs a token"));
+        let token = invitation.token.as_deref().ok_or_else(missing)?;
+        let (name, address) = (member.name.as_str(), self.address(member));
+        self.join_as(member, name, &address, token, Instant::now() + deadline)
+            .await
+    }
+
+    async fn join_against(
+        &self,
+        via: &Node,
+        member: &Node,
+        fail_by: FailBy,
+        other: &Node,
+        deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        let until = Instant::now() + deadline;
+        let owner = |clash| if fail_by == clash { other } else { member };
+        let name = owner(FailBy::NameClash).name.as_str();
+        let address = self.address(owner(FailBy::RefusedAddress));
+        let token = self.token(via, name, until).await;
+        let token = token.map_err(|error| ChangeError::Refused(error.to_op_error()))?;
+        let join = self.join_as(member, name, &address, &token, until);
+        obstacle::during(member, self.obstacle(fail_by, member, other), join).await
+    }
+
+    /// A forced removal passes the address, which v3 needs for a member outside the truststore and v2 ignores.
+    async fn remove(
+        &self,
+        via: &Node,
+        member: &Node,
+        force: bool,
+        deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        let until = Instant::now() + deadline;
+        let mut path = format!("/core/1.0/cluster/{}", member.name);
+        if force {
+            path = format!("{path}?force=1&address={}", self.address(member));
+        }
+        let send = async |via: &Node| {
+            let answer = self
+                .rest(via, &Method::DELETE, &path, None, left(until))
+                .await;
+            answer.map_err(|error| classify(REMOVE_REFUSALS, &error))
+        };
+        let mut removed = send(via).await;
+        // v2 looks the name up in the local truststore, and only the leader's has pending members.
+        if force
+            && matches!(&removed, Err(ChangeError::Refused(error)) if error.kind == "not-found")
+            && let Some(leader) = self.leader(std::slice::from_ref(via)).await
+        {
+            removed = send(&leader).await;
+        }
+        removed?;
+        self.wait_for_reset(member, until.min(Instant::now() + CLEANUP_TIME))
+            .await;
+        Ok(())
+    }
+
+    /// Reads the table behind the product's list. The list itself contacts every member, so it hangs in a partition.
+    async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError> {
+        self.full_members(via, deadline)
+            .await
+            .map_err(RestError::into_read_error)
+    }
+
+    async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
+        match self.full_members(node, deadline / 2).await {
+            Ok(members) => Ok(members.iter().any(|name| name != node.name.as_str())),
+            Err(RestError::Answer { .. }) => Ok(false),
+            Err(error) => self.takes_part_unanswered(node, &error, deadline / 2).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_before_any_effect_is_a_refusal() {
+        let check = "Membership consistency check failed after timeout: …";
+        let last_attempt = format!("3 join attempts were unsuccessful. Last error: {check}");
+        for (refusals, message, expected) in [
+            (REMOVE_REFUSALS, check, Some("inconsistent")),
+            (
+                REMOVE_REFUSALS,
+                "No remote exists with the given name \"n4\"",
+                Some("not-found"),
+            ),
+            (
+                REMOVE_REFUSALS,
+                "No truststore entry found for node with name \"n4\"",
+                None,
+            ),
+            (REMOVE_REFUSALS, "Database is not yet initialized", None),
+            (
+                JOIN_REFUSALS,
+                "Unable to initialize cluster: Database is online",
+                Some("already-clustered"),
+            ),
+            (JOIN_REFUSALS, &last_attempt, None),
+        ] {
+            let error = RestError::Answer {
+                code: 500,
+                message: message.to_owned(),
+            };
+            let kind = match classify(refusals, &error) {
+                ChangeError::Refused(error) => Some(error.kind),
+                ChangeError::Unclear(_) => None,
+            };
+            assert_eq!(kind.as_deref(), expected, "{message}");
+        }
+    }
+}

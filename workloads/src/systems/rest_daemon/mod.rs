@@ -1,0 +1,318 @@
+//! What LXD and microcluster have in common: one daemon per node, with a state folder, a REST interface on a unix socket,
+//! and dqlite behind its HTTPS port.
+//!
+//! [`RestDaemon`] implements the capabilities that follow from this design. A system supplies a [`Product`] and adds
+//! membership and sources.
+
+use std::{
+    net::SocketAddr,
+    path::{Component, Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use harness_lab::{
+    Node,
+    capability::{CapabilityError, ChangeError, Kill, Membership, Seen, Start},
+};
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use super::{
+    SystemError,
+    fresh::{self, Fresh},
+    raft_disk,
+    supervised::Supervised,
+};
+
+pub(super) mod obstacle;
+mod process;
+pub(super) mod reading;
+pub mod rest;
+pub(super) mod wire;
+
+/// Time for the roles of a new or restored cluster to settle.
+pub const FORM_TIMEOUT: Duration = Duration::from_secs(90);
+/// Time for one step of forming a cluster.
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_STATE_DEPTH: usize = 3;
+/// A smaller cluster has a single voter.
+const MEMBERS_FOR_VOTERS: usize = 3;
+
+/// The options of a system, and the steps in which it differs from the others.
+#[async_trait]
+pub trait Product: Clone + Send + Sync + 'static {
+    const PROCESS: Supervised;
+    /// The HTTPS endpoint that upgrades a connection to dqlite's protocol.
+    const DQLITE_PATH: &'static str;
+
+    fn port(&self) -> u16;
+
+    /// Removed when the node is wiped.
+    fn state_folder(&self) -> &Path;
+
+    /// The folder that disk faults act on.
+    fn data_folder(&self) -> PathBuf {
+        self.state_folder().join("database")
+    }
+
+    fn control_socket(&self) -> PathBuf;
+
+    /// The daemon's program and its arguments.
+    fn command_line(&self) -> (&str, Vec<String>);
+
+    fn environment(&self) -> Vec<(String, String)>;
+
+    /// A graceful stop: its name in evidence, and a shell command that starts it. The process id is in `$pid`.
+    fn stop_command(&self) -> (&'static str, String);
+
+    /// Waits until a daemon that was just started takes requests.
+    async fn wait_ready(daemon: &RestDaemon<Self>, node: &Node) -> Result<(), CapabilityError>;
+
+    /// Succeeds if all are full members in their final roles; the error says what is missing.
+    async fn check_settled(daemon: &RestDaemon<Self>, members: &[Node]) -> Result<(), String>;
+
+    /// Runs a statement on the replicated database through a node's daemon.
+    async fn query(
+        daemon: &RestDaemon<Self>,
+        node: &Node,
+        statement: &str,
+        timeout: Duration,
+    ) -> Result<Vec<Vec<Value>>, rest::RestError>;
+
+    /// Stores a text in the replicated database through a node's daemon: the availability probe.
+    async fn write(
+        daemon: &RestDaemon<Self>,
+        node: &Node,
+        text: &str,
+        timeout: Duration,
+    ) -> Result<(), rest::RestError>;
+}
+
+/// A product's daemons on the nodes of a lab. Cheap to clone.
+#[derive(Clone)]
+pub struct RestDaemon<P> {
+    pub(super) options: Arc<P>,
+    pub(super) nodes: Arc<[Node]>,
+    pub(super) disk: Arc<raft_disk::Reader>,
+}
+
+pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
+    SystemError::NotFormed {
+        waited: FORM_TIMEOUT,
+        detail: detail.into(),
+    }
+}
+
+/// Refuses a state folder that would be dangerous to remove.
+pub(super) fn check_state_folder(folder: &Path) -> Result<(), String> {
+    let plain = |part| matches!(part, Component::RootDir | Component::Normal(_));
+    // The root is a component too.
+    let deep = folder.components().count() > MIN_STATE_DEPTH;
+    if folder.is_absolute() && deep && folder.components().all(plain) {
+        return Ok(());
+    }
+    Err(format!(
+        "{} is no absolute path at least {MIN_STATE_DEPTH} folders deep; it is removed when a node is wiped",
+        folder.display()
+    ))
+}
+
+pub(super) fn is_variable(name: &str) -> bool {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    name.chars().all(allowed) && name.starts_with(|c: char| !c.is_ascii_digit())
+}
+
+/// The voters and stand-bys that a cluster of this size settles on; `None` if it is too small to tell.
+fn roles_wanted(members: usize, max_voters: usize, max_standby: usize) -> Option<(usize, usize)> {
+    (members >= MEMBERS_FOR_VOTERS).then(|| {
+        let voters = members.min(max_voters);
+        (voters, (members - voters).min(max_standby))
+    })
+}
+
+impl<P: Product> RestDaemon<P> {
+    pub(super) fn on(nodes: &[Node], options: P) -> Self {
+        Self {
+            options: Arc::new(options),
+            nodes: nodes.into(),
+            disk: Arc::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn options(&self) -> &P {
+        &self.options
+    }
+
+    /// The address that a node has as a member.
+    #[must_use]
+    pub fn address(&self, node: &Node) -> String {
+        self.socket(node).to_string()
+    }
+
+    pub(super) fn socket(&self, node: &Node) -> SocketAddr {
+        SocketAddr::new(node.address, self.options.port())
+    }
+
+    pub(super) async fn start_and_wait(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        let seen = self.start(node).await?;
+        let ready = P::wait_ready(self, node).await;
+        if ready.is_err() && P::PROCESS.running(node).await?.is_none() {
+            return Err(CapabilityError::Failed {
+                what: format!("start {}", P::PROCESS.program),
+                node: node.name.to_string(),
+                detail: P::PROCESS.last_words(node).await,
+            });
+        }
+        ready.map(|()| seen)
+    }
+
+    /// Restarts the daemon with an empty state folder.
+    pub(super) async fn start_empty(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        self.kill(node).await?;
+        self.remove_data(node).await?;
+        self.start_and_wait(node).await
+    }
+
+    /// Starts all daemons and returns the first node, which is to bootstrap the cluster.
+    pub(super) async fn start_all<'a>(&self, nodes: &'a [Node]) -> Result<&'a Node, SystemError> {
+        let mut starting = JoinSet::new();
+        for node in nodes {
+            let (this, node) = (self.clone(), node.clone());
+            starting.spawn(async move { this.start_and_wait(&node).await });
+        }
+        while let Some(started) = starting.join_next().await {
+            started.map_err(|error| not_formed(error.to_string()))??;
+        }
+        nodes.first().ok_or_else(|| not_formed("there is no node"))
+    }
+
+    /// Joins the other nodes to the first, one by one, and waits until the roles have settled.
+    pub(super) async fn join_all(
+        &self,
+        nodes: &[Node],
+        timeout: Duration,
+    ) -> Result<(), SystemError>
+    where
+        Self: Membership,
+    {
+        for node in nodes.iter().skip(1) {
+            let failed = |step: &str, error: ChangeError| {
+                let (ChangeError::Refused(cause) | ChangeError::Unclear(cause)) = &error;
+                not_formed(format!("{step} {}: {}: {error}", node.name, cause.kind))
+            };
+            let invitation = self.invite(&nodes[0], node, timeout).await;
+            let invitation = invitation.map_err(|error| failed("inviting", error))?;
+            let joined = self.join(&nodes[0], node, &invitation, timeout).await;
+            joined.map_err(|error| failed("joining", error))?;
+        }
+        self.ready(nodes).await
+    }
+
+    /// Succeeds if the leader's raft configuration has these members in their final roles.
+    pub(super) async fn check_roles(
+        &self,
+        members: &[Node],
+        max_voters: usize,
+        max_standby: usize,
+    ) -> Result<(), String> {
+        let servers = self.servers_of_leader(members).await?;
+        let count = |role| {
+            servers
+                .iter()
+                .filter(|server| server.role == Some(role))
+                .count()
+        };
+        let voters = count(dqlite_wire::Role::Voter);
+        let standby = count(dqlite_wire::Role::StandBy);
+        let wanted = roles_wanted(members.len(), max_voters, max_standby);
+        if servers.len() == members.len() && wanted.is_none_or(|roles| roles == (voters, standby)) {
+            return Ok(());
+        }
+        Err(format!(
+            "{} servers in raft, {voters} voters, {standby} stand-bys",
+            servers.len()
+        ))
+    }
+
+    /// [`Membership::takes_part`] for a node whose daemon gave no answer: it is out if it does not run, or if the members
+    /// refuse its certificate.
+    pub(super) async fn takes_part_unanswered(
+        &self,
+        node: &Node,
+        error: &rest::RestError,
+        timeout: Duration,
+    ) -> Result<bool, ChangeError> {
+        let stopped = matches!(P::PROCESS.running_by_files(node).await, Ok(None));
+        if (stopped && error.nobody_listens()) || self.is_forbidden(node, timeout).await {
+            return Ok(false);
+        }
+        Err(ChangeError::Unclear(error.to_op_error()))
+    }
+
+    fn state_text(&self) -> String {
+        self.options.state_folder().display().to_string()
+    }
+}
+
+#[async_trait]
+impl<P: Product> Fresh for RestDaemon<P> {
+    async fn keep(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError> {
+        self.kill(node).await?;
+        fresh::keep(node, P::PROCESS.program, &self.state_text(), stamp).await
+    }
+
+    async fn kept(&self, node: &Node) -> Result<Option<String>, CapabilityError> {
+        fresh::kept(node, P::PROCESS.program).await
+    }
+
+    async fn put_back(&self, node: &Node) -> Result<(), CapabilityError> {
+        self.kill(node).await?;
+        let put_back = fresh::put_back_command(P::PROCESS.program, &self.state_text());
+        let script = format!("{}\n{put_back}", self.release());
+        P::PROCESS.release(node, &script).await?;
+        self.start_and_wait(node).await.map(drop)
+    }
+
+    async fn ready(&self, members: &[Node]) -> Result<(), SystemError> {
+        let until = Instant::now() + FORM_TIMEOUT;
+        while let Err(missing) = P::check_settled(self, members).await {
+            if Instant::now() >= until {
+                return Err(not_formed(missing));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn lead(&self, members: &[Node], wanted: &Node) {
+        // The caller checks which member leads afterwards.
+        let _ = self.request_transfer(members, wanted).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roles_are_those_that_lxd_comes_to() {
+        for (members, max_voters, max_standby, wanted) in [
+            (1, 3, 2, None),
+            (2, 3, 2, None),
+            (3, 3, 2, Some((3, 0))),
+            (4, 3, 2, Some((3, 1))),
+            (7, 3, 2, Some((3, 2))),
+            (4, 5, 0, Some((4, 0))),
+        ] {
+            assert_eq!(
+                roles_wanted(members, max_voters, max_standby),
+                wanted,
+                "{members} members"
+            );
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Starting, stopping and wiping the daemon on a node.
+
+use std::path::PathBuf;
+
+use async_trait::async_trait;
+use harness_lab::{
+    Node,
+    capability::{
+        CapabilityError, DataFolder, Kill, LogFiles, Pause, Program, Seen, Start, Stop, Wipe,
+    },
+};
+
+use super::{Product, RestDaemon};
+use crate::systems::scripts;
+
+impl<P: Product> RestDaemon<P> {
+    fn arguments(&self) -> Vec<String> {
+        let (program, arguments) = self.options.command_line();
+        [vec![program.to_owned()], arguments].concat()
+    }
+
+    /// A script that removes the state folder, with the mounts in it that outlive the daemon, and any obstacle.
+    pub(crate) fn release(&self) -> String {
+        let state = scripts::quote(&self.state_text());
+        format!(
+            r#"state={state}
+cut -d' ' -f2 /proc/mounts | while read -r at; do case "$at" in "$state"/*) echo "$at" ;; esac; done | sort -r | while read -r at; do umount -l "$at"; done
+rm -rf "$state"
+{take_down}"#,
+            take_down = super::obstacle::TAKE_DOWN
+        )
+    }
+
+    /// Ends the daemon and removes its data, log and records.
+    pub(crate) async fn remove_everything(&self, node: &Node) -> Result<(), CapabilityError> {
+        P::PROCESS.wipe(node, &self.release()).await
+    }
+
+    /// Removes the data of a daemon that does not run; log and records of how processes ended stay.
+    pub(crate) async fn remove_data(&self, node: &Node) -> Result<(), CapabilityError> {
+        P::PROCESS.release(node, &self.release()).await
+    }
+}
+
+#[async_trait]
+impl<P: Product> Start for RestDaemon<P> {
+    async fn start(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        P::PROCESS
+            .start(node, self.arguments(), self.options.environment())
+            .await
+    }
+
+    fn start_script(&self, _node: &Node) -> String {
+        scripts::start(
+            P::PROCESS.base,
+            P::PROCESS.log,
+            &self.options.environment(),
+            &self.arguments(),
+            ":",
+            P::PROCESS.stop_wait_s,
+        )
+    }
+
+    async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
+        Ok(P::PROCESS.running(node).await?.is_some())
+    }
+}
+
+#[async_trait]
+impl<P: Product> Stop for RestDaemon<P> {
+    async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<Seen, CapabilityError> {
+        let (name, command) = self.options.stop_command();
+        P::PROCESS.stop(node, name, &command, at_ns).await
+    }
+}
+
+#[async_trait]
+impl<P: Product> Kill for RestDaemon<P> {
+    async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        P::PROCESS.kill(node).await
+    }
+}
+
+#[async_trait]
+impl<P: Product> Pause for RestDaemon<P> {
+    async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        P::PROCESS.pause(node).await
+    }
+
+    async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        P::PROCESS.resume(node).await
+    }
+
+    fn resume_script(&self, _node: &Node) -> String {
+        scripts::resume(P::PROCESS.base)
+    }
+}
+
+#[async_trait]
+impl<P: Product> Wipe for RestDaemon<P> {
+    /// The daemon is not started again: a fresh one would be a cluster of its own.
+    async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError> {
+        let seen = self.kill(node).await?;
+        self.remove_data(node).await?;
+        Ok(seen)
+    }
+
+    fn wipe_script(&self, _node: &Node) -> String {
+        // What still runs keeps its data, and then the script has failed.
+        format!(
+            "said=$({kill})\ncase \"$said\" in alive*) echo \"$said\" >&2; exit 1 ;; esac\n{release}\n",
+            kill = scripts::kill(P::PROCESS.base),
+            release = self.release(),
+        )
+    }
+}
+
+#[async_trait]
+impl<P: Product> Program for RestDaemon<P> {
+    fn program(&self) -> PathBuf {
+        PathBuf::from(self.options.command_line().0)
+    }
+
+    async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
+        P::PROCESS.newest(node).await
+    }
+}
+
+impl<P: Product> DataFolder for RestDaemon<P> {
+    fn data_folder(&self, _node: &Node) -> PathBuf {
+        self.options.data_folder()
+    }
+
+    fn files_folder(&self, _node: &Node) -> PathBuf {
+        self.options.state_folder().to_owned()
+    }
+}
+
+impl<P: Product> LogFiles for RestDaemon<P> {
+    fn log_files(&self, _node: &Node) -> Vec<PathBuf> {
+        vec![P::PROCESS.log_file()]
+    }
+}

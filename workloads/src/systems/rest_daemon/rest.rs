@@ -1,0 +1,287 @@
+//! The REST interface on a daemon's unix socket, and the queries and availability probes that use it.
+//!
+//! An answer is `{"type":"sync","status_code":200,"metadata":…}`, or `{"type":"error","error_code":404,"error":"…"}`.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use harness_core::event::{ANSWERED_ERROR, OpError};
+use harness_lab::{
+    Address, Node, TransportError,
+    capability::{CapabilityError, ChangeError, Query},
+};
+use hyper::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use thiserror::Error;
+
+use super::{Product, RestDaemon};
+use crate::{
+    client::{Client, Clients, Completion, Invocation},
+    systems::{
+        asking::{OnePerNode, get, query_failed},
+        http::{self, HttpError},
+    },
+};
+
+/// The longest answer that is read, in bytes.
+const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
+
+/// Why a request did not succeed.
+#[derive(Debug, Error)]
+pub enum RestError {
+    /// There is no answer.
+    #[error(transparent)]
+    Unanswered(#[from] HttpError),
+    /// The daemon answered with an error.
+    #[error("the daemon answered {code}: {message}")]
+    Answer {
+        /// As HTTP has them.
+        code: u16,
+        /// Its words.
+        message: String,
+    },
+    /// The answer makes no sense.
+    #[error("the daemon's answer makes no sense: {0}")]
+    Nonsense(String),
+}
+
+pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
+    OpError {
+        kind: kind.to_owned(),
+        message: message.into(),
+    }
+}
+
+impl RestError {
+    /// A short stable word, for histories.
+    #[must_use]
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Unanswered(HttpError::Connect(TransportError::TimedOut { .. })) => "timeout",
+            Self::Unanswered(HttpError::Connect(_)) => "not-sent",
+            Self::Unanswered(HttpError::TimedOut(_)) => "timeout",
+            Self::Unanswered(HttpError::Cut(_)) => "connection-lost",
+            Self::Answer { .. } => ANSWERED_ERROR,
+            Self::Nonsense(_) => "nonsense",
+        }
+    }
+
+    /// The message with its causes.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        match self {
+            Self::Unanswered(HttpError::Connect(source)) => match std::error::Error::source(source)
+            {
+                Some(cause) => format!("{self}: {source}: {cause}"),
+                None => format!("{self}: {source}"),
+            },
+            _ => self.to_string(),
+        }
+    }
+
+    pub(crate) fn to_op_error(&self) -> OpError {
+        op_error(self.word(), self.describe())
+    }
+
+    /// The outcome of a request that changes no membership: any answer is a refusal.
+    pub(crate) fn into_read_error(self) -> ChangeError {
+        match self.word() {
+            "not-sent" | ANSWERED_ERROR => ChangeError::Refused(self.to_op_error()),
+            _ => ChangeError::Unclear(self.to_op_error()),
+        }
+    }
+
+    /// Whether the daemon answered with an error that contains `text`.
+    pub(crate) fn says(&self, text: &str) -> bool {
+        matches!(self, Self::Answer { message, .. } if message.contains(text))
+    }
+
+    /// Whether the node's kernel said that nobody listens on the socket.
+    #[must_use]
+    pub fn nobody_listens(&self) -> bool {
+        use std::io::ErrorKind::{ConnectionRefused, NotFound};
+        match self {
+            Self::Unanswered(HttpError::Connect(TransportError::Refused { source, .. })) => {
+                matches!(source.kind(), ConnectionRefused | NotFound)
+            }
+            _ => false,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    #[serde(rename = "type")]
+    kind: String,
+    #[serde(default)]
+    error_code: u16,
+    #[serde(default)]
+    error: String,
+    #[serde(default)]
+    metadata: Value,
+}
+
+/// What is in an answer.
+fn parse(body: &[u8]) -> Result<Value, RestError> {
+    let answer: Answer =
+        serde_json::from_slice(body).map_err(|error| RestError::Nonsense(error.to_string()))?;
+    match answer.kind.as_str() {
+        "sync" => Ok(answer.metadata),
+        "error" => Err(RestError::Answer {
+            code: answer.error_code,
+            message: answer.error,
+        }),
+        other => Err(RestError::Nonsense(format!("an answer of type `{other}`"))),
+    }
+}
+
+#[derive(Deserialize)]
+struct SqlAnswer {
+    #[serde(rename = "Results", default)]
+    results: Option<Vec<SqlResult>>,
+}
+
+#[derive(Deserialize)]
+struct SqlResult {
+    // `null` if there are none.
+    #[serde(default)]
+    rows: Option<Vec<Vec<Value>>>,
+}
+
+/// The rows of the one statement that was asked.
+pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
+    let answer: SqlAnswer =
+        serde_json::from_value(metadata).map_err(|error| RestError::Nonsense(error.to_string()))?;
+    let mut results = answer.results.unwrap_or_default();
+    match (results.pop(), results.is_empty()) {
+        (Some(result), true) => Ok(result.rows.unwrap_or_default()),
+        _ => Err(RestError::Nonsense(
+            "not one result for one statement".to_owned(),
+        )),
+    }
+}
+
+impl<P: Product> RestDaemon<P> {
+    /// Asks the daemon of a node, through its unix socket.
+    ///
+    /// # Errors
+    /// See [`RestError`].
+    pub async fn rest(
+        &self,
+        node: &Node,
+        method: &Method,
+        path: &str,
+        body: Option<&Value>,
+        timeout: Duration,
+    ) -> Result<Value, RestError> {
+        let body = body.map(Value::to_string).unwrap_or_default();
+        let ask = http::Ask {
+            method,
+            path,
+            host: P::PROCESS.program,
+            body: body.as_bytes(),
+            answer_limit_bytes: ANSWER_LIMIT_BYTES,
+        };
+        let address = Address::Unix(self.options.control_socket());
+        let (_, body) = http::send(node, &address, ask, timeout).await?;
+        parse(&body)
+    }
+
+    /// One availability client per node.
+    pub(crate) fn write_probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
+        let daemon = self.clone();
+        Arc::new(OnePerNode::new(nodes, move |node, process| {
+            Box::new(WriteProbe {
+                daemon: daemon.clone(),
+                node,
+                process,
+                writes: 0,
+            })
+        }))
+    }
+}
+
+struct WriteProbe<P> {
+    daemon: RestDaemon<P>,
+    node: Node,
+    process: u64,
+    writes: u64,
+}
+
+#[async_trait]
+impl<P: Product> Client for WriteProbe<P> {
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+        self.writes += 1;
+        // Always a new text: a daemon may skip a write that changes nothing.
+        let text = format!("{} {} {}", self.node.name, self.process, self.writes);
+        match P::write(&self.daemon, &self.node, &text, invocation.deadline).await {
+            Ok(()) => Completion::Ok(json!(self.node.name.as_str())),
+            Err(error) if error.word() == "not-sent" => Completion::Fail(error.to_op_error()),
+            Err(error) => Completion::Info(error.to_op_error()),
+        }
+    }
+}
+
+#[async_trait]
+impl<P: Product> Query for RestDaemon<P> {
+    /// The first of the nodes that answers speaks for the leader: daemons pass the statement on.
+    async fn sql(
+        &self,
+        nodes: &[Node],
+        statement: &str,
+        deadline: Duration,
+    ) -> Result<Option<Value>, CapabilityError> {
+        let mut last = query_failed("no node", "nobody is asked");
+        for node in nodes {
+            match P::query(self, node, statement, deadline).await {
+                Ok(rows) => {
+                    let first = rows.into_iter().next();
+                    return Ok(first.and_then(|row| row.into_iter().next()));
+                }
+                Err(error) => last = query_failed(node.name.as_str(), &error.describe()),
+            }
+        }
+        Err(last)
+    }
+
+    async fn get(
+        &self,
+        node: &Node,
+        path: &str,
+        deadline: Duration,
+    ) -> Result<(u16, Vec<u8>), CapabilityError> {
+        let address = Address::Unix(self.options.control_socket());
+        get(node, &address, P::PROCESS.program, path, deadline).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_are_understood() {
+        let ok = br#"{"type":"sync","status":"Success","status_code":200,"operation":"","error_code":0,"error":"","metadata":{"Results":[{"type":"select","columns":["id"],"rows":[[1,"n1"]],"rows_affected":0}]}}"#;
+        assert_eq!(rows(parse(ok).unwrap()).unwrap(), [[json!(1), json!("n1")]]);
+        let none = br#"{"type":"sync","metadata":{"Results":[{"type":"select","columns":["id"],"rows":null}]}}"#;
+        assert!(rows(parse(none).unwrap()).unwrap().is_empty());
+        let error = br#"{"error":"Server is not clustered","error_code":400,"type":"error","metadata":null}"#;
+        match parse(error) {
+            Err(RestError::Answer { code, message }) => {
+                assert_eq!((code, message.as_str()), (400, "Server is not clustered"));
+            }
+            other => panic!("{other:?}"),
+        }
+        for nonsense in [&b"404 page not found"[..], b"", br#"{"type":"async"}"#] {
+            assert!(matches!(parse(nonsense), Err(RestError::Nonsense(_))));
+        }
+        for nonsense in [
+            json!(null),
+            json!({"Results": []}),
+            json!({"Results": [{}, {}]}),
+        ] {
+            assert!(rows(nonsense.clone()).is_err(), "{nonsense}");
+        }
+    }
+}
