@@ -15,7 +15,7 @@ use crate::{
     BoxFuture,
     image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
-    node::{Node, NodeName},
+    node::Node,
     provider::{
         Gone, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
         NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, plan_nodes,
@@ -436,16 +436,6 @@ async fn find_status(state: &State) -> Result<Option<LabStatus>, LabError> {
         healthy,
         nodes,
     }))
-}
-
-/// The names of the nodes that are not up.
-#[must_use]
-pub fn not_up(status: &LabStatus) -> Vec<NodeName> {
-    let down = status
-        .nodes
-        .iter()
-        .filter(|node| node.state != NodeState::Up);
-    down.map(|node| node.name.clone()).collect()
 }
 
 #[cfg(test)]

@@ -14,12 +14,12 @@ use harness_core::{
     membership,
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
-use harness_lab::{Exec, Node, TransportError};
+use harness_lab::{Exec, Node, TransportError, remedy};
 use harness_nemesis::{fault::Exit, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
 
-use crate::{conduct::told, heartbeat::Heartbeat, store::RunFolder};
+use crate::{heartbeat::Heartbeat, store::RunFolder};
 
 /// The most of each log file that is fetched, in bytes.
 pub const LOG_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
@@ -335,21 +335,23 @@ impl One {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
         let local = match self.run.log_path(self.node.name.as_str(), &file) {
             Ok(local) => local,
-            Err(error) => return self.unstored(told(&error)),
+            Err(error) => return self.unstored(remedy::chain(&error)),
         };
         let node = self.node.clone();
         let fetching = node.transport.download(path, &local, LOG_LIMIT_BYTES);
         let name = node.name.as_str();
         let why = match unless_lost(self.heartbeat.as_deref(), name, fetching).await {
             Ok(Ok(_)) => return,
-            Ok(Err(error @ TransportError::Local { .. })) => return self.unstored(told(&error)),
+            Ok(Err(error @ TransportError::Local { .. })) => {
+                return self.unstored(remedy::chain(&error));
+            }
             // Nothing of the system ever ran there.
             Ok(Err(TransportError::Refused { source, .. }))
                 if source.kind() == std::io::ErrorKind::NotFound =>
             {
                 return;
             }
-            Ok(Err(error)) => format!("{}: {}", path.display(), told(&error)),
+            Ok(Err(error)) => format!("{}: {}", path.display(), remedy::chain(&error)),
             Err(lost) => lost,
         };
         let what = NodeData::Logs;

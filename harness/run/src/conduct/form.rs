@@ -8,7 +8,7 @@ use std::{
 use harness_core::meta::NodeMeta;
 use tokio::task::JoinSet;
 
-use super::{ConductError, Run, membership::Changing};
+use super::{ConductError, Run, membership::MembershipRun};
 use crate::collect;
 
 impl Run<'_> {
@@ -18,7 +18,7 @@ impl Run<'_> {
         let members = self
             .changing
             .as_ref()
-            .map_or(nodes.len(), Changing::initial);
+            .map_or(nodes.len(), MembershipRun::initial);
         let (members, others) = nodes.split_at(members.min(nodes.len()));
         let mut wiping = JoinSet::new();
         for node in nodes.clone() {

@@ -12,7 +12,7 @@ use harness_nemesis::{
 use harness_workloads::{client::Clients, workload::Load};
 use tokio::sync::watch;
 
-use super::{ConductError, Part, Run, membership::Changing};
+use super::{ConductError, Part, Run, membership::MembershipRun};
 use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 /// How often the leader is asked for, for the live display.
@@ -34,7 +34,7 @@ impl Run<'_> {
         let setup = Setup {
             nodes: self.setting.nodes.clone(),
             can: self.setting.system.handles(),
-            members: self.changing.as_ref().map(Changing::members),
+            members: self.changing.as_ref().map(MembershipRun::members),
             ledger: Arc::new(ledger),
             log: Arc::new(recorder.clone()),
             clock: Arc::new(clock),

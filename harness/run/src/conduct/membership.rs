@@ -36,7 +36,7 @@ const LOOK_INTERVALS: u32 = 3;
 const COMPLETE_ROUNDS: usize = 2;
 
 /// State of a run with joins and removes.
-pub(super) struct Changing {
+pub(super) struct MembershipRun {
     cast: Cast,
     parameters: Parameters,
     membership: Arc<dyn Membership>,
@@ -46,7 +46,7 @@ pub(super) struct Changing {
     clients: MembershipClients,
 }
 
-impl Changing {
+impl MembershipRun {
     /// None if the workload leaves the membership alone.
     pub(super) fn new(setting: &Setting) -> Result<Option<Self>, ConductError> {
         let Some(parameters) = setting.workload.membership() else {

@@ -38,7 +38,7 @@ use harness_workloads::{
 };
 use thiserror::Error;
 
-use self::membership::Changing;
+use self::membership::MembershipRun;
 use crate::{
     cancel::{Cancel, Level},
     clock::{self, RunClock},
@@ -186,7 +186,9 @@ async fn conduct_run(
     };
     let abandoned = matches!(failure, ConductError::Abandoned);
     if !abandoned {
-        run.meta.harness_failures.push(told(&failure));
+        run.meta
+            .harness_failures
+            .push(harness_lab::remedy::chain(&failure));
     }
     if let Some(executor) = &run.executor {
         let report = executor.final_heal(ABANDONED_HEAL_LIMIT).await;
@@ -200,17 +202,6 @@ async fn conduct_run(
     // The first error is the one to tell.
     let _ = run.save();
     Err(failure)
-}
-
-/// An error with its sources.
-pub(crate) fn told(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }
 
 /// One call of the interpreter.
@@ -237,7 +228,7 @@ struct Run<'a> {
     heartbeat: Option<Arc<Heartbeat>>,
     executor: Option<Arc<Executor>>,
     /// Where the workload changes the membership.
-    changing: Option<Changing>,
+    changing: Option<MembershipRun>,
     sampler: Option<Sampler>,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
@@ -343,7 +334,7 @@ impl<'a> Run<'a> {
 
     async fn course(&mut self) -> Result<HealReport, ConductError> {
         self.begin_phase("form", None)?;
-        self.changing = Changing::new(&self.setting)?;
+        self.changing = MembershipRun::new(&self.setting)?;
         if let Some(changing) = &self.changing {
             changing.record_facts(&self.setting, &mut self.meta.workload_options);
         }
