@@ -459,3 +459,38 @@ fn a_list_that_forgets_is_explained_where_it_is_known() {
         assert_eq!(told, explained, "{layout:?}: {found:#?}");
     }
 }
+
+#[test]
+fn a_member_that_the_sources_have_just_dropped_is_rightly_not_found() {
+    let mut run = killed_joiner(7);
+    let mut removal_ns = 0;
+    for event in run
+        .events
+        .iter_mut()
+        .filter(|event| &*event.f == "retry-remove")
+    {
+        match &mut event.error {
+            Some(error) => error.kind = "not-found".to_owned(),
+            None => removal_ns = event.time_ns,
+        }
+    }
+    let blames_removal = |run: &Run| {
+        let mut witnesses = run.judge().into_iter().flat_map(|result| result.witnesses);
+        witnesses
+            .any(|witness| witness.kind == "way-out-refused" && witness.story.contains("not-found"))
+    };
+    assert!(blames_removal(&run));
+    // One more sample, incomplete because it lacks raft, just before the removal.
+    let sample = run.views.iter().map(|view| view.sample).max().unwrap() + 1;
+    let mut sources = BTreeSet::new();
+    for mut view in run.views.clone() {
+        if view.source != Source::Raft
+            && sources.insert((view.source, view.label.clone(), view.node.clone()))
+        {
+            (view.sample, view.start_ns, view.end_ns) = (sample, removal_ns - 1, removal_ns);
+            run.views.push(view);
+        }
+    }
+    run.views.sort_by_key(|view| view.start_ns);
+    assert!(!blames_removal(&run));
+}

@@ -92,6 +92,19 @@ fn holding(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> Vec<usize
     seen.readings.iter().copied().filter(lists).collect()
 }
 
+/// Whether the same source on the same node was read again before the change, and no longer listed its member.
+fn dropped_since(analysis: &Analysis<'_>, reading: usize, change: &Change<'_>) -> bool {
+    let earlier = analysis.readings[reading].view;
+    analysis.readings.iter().any(|later| {
+        let view = later.view;
+        (view.source, &view.label, &view.node) == (earlier.source, &earlier.label, &earlier.node)
+            && earlier.end_ns <= view.start_ns
+            && view.end_ns <= change.operation.invoked_ns
+            && view.members().is_some()
+            && !later.lists(change.member)
+    })
+}
+
 /// Whether every source holds it, and none as pending.
 fn is_full(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> bool {
     seen.readings.iter().all(|number| {
@@ -105,7 +118,7 @@ fn contradicted<'b, 'a>(
     analysis: &Analysis<'a>,
     probes: &[&'b Change<'a>],
     which: impl Fn(&Change<'a>) -> bool,
-    contradicts: impl Fn(&Settled<'a>) -> bool,
+    contradicts: impl Fn(&Change<'a>, &Settled<'a>) -> bool,
     judgement: &mut Judgement,
 ) -> Option<(&'b Change<'a>, Settled<'a>)> {
     let undisturbed = |change: &&&Change<'a>| {
@@ -124,7 +137,7 @@ fn contradicted<'b, 'a>(
         judgement.gaps.push(("not-seen", why));
         return None;
     };
-    contradicts(&seen).then_some((last, seen))
+    contradicts(last, &seen).then_some((last, seen))
 }
 
 /// Judges the way of one member.
@@ -134,10 +147,11 @@ pub(super) fn judge(
     probes: &[&Change<'_>],
     judgement: &mut Judgement,
 ) {
-    let in_store = |seen: &Settled<'_>| {
+    let in_store = |change: &Change<'_>, seen: &Settled<'_>| {
         holding(analysis, seen, member).iter().any(|number| {
             let source = analysis.readings[*number].view.source;
             matches!(source, Source::Database | Source::Truststore)
+                && !dropped_since(analysis, *number, change)
         })
     };
     let kept = [Source::Database, Source::Truststore];
@@ -152,7 +166,7 @@ pub(super) fn judge(
         })
         .flatten();
     let which = |change: &Change<'_>| unwiped(change) && refused(change);
-    let half = |seen: &Settled<'_>| !is_full(analysis, seen, member);
+    let half = |_: &Change<'_>, seen: &Settled<'_>| !is_full(analysis, seen, member);
     let retry = contradicted(analysis, probes, which, half, judgement);
     let name = analysis.name(member);
     let (mut what, mut operations, mut story) = (Vec::new(), Vec::new(), String::new());
