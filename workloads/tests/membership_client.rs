@@ -485,3 +485,14 @@ async fn what_is_not_allowed_is_refused_before_anything_is_sent() {
     let probe = world.ask("canary-join", json!({"member": "sim5"})).await;
     assert_eq!(kind(&probe), "ok");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_join_takes_its_token_from_the_issuer_that_it_names() {
+    for issuer in ["sim1", "sim2", "sim3"] {
+        let world = World::new(&Parameters::default());
+        let join = json!({"member": "sim4", "issuer": issuer, "fail_by": "port-taken"});
+        world.ask("join", join).await;
+        let expected = format!("sim4 joins through {issuer} against PortTaken of sim4");
+        assert_eq!(world.made.asked().last(), Some(&expected));
+    }
+}

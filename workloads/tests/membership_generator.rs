@@ -12,6 +12,7 @@ use harness_core::{
         Op,
         simulate::{Response, Simulated, simulate},
     },
+    membership::FailBy,
     seed::Seed,
 };
 use harness_workloads::workload::{
@@ -304,4 +305,23 @@ fn what_is_refused_again_and_again_is_left_alone() {
     // One join, then removes by force that are refused; below the floor nobody else may be removed.
     assert_eq!(count(&simulated.events, "join"), 1);
     assert_eq!(count(&simulated.events, "remove"), TRIES as usize);
+}
+
+#[test]
+fn only_the_first_join_is_made_to_fail() {
+    for (by, field, expected) in [
+        (FailBy::PortTaken, "fail_by", "port-taken"),
+        (FailBy::NameClash, "under", "n1"),
+    ] {
+        let parameters = Parameters {
+            fail_by: Some(by),
+            ..Parameters::default()
+        };
+        let events = run(&parameters, 5, 1, &[(EventType::Ok, 1)]).events;
+        let joins = events
+            .iter()
+            .filter(|event| &*event.f == "join" && event.event_type == EventType::Invoke);
+        let failures: Vec<_> = joins.map(|join| join.value[field].as_str()).collect();
+        assert_eq!(failures[..3], [Some(expected), None, None], "{by}");
+    }
 }

@@ -21,11 +21,15 @@ use crate::{
 };
 
 /// `microd` on one release of the library, in the suite whose dqlite that release compiles against.
+/// `--data-size` needs e2fsprogs.
 macro_rules! release {
     ($version:literal, $adapter:literal, $suite:expr) => {
         Software {
             name: concat!("microcluster@", $version),
-            packages: &[($suite, &["libc6-dev", "libdqlite-dev", "libsqlite3-dev"])],
+            packages: &[(
+                $suite,
+                &["e2fsprogs", "libc6-dev", "libdqlite-dev", "libsqlite3-dev"],
+            )],
             program: Some(GoProgram {
                 name: PROGRAM,
                 toolchain: "go1.26.4",

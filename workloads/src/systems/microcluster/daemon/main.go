@@ -24,7 +24,7 @@ const usage = `usage: microd [FLAGS] COMMAND
 
   daemon                   run the daemon
   waitready                wait until the daemon answers
-  shutdown                 stop the daemon
+  shutdown                 close the database and the listeners; the library leaves the process to SIGTERM
   bootstrap NAME ADDRESS   start a cluster
   token NAME               print a join token
   revoke NAME              revoke a join token
