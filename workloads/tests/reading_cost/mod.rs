@@ -1,5 +1,6 @@
-//! What reading the places where membership is kept costs the nodes: as time of their processors, which a loaded machine does not
-//! lengthen, and less what the same nodes use when nobody reads.
+//! Processor time that reading the sources of membership costs the nodes, less what they use when idle.
+//!
+//! Other work on the machine lengthens that time, so only the full tier measures it, with nothing beside it.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,8 @@ use harness_lab::{
 };
 use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN};
 
+/// Set by `./lab/test --full` while nothing else runs.
+const ALONE: &str = "HARNESS_TEST_ALONE";
 /// Rounds of reading in one measurement.
 const ROUNDS: u32 = 20;
 /// Measurements, of which the cheapest counts: what else happens on a node only adds to one.
@@ -56,6 +59,10 @@ pub async fn assert_within_limit(
     nodes: &[&Node],
     interval: Duration,
 ) {
+    if std::env::var_os(ALONE).is_none() {
+        eprintln!("{system}: the cost of reading is left to ./lab/test --full");
+        return;
+    }
     let before = used_s(nodes).await;
     let begun = Instant::now();
     tokio::time::sleep(IDLE).await;
