@@ -332,7 +332,7 @@ fn what_cannot_be_swept_is_refused_with_the_mend() {
         ),
         (
             vec!["--system", "dqlite", "--op", "join", "--victim", "joiner"],
-            "there is lxd",
+            "use --system lxd",
         ),
         (vec!["--resume", "/nowhere/at/all"], "/nowhere/at/all"),
         (vec!["--resume", "nothing"], "sweeps), or latest"),
