@@ -24,8 +24,13 @@ pub(super) const MOUNT_DATA: &str = r#"mount_data() {
   while [ $tries -lt 40 ]; do
     tries=$((tries+1))
     dev=$(losetup -f) || return 1
+    dev=${dev%% *}
     [ -e "$dev" ] || mknod "$dev" b 7 "${dev#/dev/loop}"
-    mount -o loop="$dev" "$base/data.img" "$base/data" 2>/dev/null && return 0
+    if losetup "$dev" "$base/data.img" 2>/dev/null; then
+      mount "$dev" "$base/data"; mounted=$?
+      losetup -d "$dev"
+      return $mounted
+    fi
     sleep 0.05
   done
   mount -o loop "$base/data.img" "$base/data"
