@@ -211,7 +211,7 @@ fn never(analysis: &Analysis<'_>, doing: Doing, end_ns: u64, until_ns: u64) -> F
     let mut finding = Finding::new(
         "never-converged",
         format!("no agreement after {what}"),
-        "The sources never agreed again.".to_owned(),
+        "The sources did not agree again by themselves.".to_owned(),
         format!(
             "After {what} had ended at {}, the sources still differed at {}, and nothing else had been done.",
             clock.at(end_ns),
