@@ -62,7 +62,8 @@ fn run(
                 _ => Value::Null,
             };
             Response {
-                latency_ns: 1_000_000 + seconds * SECOND_NS,
+                // With 1 ms, changes without an interval would exceed the limit of steps above.
+                latency_ns: 20_000_000 + seconds * SECOND_NS,
                 event_type,
                 value,
             }
