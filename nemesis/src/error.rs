@@ -7,18 +7,17 @@ use thiserror::Error;
 
 use crate::points::PointError;
 
-/// How long a node may take to answer before the run begins.
+/// How long a node may take to answer before the run.
 pub(crate) const PREPARE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Why a plan is refused before the run begins.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum PrepareError {
     /// The plan does not fit this lab or system.
-    #[error("fault {id} of the plan makes no sense ({detail})")]
+    #[error("fault {id} of the plan is invalid ({detail})")]
     Plan { id: u32, detail: String },
     /// The system lacks a capability.
-    #[error("{kind} cannot be had here: the system under test offers no {}", .missing.join(" and no "))]
+    #[error("{kind} is not supported here: the system under test offers no {}", .missing.join(" and no "))]
     Missing {
         kind: &'static str,
         missing: Vec<&'static str>,
@@ -32,34 +31,33 @@ pub enum PrepareError {
         second: String,
         address: IpAddr,
     },
-    /// A node is not ours, or cannot be asked.
+    /// A node is not ours, or is unreachable.
     #[error(transparent)]
     Node(#[from] TransportError),
-    /// A node did not answer.
     #[error("{node} did not answer within {} s", PREPARE_LIMIT.as_secs())]
     Silent { node: String },
     /// A node cannot be cut.
     #[error("{node} cannot be partitioned ({detail}); it needs nftables and the right to use it")]
     NoNft { node: String, detail: String },
     /// A function cannot be watched.
-    #[error("fault {id} of the plan cannot strike at {function}")]
+    #[error("fault {id} of the plan cannot be injected at {function}")]
     Function {
         id: u32,
         function: String,
         #[source]
         source: Box<PointError>,
     },
-    #[error("{node} cannot be booted anew ({detail}); leave reboot out, or take other nodes")]
+    #[error("{node} cannot be rebooted ({detail}); leave reboot out, or use other nodes")]
     NoReboot { node: String, detail: String },
     /// A node's guard does not answer.
-    #[error("the guard of {node} cannot be told ({detail}); `harness lab heal --purge` removes it")]
+    #[error("the guard of {node} cannot be reset ({detail}); `harness lab heal --purge` removes it")]
     NoGuard { node: String, detail: String },
-    /// The workload keeps its own account of the members.
+    /// The workload tracks the members itself and would miss the rejoin.
     #[error(
-        "{kind} joins what it wiped anew, and this workload changes the membership itself and would not know; choose another --workload, such as bank"
+        "{kind} rejoins the wiped node, which conflicts with a workload that changes the membership; choose another --workload, such as bank"
     )]
     WipeAmongChanges { kind: &'static str },
-    /// What a fault waits for cannot be watched.
+    /// The fault's trigger cannot be watched.
     #[error("fault {id} of the plan cannot wait for {what}")]
     Watch {
         id: u32,
@@ -67,8 +65,8 @@ pub enum PrepareError {
         #[source]
         source: TransportError,
     },
-    /// The node or its kernel lacks what the fault takes.
-    #[error("{kind} cannot be had on {node}: {reason}{}", .mend.as_ref().map(|mend| format!("; {mend}")).unwrap_or_default())]
+    /// The node or its kernel does not support the fault.
+    #[error("{kind} is not supported on {node}: {reason}{}", .mend.as_ref().map(|mend| format!("; {mend}")).unwrap_or_default())]
     NotOffered {
         kind: &'static str,
         node: String,
@@ -80,8 +78,8 @@ pub enum PrepareError {
         "{node} has faults left from an earlier run (number {faults}); `harness lab heal` undoes them"
     )]
     FaultsLeft { node: String, faults: String },
-    /// What a node has could not be found out.
-    #[error("whether {kind} can be had on {node} could not be found out ({detail})")]
+    /// The check for support failed.
+    #[error("cannot check whether {node} supports {kind} ({detail})")]
     Unasked {
         kind: &'static str,
         node: String,

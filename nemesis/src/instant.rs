@@ -1,4 +1,4 @@
-//! One instant for several nodes: when it is on each node's own monotonic clock.
+//! Converts one instant to the monotonic clocks of several nodes.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use harness_lab::{ClockOffset, Node};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
 
-/// How often each clock is asked for: the best answer counts, and its bound shrinks with the number.
+/// Samples per clock. The one with the smallest error bound is used.
 const MEASUREMENTS: usize = 3;
 
 /// The offsets of several nodes' clocks, in the order in which the nodes were given.
@@ -20,7 +20,7 @@ pub struct Instants {
 pub struct NodeInstant {
     /// On its `CLOCK_MONOTONIC`, nanoseconds.
     pub node_ns: i64,
-    /// The offset that is in it is known to this, nanoseconds.
+    /// The error bound of the clock offset.
     pub bound_ns: u64,
 }
 
@@ -64,7 +64,7 @@ impl Instants {
         }
     }
 
-    /// The instant that is so far from now, on each node; why not, where its clock could not be read.
+    /// The instant `ahead` from now on each node, or the error from reading that node's clock.
     pub fn after(&self, ahead: Duration) -> Vec<Result<NodeInstant, String>> {
         let ahead_ns = i64::try_from(ahead.as_nanos()).unwrap_or(i64::MAX);
         let at_ns = now_ns().saturating_add(ahead_ns);

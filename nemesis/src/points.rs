@@ -1,7 +1,8 @@
-//! Crash points by name: finds a function in a node's own program, and arms a probe on it, or on many to trace.
+//! Finds functions by name in a node's program, and arms a probe on one (a crash point) or many (a trace).
 //!
-//! Laws: a name is looked up in the very file that the node runs, known by its digest, so that two nodes with one file share
-//! the work and an upgraded node does not; the agent compares the bytes at each place once more before it arms.
+//! Names are looked up in the file that the node runs. Symbols are cached by its digest, so nodes with the
+//! same file share them and an upgraded node does not. The agent verifies the bytes at each offset before
+//! it arms the probe.
 
 use std::{
     collections::HashMap,
@@ -20,91 +21,81 @@ use tokio::sync::Mutex;
 
 use crate::symbols::{Function, SymbolError, Symbols};
 
-/// Bytes of a program, library or debug file, at most.
+/// The maximum size of a program, library or debug file.
 pub const MAX_PROGRAM_BYTES: u64 = 1024 * 1024 * 1024;
 
-/// Why a crash point cannot be had.
+/// Why a crash point is not available.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum PointError {
-    /// The node could not be asked, or said no.
+    /// The node is unreachable or refused the request.
     #[error(transparent)]
     Transport(#[from] TransportError),
     /// There is no such program on the node.
     #[error("{node} has no {program} (mend: name it by its path)")]
     NoProgram {
-        /// The node's name.
         node: String,
-        /// What was looked for.
         program: String,
     },
     /// The name or the file is not usable.
     #[error("{program} of {node}: {source}")]
     Symbol {
-        /// The node's name.
         node: String,
         /// The program's path.
         program: String,
-        /// What is wrong.
         #[source]
         source: SymbolError,
     },
     /// More functions than can be probed at once.
     #[error("{count} functions, and {MAX_SITES} can be probed at once (mend: a narrower --match)")]
     TooMany {
-        /// How many.
         count: usize,
     },
     /// No function to trace.
     #[error("no function to probe (mend: a wider --match)")]
     Nothing,
     /// The transport to this node cannot arm probes.
-    #[error("{node} is reached by something that cannot arm probes (mend: SSH)")]
+    #[error("{node} uses a transport that cannot arm probes (mend: SSH)")]
     NoProbes {
-        /// The node's name.
         node: String,
     },
-    /// A copy of the program could not be kept on our side.
+    /// The program could not be copied to the controller.
     #[error("keep a copy of {program}")]
     Local {
         /// The program's path.
         program: String,
-        /// Our kernel's answer.
         #[source]
         source: io::Error,
     },
 }
 
-/// A program or library of a node, and what is in it.
+/// A program or library of a node, with its symbols.
 #[derive(Clone, Debug)]
 pub struct Program {
     /// Its path on the node, symbolic links resolved.
     pub path: PathBuf,
     /// SHA-256 of its bytes, in hexadecimal.
     pub sha256: String,
-    /// Its functions.
     pub symbols: Arc<Symbols>,
 }
 
 /// A crash point that is armed.
 #[derive(Debug)]
 pub struct Point {
-    /// Where.
     pub function: Function,
-    /// What watches it. Dropping it takes it away.
+    /// Dropping it disarms it.
     pub probe: Probe,
 }
 
 /// Functions that are traced: site `i` of the probe is function `i`.
 #[derive(Debug)]
 pub struct Trace {
-    /// What is watched, in the order of sites.
     pub functions: Vec<Function>,
-    /// What watches them. Dropping it takes it away.
+    /// Dropping it disarms it.
     pub probe: Probe,
 }
 
-/// Who watches functions of programs on nodes; [`Programs`] does.
+/// Arms probes on nodes. [`Programs`] is the real implementation.
 #[async_trait]
 pub trait Functions: Send + Sync {
     /// Arms one function of a program; see [`Programs::arm`].
@@ -142,7 +133,7 @@ pub struct Programs {
 }
 
 impl PointError {
-    /// Whether it cannot be had as asked for: no trouble of ours, or of the way to the node.
+    /// Whether the request is unsupported, as opposed to a local or connection failure.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
@@ -157,7 +148,8 @@ impl Programs {
     /// Reads a program of a node: a path, or a name that is looked for in the node's `PATH`.
     ///
     /// # Errors
-    /// [`PointError::NoProgram`], [`PointError::Symbol`] if it is none that can be read, [`PointError::Transport`].
+    /// [`PointError::NoProgram`], [`PointError::Symbol`] for an unparsable file, or
+    /// [`PointError::Transport`].
     pub async fn read(&self, node: &Node, program: &Path) -> Result<Program, PointError> {
         let (path, sha256) = identify(node, program).await?;
         let mut known = self.known.lock().await;
@@ -176,10 +168,11 @@ impl Programs {
         })
     }
 
-    /// Arms one function: at the n-th entry on that node (from 1) the process is sent the signal, or only reported.
+    /// Arms one function. Its n-th entry on that node (from 1) is reported, and sends the signal if one
+    /// is given.
     ///
     /// # Errors
-    /// Those of [`Programs::read`], and of the name and of arming.
+    /// Those of [`Programs::read`], or if the function cannot be found or armed.
     pub async fn arm(
         &self,
         node: &Node,
@@ -192,7 +185,7 @@ impl Programs {
         self.arm_kept(node, program, function, fire, None).await
     }
 
-    /// The same, and it may outlive the connection for a while.
+    /// Like `arm`, but with `keep` the probe outlives the connection for a while.
     async fn arm_kept(
         &self,
         node: &Node,
@@ -221,7 +214,7 @@ impl Programs {
         })
     }
 
-    /// Watches many functions of a program without disturbing it; each one's first `report_hits` entries are told.
+    /// Traces many functions without signals, and reports the first `report_hits` entries of each.
     ///
     /// # Errors
     /// [`PointError::Nothing`], [`PointError::TooMany`], and those of arming.
@@ -272,7 +265,8 @@ async fn arm(node: &Node, order: ProbeOrder) -> Result<Probe, PointError> {
 
 /// The program's real path and digest.
 async fn identify(node: &Node, program: &Path) -> Result<(PathBuf, String), PointError> {
-    // A library is not executable, so only a bare name goes through PATH. sha256sum reads from its input, so that it quotes no name.
+    // A library is not executable, so only a bare name goes through PATH. sha256sum reads stdin, so that
+    // it prints no escaped file name.
     let script = "p=$1\ncase $p in /*) ;; *) p=$(command -v -- \"$p\") || exit 44 ;; esac\n\
                   p=$(realpath -e -- \"$p\") && [ -f \"$p\" ] || exit 44\n\
                   printf '%s\\n' \"$p\"\nsha256sum <\"$p\"";
@@ -316,7 +310,7 @@ async fn fetch(node: &Node, path: &Path) -> Result<Symbols, PointError> {
     }
 }
 
-/// Where it keeps nobody waiting; gives the bytes back.
+/// Parses on a blocking thread, and returns the bytes for reuse.
 async fn parse(bytes: Vec<u8>, debug: Option<Vec<u8>>) -> Result<(Vec<u8>, Symbols), SymbolError> {
     let work = tokio::task::spawn_blocking(move || {
         let symbols = Symbols::read(&bytes, debug.as_deref())?;
@@ -324,7 +318,7 @@ async fn parse(bytes: Vec<u8>, debug: Option<Vec<u8>>) -> Result<(Vec<u8>, Symbo
     });
     work.await.unwrap_or_else(|error| {
         Err(SymbolError::NotElf {
-            detail: format!("reading it did not end well ({error})"),
+            detail: format!("the parser aborted ({error})"),
         })
     })
 }

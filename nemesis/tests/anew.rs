@@ -1,4 +1,5 @@
-//! Restarts, boots, wipes, hand-overs, guards and simultaneous strikes, on simulated nodes in simulated time.
+//! Restarts, reboots, wipes, leader transfers, guards and simultaneous signals, on simulated nodes in
+//! simulated time.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -238,7 +239,7 @@ async fn a_wiped_node_is_removed_by_force_and_joins_anew_and_is_nobody_elses_unt
     assert!(sim.when("n2 removed, by force true") < sim.when("n2 stands by"));
     assert!(sim.when("n2 stands by") < sim.when("n2 joined"));
     assert!(
-        said(&sim, 1).contains("joined anew through n1"),
+        said(&sim, 1).contains("rejoined through n1"),
         "{}",
         said(&sim, 1)
     );
@@ -336,7 +337,7 @@ async fn leadership_goes_to_a_voter_that_does_not_lead() {
     assert!(said(&sim, 1).contains("n1 led before"), "{}", said(&sim, 1));
     assert_eq!(sim.label(2), "leader-transfer n2+n3+n4: n4");
     assert!(
-        said(&sim, 3).contains("nobody of them has a vote"),
+        said(&sim, 3).contains("none of them is a voter"),
         "{}",
         said(&sim, 3)
     );
@@ -385,7 +386,7 @@ async fn where_nothing_runs_the_others_are_struck_all_the_same() {
         said(&sim, 1)
     );
     assert!(
-        said(&sim, 1).contains("no process to strike"),
+        said(&sim, 1).contains("no process is running"),
         "{}",
         said(&sim, 1)
     );
@@ -432,7 +433,7 @@ async fn guards_know_a_fault_before_it_is_injected_and_forget_it_when_it_is_heal
     assert_eq!(
         sim.world().nodes[0].guarded.len(),
         count,
-        "nobody renews any more"
+        "renewals have stopped"
     );
 }
 
@@ -493,7 +494,7 @@ async fn what_a_guard_healed_while_we_lived_is_told_once_and_earns_nothing() {
     let record = fold(&sim.world().lines).remove(0);
     assert!(record.self_healed && !record.took_hold() && !record.is_open());
     assert!(
-        said(&sim, 1).contains("after 10.1 s without a word"),
+        said(&sim, 1).contains("after 10.1 s without contact"),
         "{}",
         said(&sim, 1)
     );
@@ -541,7 +542,7 @@ async fn a_ledger_is_healed_after_the_guards_let_go_and_says_what_they_did() {
     );
 }
 
-/// The controller is killed while a node is without its data: without a process and without data it is not healed.
+/// The controller is killed while a node is wiped. The fault is not healed until the node rejoins.
 #[tokio::test(start_paused = true)]
 async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
     let sim = Sim::new(5);
@@ -558,7 +559,7 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
     let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
         (Arc::new(sim.clone()), Arc::new(SimClock::default()));
 
-    // Nobody knows what the system can do, as with an older ledger: again and again.
+    // Without capabilities, as with an older ledger, every attempt reports the lost data.
     for _ in 0..2 {
         let lines = sim.world().lines.clone();
         let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
@@ -566,7 +567,7 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
         let trouble = report.troubles().next().expect("what is left").to_string();
         assert_eq!(
             trouble,
-            "n2: its data were removed by the fault, and it is no member any more"
+            "n2: its data were removed by the fault, and it is no longer a member"
         );
         let record = fold(&sim.world().lines).remove(0);
         assert!(record.is_open() && !record.blocks_a_run());
@@ -581,7 +582,7 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
     assert!(report.only_data_left(), "{report:#?}");
     let trouble = report.troubles().next().expect("what is left").to_string();
     assert!(
-        trouble.contains("was not let in again: no member answers"),
+        trouble.contains("could not rejoin: no member answers"),
         "{trouble}"
     );
 
@@ -591,14 +592,14 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&can)).await;
     assert!(report.is_clean(), "{report:#?}");
     assert!(
-        said(&sim, 1).contains("joined anew through n1"),
+        said(&sim, 1).contains("rejoined through n1"),
         "{}",
         said(&sim, 1)
     );
     assert!(sim.world().nodes[1].pid.is_some() && !fold(&sim.world().lines)[0].is_open());
 }
 
-/// A wipe that was refused, because too many would have lost their data, must not be done by its heal.
+/// The heal of a wipe that was refused for too many voters must not wipe them.
 #[tokio::test(start_paused = true)]
 async fn what_was_not_wiped_is_not_wiped_by_a_heal() {
     let sim = Sim::new(5);
@@ -608,7 +609,7 @@ async fn what_was_not_wiped_is_not_wiped_by_a_heal() {
     let mut lines = sim.world().lines.clone();
     lines.retain(|line| matches!(line.step, Step::Intend(_) | Step::NotObserved { .. }));
     assert!(fold(&lines)[0].heals.is_empty());
-    // As ledgers had it that were written before the check came first.
+    // Older ledgers contain heal scripts even for a refused wipe.
     for line in &mut lines {
         if let Step::Intend(intent) = &mut line.step {
             let heal = |node: &str| Heal {

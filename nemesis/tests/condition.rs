@@ -1,4 +1,4 @@
-//! Faults on nodes' conditions on simulated nodes, in simulated time: order, ledger, refusals, replay.
+//! Scripted faults on simulated nodes, in simulated time: order, ledger, refusals, replay.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -56,12 +56,13 @@ async fn what_is_not_seen_to_hold_earns_nothing_and_is_undone() {
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
     assert!(
         sim.reason(1)
-            .contains("n2: not seen to hold: it does not hold")
+            .contains("n2: not observed: it does not hold")
     );
     assert!(sim.world().nodes[1].notes.is_empty());
 }
 
-/// Such as a clock that a service has set right meanwhile. What the system's own process takes with it is no such thing.
+/// For example, a time service has corrected the clock. Limits that end with the process are not
+/// rechecked.
 #[tokio::test(start_paused = true)]
 async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
     for (what, held) in [("clock:n2", false), ("loss:n2", false), ("cpu:n2", true)] {
@@ -90,7 +91,7 @@ async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
         if !held {
             assert_eq!(
                 sim.reason(1),
-                "it held no more when it was to be healed: n2: it is as it was"
+                "it was no longer in effect before the heal: n2: it is as it was"
             );
         }
     }
@@ -104,9 +105,9 @@ async fn what_a_node_lacks_is_refused_with_the_mend() {
     assert!(refused.is_refusal());
     assert_eq!(
         refused.to_string(),
-        "slow cannot be had on n3: it is not in this kernel; take another"
+        "slow is not supported on n3: it is not in this kernel; take another"
     );
-    // A node that is not meant may lack it.
+    // Nodes outside the target need not support the fault.
     run(&sim, vec![planned(1, 0, "slow:n1+n2", 1, 5)]).await;
     let mut setup = sim.setup();
     setup.can.data = None;
@@ -136,10 +137,10 @@ async fn what_only_one_can_have_is_not_taken_from_it() {
     assert_eq!(observed, [true, false, true, true], "{:?}", sim.steps());
     assert!(outcome.done.iter().all(|done| done.healed));
     assert!(sim.reason(2).contains("fault 1 has it already"));
-    assert!(!sim.happened("condition 2"), "neither struck nor undone");
+    assert!(!sim.happened("condition 2"), "neither injected nor healed");
 }
 
-/// Files are damaged and put back while nobody has them open.
+/// Files are damaged and restored while no process has them open.
 #[tokio::test(start_paused = true)]
 async fn a_file_is_struck_between_a_kill_and_a_start() {
     let sim = Sim::new(5);
@@ -166,7 +167,7 @@ async fn a_file_is_struck_between_a_kill_and_a_start() {
     assert!(!sim.happened("killed"));
 }
 
-/// What the node has acknowledged since is in no copy from before.
+/// An older copy of the file lacks the writes that the node has acknowledged since.
 #[tokio::test(start_paused = true)]
 async fn a_node_with_damaged_data_joins_anew_where_it_may() {
     let of_n1 = |sim: &Sim| -> Vec<String> {
@@ -179,7 +180,7 @@ async fn a_node_with_damaged_data_joins_anew_where_it_may() {
     assert!(outcome.done[0].observed && outcome.done[0].healed);
     assert!(sim.happened("n1 wiped"), "{:?}", of_n1(&sim));
     assert!(sim.when("n1 wiped") < sim.when("n1 joined"));
-    // Without a majority nobody could let them in: they are put right.
+    // No quorum would be left to rejoin them, so the files are restored instead.
     let sim = Sim::new(5);
     let outcome = run(&sim, vec![planned(1, 0, "truncate:all", 1, 5)]).await;
     assert!(outcome.done[0].observed && outcome.done[0].healed);
@@ -211,7 +212,7 @@ async fn another_fault_that_holds_the_process_down_keeps_it() {
     assert!(sim.when("n1 started") > sim.when("ledger 1 heal-asked"));
 }
 
-/// A power cut: all are killed before anything is lost on any, and stay down until the heal.
+/// All processes are killed before any node loses writes, and stay down until the heal.
 #[tokio::test(start_paused = true)]
 async fn what_loses_writes_kills_all_first_and_keeps_them_down() {
     let sim = Sim::new(5);
@@ -230,7 +231,7 @@ async fn what_loses_writes_kills_all_first_and_keeps_them_down() {
     }
     assert!(sim.reason(2).contains("fault 1 has it already"));
     let record = fold(&sim.world().lines).remove(0);
-    // What is kept on each node, and a start there.
+    // A heal script and a start script for each node.
     assert_eq!(record.heals.len(), 4);
 }
 
@@ -260,7 +261,7 @@ async fn a_killed_run_is_healed_from_its_ledger_or_from_the_nodes() {
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
     assert!(report.is_clean(), "{report:?}");
     assert!(sim.world().nodes.iter().all(|node| node.notes.is_empty()));
-    // The process may have been killed for its memory.
+    // The process may have been OOM-killed.
     assert!(sim.when("n2 condition 2 undone") < sim.when("n2 script start-it"));
 
     let sim = killed().await;

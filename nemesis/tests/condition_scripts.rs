@@ -1,5 +1,5 @@
-//! The scripts of faults on files and on the clock, run by a real shell on files and processes of the test's own. Nothing outside a
-//! temporary folder is changed: `date` is a stand-in that moves a clock of its own.
+//! Runs the scripts of file and clock faults in a real shell, on the test's own files and processes.
+//! Nothing outside a temporary folder changes, because `date` is a stub with its own clock.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ use harness_nemesis::{
     faults,
 };
 
-/// A clock that can be set: the real one, and how far it was moved in milliseconds. While a service keeps it right it is right.
+/// A stub `date`: the real clock plus an offset in milliseconds, which an active time service resets.
 const DATE: &str = r#"#!/bin/sh
 grep -qE "^(chrony|systemd-timesyncd)$" "ACTIVE" 2>/dev/null && rm -f "OFFSET"
 far=$(cat "OFFSET" 2>/dev/null || echo 0)
@@ -27,7 +27,7 @@ case "$*" in
 esac
 "#;
 
-/// Units that are active, a line each; one that is said to be broken does not start.
+/// A stub `systemctl`. A file lists the active units; starts fail while `ACTIVE.broken` exists.
 const SYSTEMCTL: &str = r#"#!/bin/sh
 for unit; do :; done
 case "$1" in
@@ -66,13 +66,13 @@ impl Ground {
         self.folder.path().join("data/member/segment")
     }
 
-    /// Whether it succeeded, and what it said.
+    /// Returns whether the script succeeded, and its output.
     fn run(&self, script: &str) -> (bool, String) {
         let (code, said) = self.run_to(script);
         (code == Some(0), said)
     }
 
-    /// Its exit code, and what it said.
+    /// Returns the script's exit code and output.
     fn run_to(&self, script: &str) -> (Option<i32>, String) {
         let notes = self.folder.path().join("notes");
         let script = script.replace(NOTES, &notes.display().to_string());
@@ -111,7 +111,6 @@ fn damaged(file: &Path) -> Option<Vec<u8>> {
     fs::read(file).ok()
 }
 
-/// Each kind of damage: what the file is then, and that it comes back byte by byte.
 #[test]
 fn a_file_is_damaged_as_asked_and_put_back() {
     let was: Vec<u8> = (0..=255).collect();
@@ -138,7 +137,8 @@ fn a_file_is_damaged_as_asked_and_put_back() {
     }
 }
 
-/// Without the run there is nobody to judge what the system made of the damage, so that it is reported, again and again, until it is gone.
+/// Outside a run no checker judges the rewritten file, so every heal reports it until the data is
+/// gone.
 #[test]
 fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
     for condition in [
@@ -147,7 +147,7 @@ fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
         &faults::remove::FAULT,
     ] {
         let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was struck").unwrap();
+        fs::write(ground.file(), b"before it was broken").unwrap();
         ground.inject();
         fs::write(ground.file(), b"written since").unwrap();
         for script in [
@@ -171,7 +171,7 @@ fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
     }
 }
 
-/// What the system has written since is its own, and a folder that was made anew is another member's.
+/// The heal keeps the system's later writes, and a recreated folder belongs to a new member.
 #[test]
 fn what_the_system_made_since_is_left() {
     for condition in [
@@ -180,7 +180,7 @@ fn what_the_system_made_since_is_left() {
         &faults::remove::FAULT,
     ] {
         let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was struck").unwrap();
+        fs::write(ground.file(), b"before it was broken").unwrap();
         ground.inject();
         fs::write(ground.file(), b"written since").unwrap();
         let asked = condition.parse_options(&[]).expect("options");
@@ -195,7 +195,7 @@ fn what_the_system_made_since_is_left() {
         assert_eq!(fs::read(ground.file()).unwrap(), b"written since");
 
         let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was struck").unwrap();
+        fs::write(ground.file(), b"before it was broken").unwrap();
         ground.inject();
         let member = ground.folder.path().join("data/member");
         fs::rename(&member, ground.folder.path().join("old")).unwrap();
@@ -219,7 +219,7 @@ fn without_a_file_of_that_name_nothing_is_struck() {
     assert!(ground.file().exists());
 }
 
-/// A number that an earlier run left is not struck over: its notes are what heals it.
+/// The notes of a leftover fault with the same number are needed to heal it.
 #[test]
 fn notes_of_an_earlier_fault_are_not_overwritten() {
     let ground = Ground::new(&faults::remove::FAULT, &[]);
@@ -230,7 +230,7 @@ fn notes_of_an_earlier_fault_are_not_overwritten() {
     assert!(ground.heal().contains("put back"));
 }
 
-/// A node that owns its clock, whatever the machine of the test does; the clock and the services that keep it are stand-ins.
+/// Simulates a node that owns its clock, with stubs for the clock and the time services.
 fn own_clock(options: &[&str]) -> Ground {
     let mut ground = Ground::new(&faults::clock::FAULT, options);
     let path = |name: &str| ground.folder.path().join(name).display().to_string();
@@ -248,7 +248,7 @@ fn own_clock(options: &[&str]) -> Ground {
     ground
 }
 
-/// What was asked of the services, in order.
+/// The start and stop requests to services, in order.
 fn asked_services(ground: &Ground) -> String {
     fs::read_to_string(ground.folder.path().join("active.log")).unwrap_or_default()
 }
@@ -276,7 +276,7 @@ fn a_clock_jumps_both_ways_and_is_set_back() {
     }
 }
 
-/// A service that keeps the clock right sets it back at once, so it is stopped, and started again by whoever heals.
+/// A time service would correct the clock at once.
 #[test]
 fn what_keeps_the_clock_right_is_stopped_until_the_heal() {
     for options in [&["by=+60s"][..], &["how=strobe", "by=+5s", "period=200ms"]] {
@@ -296,7 +296,8 @@ fn what_keeps_the_clock_right_is_stopped_until_the_heal() {
     }
 }
 
-/// The controller was killed between stopping the service and setting the clock, and the service does not start at first.
+/// The controller is killed between stopping the service and setting the clock. The first start of
+/// the service fails.
 #[test]
 fn a_service_that_was_stopped_is_started_by_the_notes_alone() {
     let ground = own_clock(&[]);
@@ -326,7 +327,7 @@ fn a_service_that_was_stopped_is_started_by_the_notes_alone() {
     assert_eq!(ground.run(&left), (true, String::new()));
 }
 
-/// Something that is not known sets the clock right: a later look says so.
+/// An unknown service corrects the clock, and the next observation detects that.
 #[test]
 fn a_clock_that_was_set_right_again_is_not_said_to_be_off() {
     let ground = own_clock(&["by=+60s"]);
@@ -337,7 +338,7 @@ fn a_clock_that_was_set_right_again_is_not_said_to_be_off() {
     ground.heal();
 }
 
-/// The monotonic clock began anew, so what was noted must not be used to set the wall clock.
+/// A boot resets the monotonic clock, so the noted times must not be used to set the wall clock.
 #[test]
 fn a_clock_is_not_set_by_notes_of_an_earlier_boot() {
     let ground = own_clock(&["by=+60s"]);
@@ -387,7 +388,7 @@ fn a_clock_goes_there_and_back_until_it_is_healed() {
     assert!(fars.iter().all(|far| far.abs() <= 1_000), "{fars:?}");
 }
 
-/// A process of the test's own that reads no clock: what its memory holds is looked at.
+/// A child process that never reads its clock; the test inspects its memory.
 #[cfg(target_arch = "x86_64")]
 struct Process {
     ground: Ground,
@@ -396,7 +397,7 @@ struct Process {
 
 #[cfg(target_arch = "x86_64")]
 impl Process {
-    /// Where the clock is shared, whatever the machine of the test does.
+    /// Simulates a node that shares its clock with the host.
     fn new(options: &[&str]) -> Self {
         let child = Command::new("sleep").arg("300").spawn().expect("sleep");
         let mut ground = Ground::new(&faults::clock::FAULT, options);
@@ -413,7 +414,7 @@ impl Process {
             .scripted()
             .expect("scripts")
             .scripts(&asked, 1, &place);
-        // What starts the scripts here is no agent.
+        // The parent of the scripts is the test, not an agent.
         let inject = &ground.scripts.inject;
         let ours = inject.replace("/proc/$PPID/exe", &agent.display().to_string());
         assert_ne!(&ours, inject);

@@ -1,8 +1,8 @@
-//! Probes on real containers of one image, which share the inode of the program: dqlite's demo dies, stops or is counted at a
-//! function of go-dqlite or of libdqlite while it joins, and its neighbours do not notice.
+//! Probes on real containers of one image, which share the program's inode. A joining `dqlite-demo` is
+//! killed, stopped or counted at a function of go-dqlite or libdqlite; the other nodes are unaffected.
 //!
-//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live` only. State
-//! is a folder of its own; images are those of the machine (`HARNESS_IMAGES`, or the state folder's), and built if missing.
+//! Needs the feature `live`, root and the packages of `lab/install`, and fails without them. It uses its
+//! own state folder and the machine's images (`HARNESS_IMAGES` or the default), which it builds if missing.
 
 #![expect(
     clippy::unwrap_used,
@@ -36,16 +36,16 @@ use tempfile::TempDir;
 
 const DEMO: &str = "dqlite-demo";
 const LIBRARY: &str = "/usr/lib/x86_64-linux-gnu/libdqlite.so.0";
-/// What the joiner calls to be let in; the member that it asks does not.
+/// Called by the joiner, but not by the member that admits it.
 const ADD: &str = "github.com/canonical/go-dqlite/client.(*Client).Add";
-/// What every Go program enters all the time.
+/// Every Go program enters this constantly.
 const SCHEDULE: &str = "runtime.schedule";
-/// What starts a goroutine: a program enters it many times before it joins anything.
+/// Starts a goroutine. Entered many times before the join.
 const GO: &str = "runtime.newproc1";
 /// Where the kernel's signal frame of x86-64 keeps the instruction pointer that was interrupted.
 const SAVED_COUNTER_AT: u64 = 176;
 const BASE: &str = "/srv/harness/crashpoint";
-/// Time in which a join comes to any of its functions.
+/// Timeout for a join to reach a probed function.
 const JOIN_LIMIT: Duration = Duration::from_secs(20);
 const ROUNDS: usize = 20;
 
@@ -182,7 +182,7 @@ impl Fixture {
         self.script(index, list).await.trim().parse().unwrap()
     }
 
-    /// Watches where a joiner asks to be let in, to kill it there, also when sshd is gone.
+    /// Arms a kill at the join request, with a probe that outlives sshd.
     async fn arm_kept(&self, index: usize, key: &str, for_ms: u64) -> Point {
         let fire = Fire {
             nth: 1,
@@ -197,10 +197,10 @@ impl Fixture {
         armed.await.unwrap()
     }
 
-    /// Kills what serves our connections there; the next use of them makes new ones.
+    /// Kills the sshd processes of our connections. The next request reconnects.
     async fn kill_sshd(&self, index: usize) {
         let kill = Exec::shell("pkill -KILL -f '^sshd: root@'");
-        // Nobody is left to answer.
+        // The command kills its own connection.
         assert!(self.node(index).transport.exec(kill).await.is_err());
     }
 
@@ -217,7 +217,7 @@ impl Fixture {
 }
 
 impl Drop for Fixture {
-    /// A failed test must not leave what the next one trips over.
+    /// Cleans up after a failed test, so that the next one can run.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -297,7 +297,7 @@ async fn twenty_of_twenty_joiners_die_at_the_function_and_their_neighbours_do_no
     assert_eq!(lab.pids().await, neighbours);
     assert_eq!(lab.held(1).await, 0, "descriptors of probes are left");
 
-    // The neighbours enter this one all the time, and are left alone; nobody of this node does, until it starts.
+    // The other nodes enter this function constantly and are unaffected. This node does once it starts.
     let point = lab.programs.arm(
         lab.node(1),
         Path::new(DEMO),
@@ -350,7 +350,7 @@ async fn a_process_stops_at_the_function_and_goes_on_when_told() {
             "state T was never seen"
         );
     }
-    // The thread that entered it stands there, or in Go's signal handler that was entered from there.
+    // The thread is stopped at the function, or in Go's signal handler entered from there.
     let at = format!("cat /proc/{pid}/task/{}/syscall", hit.tid);
     let at = lab.script(1, &at).await;
     let numbers: Vec<u64> = at
@@ -374,7 +374,7 @@ async fn a_process_stops_at_the_function_and_goes_on_when_told() {
         within.contains(&counter),
         "it stands at {counter:#x}, not in {within:x?}: {at}"
     );
-    // It stays there, and the probe may go meanwhile.
+    // The process stays stopped after the probe is removed.
     assert_eq!(point.probe.disarm().await.unwrap().hits, [1]);
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(lab.script(1, &state).await.trim(), "T");
@@ -406,7 +406,7 @@ async fn hits_are_counted_and_only_the_one_that_was_named_fires() {
     assert!(lab.end_of(1).await.contains("\"signal\":9"));
     assert_eq!(point.probe.disarm().await.unwrap().hits, [3]);
 
-    // Counting only, and at the same time which functions of go-dqlite a join enters, in order, and how often.
+    // Count without a signal, and at the same time trace the go-dqlite functions that a join enters.
     let point = lab.programs.arm(node, demo, GO, 2, None).await.unwrap();
     let pattern = Regex::new(r"^github\.com/canonical/go-dqlite/").unwrap();
     let functions: Vec<Function> = program.symbols.matching(&pattern).cloned().collect();
@@ -450,7 +450,7 @@ async fn hits_are_counted_and_only_the_one_that_was_named_fires() {
     assert_eq!(
         counted,
         order.len(),
-        "each function that was entered is told once"
+        "each function that was entered is reported once"
     );
     assert_eq!(ended.lost, 0);
     let hit = fired(point.probe.wait_fired()).await;
@@ -476,7 +476,7 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
     let pid = lab.start(1).await;
     assert_eq!(fired(point.probe.wait_fired()).await.pid, pid);
     assert!(lab.end_of(1).await.contains("\"signal\":9"));
-    // Dropped without a word: it goes all the same.
+    // Dropping a probe disarms it.
     drop(point);
     let begun = Instant::now();
     while lab.held(1).await > 0 {
@@ -486,7 +486,8 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
         );
     }
 
-    // Armed, every process of the inode has the breakpoint; disarmed, none has. One that was never hit says so.
+    // Every process of the inode has the breakpoint while the probe is armed, and none afterwards. A
+    // probe without a hit reports that.
     let point = lab
         .programs
         .arm(node, Path::new(DEMO), ADD, 1, Some(ProbeSignal::Kill))
@@ -509,7 +510,7 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
     );
     assert_eq!(lab.held(1).await, 0);
 
-    // An agent that is gone takes its probes with it, and whoever waits hears of it.
+    // Probes end with their agent, and a waiting task gets an error.
     let point = lab
         .programs
         .arm(node, Path::new(DEMO), ADD, 1, Some(ProbeSignal::Kill))
@@ -536,7 +537,7 @@ async fn every_function_of_a_program_can_be_traced_and_what_is_wrong_is_refused(
     let node = lab.node(1);
     let program = lab.programs.read(node, Path::new(DEMO)).await.unwrap();
     for count in [1, 100, 1000, program.symbols.functions().len()] {
-        // What the kernel cannot probe is not among Go's; what libraries export is theirs.
+        // The kernel cannot probe every instruction, so up to 1% of the functions may be skipped.
         let functions: Vec<Function> = program
             .symbols
             .functions()
@@ -593,12 +594,13 @@ async fn every_function_of_a_program_can_be_traced_and_what_is_wrong_is_refused(
     lab.down().await;
 }
 
-/// The agent outlives its sshd: what is watched stays watched, strikes without anybody to tell, and tells it afterwards.
+/// The agent outlives its sshd. A probe stays armed, fires while disconnected, and reports the hit
+/// later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     let lab = Fixture::up("hltpssh", "10.177.0.0/24").await;
 
-    // It strikes while nobody is there, and the next one is told which process, and when.
+    // The probe fires while disconnected. The next connection learns the process and the time.
     let point = lab.arm_kept(1, "run-1", 20_000).await;
     assert!(!point.probe.armed().kept);
     lab.kill_sshd(1).await;
@@ -617,7 +619,7 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     assert_eq!(again.probe.disarm().await.unwrap().hits, [1]);
     assert_eq!(lab.held(1).await, 0);
 
-    // It is taken over before it strikes, and by another one after that.
+    // The probe is taken over twice before it fires.
     let _first = lab.arm_kept(1, "run-2", 20_000).await;
     lab.kill_sshd(1).await;
     let second = lab.arm_kept(1, "run-2", 20_000).await;
@@ -631,7 +633,7 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     assert!(third.probe.disarm().await.is_ok());
     assert_eq!(lab.held(1).await, 0);
 
-    // Its time is over: it is gone, and strikes nobody.
+    // An expired probe is removed and kills nothing.
     let _short = lab.arm_kept(1, "run-3", 500).await;
     lab.kill_sshd(1).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -642,7 +644,7 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     assert!(!anew.probe.armed().kept);
     assert!(anew.probe.disarm().await.is_ok());
 
-    // Whoever heals the lab says that nothing is to be undone any more: then nothing stays armed.
+    // Purging the guard, as `lab heal` does, also disarms kept probes.
     let _fourth = lab.arm_kept(1, "run-4", 20_000).await;
     lab.kill_sshd(1).await;
     assert!(lab.held(1).await > 0);

@@ -1,8 +1,8 @@
-//! The crash point that the project is named after in DESIGN: LXD's joiner killed at the entry of `cluster.Join`, on Debian's
-//! unmodified binary. Every time it dies there, and leaves a member that is pending in the database, has a certificate in the
-//! truststore, and is not in raft; the members do not notice, though they run the same file.
+//! Kills LXD's joiner at the entry of `cluster.Join`, on Debian's unmodified binary. Each time this leaves
+//! a member that is pending in the database, has a certificate in the truststore, and is not in raft. The
+//! other members are unaffected, although they run the same file.
 //!
-//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live` only.
+//! Needs the feature `live`, root and the packages of `lab/install`, and fails without them.
 
 #![expect(
     clippy::unwrap_used,
@@ -29,7 +29,7 @@ const BRIDGE: &str = "hltplxd";
 const SUBNET: &str = "10.176.0.0/24";
 const JOIN: &str = "github.com/lxc/lxd/lxd/cluster.Join";
 const BASE: &str = "/srv/harness/crashpoint";
-/// Time in which a joiner comes to the function.
+/// Timeout for a joiner to reach the function.
 const JOIN_LIMIT: Duration = Duration::from_secs(40);
 const ROUNDS: usize = 20;
 
@@ -114,7 +114,7 @@ impl Fixture {
 
     async fn join(&self, index: usize, name: &str) -> (bool, String) {
         let told = self.script(0, &format!("lxc cluster add {name} -q")).await;
-        // The client greets new users around it; base64 of JSON begins so.
+        // The client may print a greeting around the token. Base64 of a JSON object starts with "ey".
         let token = told.lines().find(|line| line.starts_with("ey")).unwrap();
         let address = self.node(index).address;
         let text = format!(
@@ -143,7 +143,7 @@ impl Fixture {
 }
 
 impl Drop for Fixture {
-    /// A failed test must not leave what the next one trips over.
+    /// Cleans up after a failed test, so that the next one can run.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -218,7 +218,7 @@ async fn twenty_of_twenty_lxd_joiners_die_at_cluster_join_and_leave_the_same() {
         assert_eq!(trusted, format!("n1 n2 {name}"), "round {round}");
         let raft = lab.script(0, "sqlite3 -readonly /var/lib/lxd/database/local.db 'SELECT count(*) FROM raft_nodes'").await;
         assert_eq!(raft.trim(), "2", "round {round}");
-        // Nobody but us could remove it: its name is in no list. So it is done in the database.
+        // LXD does not list the pending member and cannot remove it, so delete its rows.
         lab.script(0, &format!("lxd sql global \"DELETE FROM nodes WHERE name='{name}'\"; lxd sql global \"DELETE FROM certificates WHERE name='{name}'\"")).await;
     }
     for (index, pid) in members.iter().enumerate() {

@@ -24,7 +24,7 @@ async fn prepared(sim: &Sim, plan: &Schedule) -> Arc<Executor> {
     Arc::new(executor.unwrap_or_else(|error| panic!("refused: {error}")))
 }
 
-/// Starts it; the sender cancels it.
+/// Starts the executor; the sender cancels it.
 fn begin(executor: &Arc<Executor>) -> (watch::Sender<bool>, tokio::task::JoinHandle<Outcome>) {
     let (cancel, cancelled) = watch::channel(false);
     let executor = Arc::clone(executor);
@@ -166,7 +166,8 @@ async fn a_partition_that_does_not_hold_is_not_observed() {
     assert!(!record.took_hold());
 }
 
-/// Another lane boots a node while it is cut off: it does not answer, and then has no rules until they are put back.
+/// Another lane reboots a partitioned node. It is unreachable, and then lacks its rules until they
+/// are restored.
 #[tokio::test(start_paused = true)]
 async fn a_partition_of_a_node_that_boots_is_observed() {
     let sim = Sim::new(5);
@@ -179,7 +180,7 @@ async fn a_partition_of_a_node_that_boots_is_observed() {
     assert!(outcome.done[0].observed && outcome.done[0].healed);
 }
 
-/// Behind a bastion or a security group nodes do not reach each other at SSH's port; a pair may not connect at all.
+/// A bastion or security group may close the SSH port between nodes, or separate a pair entirely.
 #[tokio::test(start_paused = true)]
 async fn a_partition_is_seen_and_healed_where_ssh_is_closed_between_nodes() {
     let sim = Sim::new(5);
@@ -214,7 +215,7 @@ async fn a_partition_is_seen_and_healed_where_ssh_is_closed_between_nodes() {
     assert_eq!(ports, [port, port, port, None]);
 }
 
-/// The controller is killed: what connected before is in the ledger. One of the time before that has SSH's port alone.
+/// The ledger records how the pairs connected. For an older ledger the SSH port is assumed.
 #[tokio::test(start_paused = true)]
 async fn a_ledger_heals_a_partition_where_ssh_is_closed_between_nodes() {
     let sim = Sim::new(5);
@@ -265,7 +266,7 @@ async fn a_ledger_heals_a_partition_where_ssh_is_closed_between_nodes() {
     );
 }
 
-/// Who loads a firewall anew takes our rules away with all others.
+/// Reloading a firewall flushes our rules too.
 #[tokio::test(start_paused = true)]
 async fn a_partition_whose_rules_went_before_its_heal_is_not_observed() {
     let sim = Sim::new(5);
@@ -277,14 +278,14 @@ async fn a_partition_whose_rules_went_before_its_heal_is_not_observed() {
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
     assert!(
         sim.reason(1)
-            .ends_with("n2 has no rule any more against n3, n4, n5"),
+            .ends_with("n2 has lost its rules against n3, n4, n5"),
         "{}",
         sim.reason(1)
     );
     assert!(!fold(&sim.world().lines)[0].took_hold());
 }
 
-/// What the others say counts, though one node does not answer.
+/// The answers of the other nodes still count.
 #[tokio::test(start_paused = true)]
 async fn a_partition_whose_rules_went_is_not_observed_though_another_node_hangs() {
     let sim = Sim::new(5);
@@ -359,7 +360,7 @@ async fn the_final_heal_ends_in_time_when_a_node_hangs() {
     let executor = prepared(&sim, &plan(faults)).await;
     let (_cancel, running) = begin(&executor);
     seconds(15).await;
-    // As a second Ctrl-C: the run is dropped as it is.
+    // Drop the run, as a second Ctrl-C does.
     running.abort();
     sim.mood(3, Mood::Hangs);
     let began = Instant::now();
@@ -496,15 +497,15 @@ async fn nothing_to_strike_is_no_observation() {
             .iter()
             .all(|done| !done.observed && done.healed)
     );
-    assert!(sim.reason(1).contains("no process to strike"));
-    assert_eq!(sim.label(2), "kill minority: nobody");
+    assert!(sim.reason(1).contains("no process is running"));
+    assert_eq!(sim.label(2), "kill minority: no node");
     assert_eq!(
         &sim.steps()[5..],
         ["2 intend", "2 not-observed", "2 heal-asked", "2 healed"]
     );
 }
 
-/// A node that is no member yet has no process, and must have none after a fault that was meant for it.
+/// A node that has not joined yet has no process, and the heal must not start one.
 #[tokio::test(start_paused = true)]
 async fn where_nothing_ran_nothing_is_started() {
     let sim = Sim::new(5);
@@ -513,7 +514,7 @@ async fn where_nothing_ran_nothing_is_started() {
     let faults = vec![
         planned(1, 0, "kill:n1", 1, 2),
         planned(2, 0, "stop:n1", 3, 4),
-        // This one is a member that ended by itself: it is brought back, as ever.
+        // This member exited by itself, so the heal starts it.
         planned(3, 0, "kill:n2", 5, 6),
         planned(4, 0, "kill:one", 7, 8),
     ];
@@ -531,12 +532,12 @@ async fn where_nothing_ran_nothing_is_started() {
     assert!(sim.world().nodes[1].pid.is_some());
 }
 
-/// Who was removed and wiped while a fault held it down would come back as somebody else.
+/// A node that was removed and wiped while down would restart with a new identity.
 #[tokio::test(start_paused = true)]
 async fn what_was_wiped_meanwhile_is_left_alone() {
     for (wiped, started) in [(false, true), (true, false)] {
         let sim = Sim::new(5);
-        // Wiped before it was struck: that was somebody's before.
+        // A wipe before the injection does not count.
         sim.world().wipings = 1;
         let setup = sim.setup_with_members(&["n1", "n2", "n3"]);
         let faults = plan(vec![planned(1, 0, "kill:n1", 1, 20)]);
@@ -613,7 +614,7 @@ async fn what_stops_after_it_was_given_up_on_is_started_at_the_end() {
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "stop:n1", 1, 20)])).await;
     let outcome = begin(&executor).1.await.unwrap();
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
-    // The late end, after the heal has seen it running.
+    // The process exits after the heal found it running.
     sim.world().nodes[0].pid = None;
     assert!(executor.final_heal(FINAL_HEAL_LIMIT).await.is_clean());
     assert!(sim.world().nodes[0].pid.is_some());

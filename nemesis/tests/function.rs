@@ -1,4 +1,4 @@
-//! Faults that strike where a function is entered, on simulated nodes with a simulated probe, in simulated time.
+//! Faults at crash points, on simulated nodes with a simulated probe, in simulated time.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -21,7 +21,7 @@ use tokio::{
 };
 use told::Told;
 
-/// Tells what a test says.
+/// A running executor whose phases the test supplies.
 struct Scene {
     sim: Sim,
     told: broadcast::Sender<PhaseEvent>,
@@ -31,7 +31,7 @@ struct Scene {
     running: tokio::task::JoinHandle<Outcome>,
 }
 
-/// In force for ten seconds once it struck; `after` is the operation that is waited for first.
+/// A fault that lasts ten seconds from its injection. It first waits for the operation `after`.
 fn waiting(id: u32, what: &str, nth: u64, after: Option<&str>) -> Planned {
     Planned {
         trigger: Some(Trigger::Function(FunctionEntry {
@@ -169,7 +169,7 @@ async fn a_pause_freezes_at_the_entry_and_goes_on_when_healed() {
     ));
 }
 
-/// The network is cut while the process is frozen in the function, and then it goes on.
+/// The process resumes once the network is cut.
 #[tokio::test(start_paused = true)]
 async fn a_partition_is_cut_while_the_process_is_frozen() {
     let scene = scene(vec![waiting(1, "partition:n4", 1, None)]).await;
@@ -202,7 +202,7 @@ async fn it_is_watched_on_the_subject_while_the_operation_lasts_and_then_on_the_
     assert!(!scene.sim.happened("armed"));
     scene.tell(Moment::Invoked, "n4").await;
     assert!(scene.sim.happened("n4 armed"));
-    // Somebody else's completion does not end it.
+    // The completion of another node's join does not disarm the probe.
     scene.tell(Moment::Completed, "n5").await;
     assert!(!scene.sim.happened("n4 disarmed"));
     scene.tell(Moment::Completed, "n4").await;
@@ -239,7 +239,7 @@ async fn it_is_watched_on_the_subject_while_the_operation_lasts_and_then_on_the_
     assert_eq!(observed, [false, true]);
 }
 
-/// Else a fast joiner is past the function before it is watched.
+/// Otherwise a fast joiner would pass the function before the probe is armed.
 #[tokio::test(start_paused = true)]
 async fn the_operation_begins_when_the_function_is_watched_or_cannot_be() {
     let planned = waiting(1, "kill:subject", 1, Some("join"));
@@ -247,7 +247,7 @@ async fn the_operation_begins_when_the_function_is_watched_or_cannot_be() {
         let scene = scene(vec![planned.clone()]).await;
         let mut released = Box::pin(scene.phases.held.lock().unwrap().remove(0).released());
         let early = timeout(Duration::from_secs(1), &mut released).await;
-        assert!(early.is_err(), "nothing was told yet");
+        assert!(early.is_err(), "no phase was sent yet");
         scene.tell(Moment::Invoked, member).await;
         released.await;
         assert_eq!(scene.sim.happened("n4 armed"), member == "n4");
@@ -256,12 +256,12 @@ async fn the_operation_begins_when_the_function_is_watched_or_cannot_be() {
     }
 }
 
-/// The killed joiner's operation ends because it was killed; its end may be told before the hit is.
+/// The kill ends the operation, and its completion may be reported before the hit.
 #[tokio::test(start_paused = true)]
 async fn a_hit_that_is_told_after_the_end_of_the_operation_counts() {
     let scene = scene(vec![waiting(1, "kill:subject", 1, Some("join"))]).await;
     scene.tell(Moment::Invoked, "n4").await;
-    // Without a pause in between: both are there when the lane looks.
+    // No pause in between, so both events are pending when the lane is polled.
     scene
         .told
         .send(PhaseEvent {
@@ -295,7 +295,7 @@ async fn what_is_never_entered_is_not_observed_and_is_taken_away() {
         reason.contains("entered 1 times of the 3") && reason.contains("load ended"),
         "{reason}"
     );
-    // Whatever other lanes did: this one did nothing.
+    // The ledger records that this lane never fired.
     let never = fold(&scene.sim.world().lines);
     assert!(never.iter().any(FaultRecord::never_fired), "{never:?}");
     assert!(scene.sim.world().armed.is_empty());
@@ -304,7 +304,7 @@ async fn what_is_never_entered_is_not_observed_and_is_taken_away() {
     assert!(scene.sim.world().nodes[3].pid.is_some());
 }
 
-/// A second Ctrl-C drops the run while a function is watched; and while what was struck is looked at.
+/// A second Ctrl-C drops the run while a probe is armed, with or without a hit.
 #[tokio::test(start_paused = true)]
 async fn the_final_heal_takes_away_what_is_armed_and_starts_what_it_struck() {
     for struck in [false, true] {
@@ -349,7 +349,7 @@ async fn a_node_that_is_lost_when_it_is_struck_is_reported() {
     assert!(scene.sim.world().nodes[3].pid.is_some());
 }
 
-/// Its watch is armed again on the new agent and counts anew; what was missed is told.
+/// The count restarts with the new agent, and the evidence reports the gap.
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_is_lost_with_the_agent_is_armed_again() {
     let scene = scene(vec![waiting(1, "kill:n4", 2, None)]).await;
@@ -370,7 +370,7 @@ async fn a_watch_that_is_lost_with_the_agent_is_armed_again() {
     assert!(evidence(&record, "entries until then do not count"));
 }
 
-/// Where the signal may have been sent before the agent was lost, nothing is armed that could strike once more.
+/// The signal may have been sent before the agent was lost, and must not be sent twice.
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_may_have_struck_is_not_armed_again() {
     let scene = scene(vec![waiting(1, "kill:n4", 1, None)]).await;
@@ -380,12 +380,12 @@ async fn a_watch_that_may_have_struck_is_not_armed_again() {
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
     let reason = scene.sim.reason(1);
     assert!(
-        reason.contains("was lost") && reason.contains("may have been struck"),
+        reason.contains("was lost") && reason.contains("may have been signalled"),
         "{reason}"
     );
     assert!(scene.sim.world().armed.is_empty());
     let pid = scene.sim.world().nodes[3].pid;
-    assert!(pid.is_some(), "it was healed as if it had struck");
+    assert!(pid.is_some(), "it was healed as if it had fired");
 }
 
 #[tokio::test]
@@ -410,7 +410,7 @@ async fn what_cannot_be_watched_is_refused_before_the_run() {
         "{error}"
     );
 
-    // Nobody is left armed, and nobody else than the node that is meant was.
+    // The check arms only the target node, and disarms it again.
     let sim = Sim::new(5);
     Executor::prepare(sim.setup(), &faults).await.unwrap();
     assert_eq!(sim.world().trace, ["n4 armed None", "n4 disarmed"]);

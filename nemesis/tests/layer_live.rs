@@ -1,5 +1,5 @@
-//! The scripts of `io-error` and `lose-writes`, run by a real shell on a real layer over a folder of the test's own. Needs root and a
-//! kernel with FUSE; fails, and never skips, without.
+//! Runs the scripts of `io-error` and `lose-writes` in a real shell, on a real FUSE layer over a temporary
+//! folder. Needs root and a kernel with FUSE, and fails without them.
 
 use std::{
     fs,
@@ -22,7 +22,7 @@ struct Ground {
 }
 
 impl Ground {
-    /// Without a layer as yet.
+    /// A data folder without a layer.
     fn bare() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         fs::create_dir(folder.path().join("data")).expect("a folder");
@@ -70,7 +70,7 @@ impl Ground {
         command.output().expect("a shell")
     }
 
-    /// What a script said that must succeed.
+    /// Runs a script that must succeed, and returns its stdout.
     #[track_caller]
     fn run(&self, script: &str) -> String {
         let notes = self.folder.path().join("notes");
@@ -98,7 +98,7 @@ impl Ground {
 
 impl Drop for Ground {
     fn drop(&mut self) {
-        // A test that failed may have left one dead.
+        // A failed test may have left dead mounts.
         for _ in 0..4 {
             let _ = self.shell("umount -l \"$0\"");
         }
@@ -191,7 +191,7 @@ fn what_was_lost_is_told_file_by_file() {
     assert!(said.contains("stays lost"), "{said}");
     assert!(!ground.has_notes());
 
-    // A file that somebody writes is no power cut.
+    // The injection is refused while a file is open for writing.
     let open = fs::File::create(ground.data().join("open")).expect("it is made");
     let script = scripts.inject.replace(
         NOTES,

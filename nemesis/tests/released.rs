@@ -1,4 +1,4 @@
-//! A ledger that the released commit 8534c11 left heals: each script in it is run on its node, once.
+//! Ledgers of the released commit 8534c11 can be healed: each script runs once, on its node.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -15,7 +15,7 @@ use harness_nemesis::exec::{Clock, Ledger, heal_ledger};
 use serde::Deserialize;
 use support::{Sim, SimClock};
 
-/// What the released binary healed of a ledger.
+/// The faults of a ledger that the released binary healed.
 #[derive(Deserialize)]
 struct Open {
     ledger: PathBuf,

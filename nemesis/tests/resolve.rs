@@ -1,4 +1,4 @@
-//! Which nodes targets mean: tables for the words, and properties for the shapes.
+//! Target resolution: examples for the keywords, and properties for the topologies.
 
 use std::collections::BTreeSet;
 
@@ -365,7 +365,7 @@ proptest! {
         let count = order.len();
         for target in Target::mix(Targets::Sides, 15) {
             let Some(cut) = cut_of(&target, &order, &voters, leader) else {
-                // Less than half of one or two voters is nobody; all voters may be all nodes' majority side.
+                // With one or two voters, the minority is empty.
                 prop_assert!(voters.len() < 3, "{target}");
                 continue;
             };

@@ -1,5 +1,6 @@
-//! Names in real programs: the LXDs of both suites' images, and (with the feature `go`) programs that this machine's compilers
-//! build, whose `.symtab` is the truth. Fails without images (`HARNESS_IMAGES`, else the default folder) or compilers.
+//! Symbols of real programs: LXD in the images of both suites and, with the feature `go`, locally compiled
+//! programs, checked against their `.symtab`. Fails without the images (`HARNESS_IMAGES` or the default
+//! folder) or compilers.
 
 use std::{fs, path::PathBuf};
 
@@ -159,7 +160,7 @@ mod built {
             let truth = truth(&at.join("whole"));
             let mut compared = 0;
             for ((address, name), size) in &found {
-                // Generics are told in full there.
+                // `nm` prints the names of generics in full.
                 let Some((other, real_size)) = truth.get(address) else {
                     continue;
                 };
@@ -191,7 +192,7 @@ mod built {
         }
     }
 
-    /// Name and size by address, as `nm` tells them.
+    /// Name and size by address, as `nm` prints them.
     fn truth(program: &Path) -> BTreeMap<u64, (String, u64)> {
         let output = Command::new("nm")
             .arg("-S")

@@ -21,7 +21,7 @@ use tokio::{
 };
 use told::Told;
 
-/// Tells what a test says.
+/// A running executor whose phases the test supplies.
 struct Scene {
     sim: Sim,
     told: broadcast::Sender<PhaseEvent>,
@@ -48,7 +48,7 @@ async fn scene(plan: &Schedule) -> Scene {
     let executor = Executor::prepare(setup, plan).await;
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (cancel, cancelled) = watch::channel(false);
-    // What is told from here on is heard: operations may begin before the lanes are polled.
+    // Phases are received from here on, even before the lanes are first polled.
     let running = tokio::spawn(async move { executor.run(cancelled).await });
     Scene {
         sim,
@@ -108,7 +108,7 @@ async fn it_strikes_the_subject_so_long_after_the_operation_began() {
     let triggered = record.triggered.unwrap();
     assert_eq!(triggered.what, "join of n4 invoked (event 812)");
     assert_eq!((triggered.fired_ns, triggered.due_ns), (5, 300_000_005));
-    // It is on for as long as the plan says, from when it struck.
+    // The planned duration counts from the injection.
     assert!(began.elapsed() >= Duration::from_secs(10));
 }
 

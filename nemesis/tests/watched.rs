@@ -37,14 +37,14 @@ use tokio::{
 };
 use told::Told;
 
-/// A SIMULATION of what a system says, as a test lets it.
+/// The answers of the simulated system, set by the test.
 #[derive(Default)]
 struct Says {
-    /// What SQL gives.
+    /// The result of any SQL query.
     sql: Option<Value>,
-    /// What a GET gives, by node.
+    /// Node, status and body of GET responses.
     get: Vec<(String, u16, String)>,
-    /// Whom the database lists.
+    /// The members in the database.
     members: Vec<Member>,
     /// Nodes that were asked for SQL.
     asked: Vec<usize>,
@@ -154,7 +154,7 @@ async fn scene(plan: &Schedule) -> Scene {
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (cancel, cancelled) = watch::channel(false);
     let running = tokio::spawn(async move { executor.run(cancelled).await });
-    // The lanes look before the test speaks.
+    // Let the lanes start their watches first.
     sleep(Duration::from_millis(5)).await;
     Scene {
         sim,
@@ -331,7 +331,7 @@ async fn what_is_absent_is_told_by_lists_that_have_somebody() {
     let plan = plan(vec![waiting(1, 0, "kill:n1", "view=database:n4:absent")]);
     let scene = scene(&plan).await;
     sleep(Duration::from_secs(1)).await;
-    assert!(scene.is_quiet(), "who lists nobody is in no cluster");
+    assert!(scene.is_quiet(), "an empty list proves nothing");
     let other = Member {
         address: Some("10.77.0.12:9000".to_owned()),
         ..Member::default()
@@ -344,7 +344,7 @@ async fn what_is_absent_is_told_by_lists_that_have_somebody() {
 async fn after_an_operation_it_is_watched_on_its_node_while_it_goes_on() {
     let plan = plan(vec![waiting(1, 0, "kill:subject", "join/log=x")]);
     let scene = scene(&plan).await;
-    assert!(scene.sim.watches().is_empty(), "nobody joins yet");
+    assert!(scene.sim.watches().is_empty(), "no join has started");
     let phase = |moment, subject: &str| PhaseEvent {
         index: 7,
         time_ns: 5,
@@ -453,7 +453,7 @@ async fn a_fault_begins_and_ends_with_another() {
     assert!(at("1 observed") < at("2 intend"), "{steps:?}");
     assert!(at("2 observed") < at("1 heal-asked"), "{steps:?}");
     assert!(at("1 healed") < at("2 heal-asked"), "{steps:?}");
-    // 5 s, then 2 s, 4 s and 3 s one after the other; not the 60 s that it might have been.
+    // 5 s + 2 s + 4 s + 3 s, instead of the planned 60 s.
     let took = began.elapsed();
     assert!((14..20).contains(&took.as_secs()), "{took:?}");
 }
@@ -470,7 +470,7 @@ async fn another_member_is_struck_than_the_one_that_is() {
     assert_eq!(
         record.nodes,
         ["n5"],
-        "n3 comes first, and is struck already"
+        "n3 comes first, but already has a fault"
     );
     let all = planned(1, 0, "kill:all", 1, 20);
     let other = planned(2, 1, "stop:other", 2, 10);

@@ -1,4 +1,4 @@
-//! What a fault can do to the system's process on one node. [`super::process`] applies it.
+//! Actions of a fault on the system's process on one node. [`super::process`] applies them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::report::with_sources;
 use crate::instant::NodeInstant;
 
-/// A capability ends by itself well before this; if it does not, the node is let go.
+/// Releases the node's lock if a capability overruns its own, much shorter timeout.
 pub(crate) const ACTION_LIMIT: Duration = Duration::from_secs(120);
 
-/// The workload's own account of the membership. Answers without asking a node.
+/// The membership as the workload tracks it. Never contacts a node.
 pub trait Members: Send + Sync {
     /// Names of nodes that are members, or may be.
     fn members(&self) -> Vec<String>;
@@ -38,13 +38,13 @@ pub(crate) enum State {
 pub(crate) struct Holds {
     pub(crate) down: BTreeSet<u32>,
     pub(crate) frozen: BTreeSet<u32>,
-    /// The fault that took the node's data away, and is to bring it back.
+    /// The fault that wiped the node and must rejoin it.
     pub(crate) wiped: Option<u32>,
-    /// Faults that found no process here: they have nothing to bring back.
+    /// Faults that found no process here, so their heal starts none.
     pub(crate) found_nothing: BTreeSet<u32>,
     /// How often the node had been wiped by the workload when it was taken down.
     pub(crate) wipings: u64,
-    /// A SIGTERM was sent and its process was not seen to go: it may go later.
+    /// The process did not exit in time after SIGTERM, and may still do so.
     pub(crate) late_stop: bool,
 }
 
@@ -83,7 +83,7 @@ pub(crate) enum Simultaneity {
     ByCommand,
 }
 
-/// What a fault does to the process of one node. Both steps run under the node's lock.
+/// An action on the process of one node. Both steps run under the node's lock.
 #[async_trait]
 pub(crate) trait Action: Sync {
     fn state(&self) -> State {
@@ -94,7 +94,7 @@ pub(crate) trait Action: Sync {
         Simultaneity::None
     }
 
-    /// Enters the fault as a holder. Returns the result if other holders leave nothing to apply.
+    /// Registers the fault as a holder. Returns the result if other holders leave nothing to apply.
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied>;
 
     async fn apply(&self, process: &mut Locked<'_>) -> Applied;
@@ -163,14 +163,14 @@ impl Locked<'_> {
         Ok(seen)
     }
 
-    /// Updates the holds by what a capability reported. After an error the action may still take effect.
+    /// Updates the holds from a capability's result. After an error the action may still take effect.
     pub fn conclude(&mut self, state: State, result: Result<Seen, String>) -> Applied {
         match result {
             Ok(seen) if seen.pid.is_none() => {
                 if state == State::Down {
                     self.found_none();
                 }
-                Applied::Already(format!("no process to strike ({})", seen.detail))
+                Applied::Already(format!("no process is running ({})", seen.detail))
             }
             result => {
                 self.holds.wipings = self.wipings;

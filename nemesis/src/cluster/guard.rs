@@ -1,7 +1,7 @@
 //! The guards: agents that heal their node when the controller has been silent for a lease.
 //!
 //! - A fault is injected only after the guards have its heal scripts, and they keep them until it
-//!   is seen healed.
+//!   is confirmed healed.
 //! - Each renewal of the lease carries all scripts of the node, which makes up for a lost message
 //!   or a boot.
 //! - A fault that a guard healed during the run is recorded as such, and earns no coverage.
@@ -34,27 +34,26 @@ use super::{
 
 /// How long a guard waits for the controller before it heals its node.
 pub const DEFAULT_LEASE: Duration = Duration::from_secs(30);
-/// The shortest lease: a busy machine must get through with several renewals.
+/// The shortest lease that leaves a busy machine time for several renewals.
 pub const MIN_LEASE: Duration = Duration::from_secs(5);
-/// Renewals in a lease.
+/// Renewals per lease.
 const RENEWALS: u32 = 5;
-/// How long handing scripts over may take.
+/// Timeout for sending scripts to a guard.
 const ARM_LIMIT: Duration = Duration::from_secs(20);
 
-/// How nodes guard themselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GuardSetting {
     /// Identifies the run, because fault numbers are unique only within one.
     pub run: String,
-    /// How long a node may be out of hearing.
+    /// How long the controller may be silent before a guard heals its node.
     pub lease: Duration,
 }
 
-/// What one node's guard is to know.
+/// The heal scripts that one node's guard should have.
 #[derive(Default)]
 struct Held {
     scripts: BTreeMap<u32, Vec<String>>,
-    /// Whether the guard may think otherwise.
+    /// The guard's copy may be out of date.
     stale: bool,
 }
 
@@ -65,7 +64,7 @@ pub(crate) struct Guards {
     /// One for each node; locked while its guard is updated.
     held: Vec<Mutex<Held>>,
     heads: StdMutex<BTreeMap<u32, Head>>,
-    /// What was recorded already, by node, fault and time.
+    /// Self-heals that are already in the ledger, by node, fault and time.
     recorded: StdMutex<BTreeSet<(usize, u32, i64)>>,
     journal: Arc<Journal>,
 }
@@ -111,7 +110,7 @@ impl Guards {
         if (!held.scripts.is_empty() || held.stale)
             && let Err(why) = self.update(at, &mut held).await
         {
-            tracing::warn!(node = %self.nodes[at].name, why, "its guard was not told");
+            tracing::warn!(node = %self.nodes[at].name, why, "cannot update the node's guard");
         }
     }
 
@@ -162,13 +161,13 @@ impl Guards {
         match problems.is_empty() {
             true => Ok(()),
             false => Err(format!(
-                "not injected, because no guard could be set to undo it: {}",
+                "not injected, because no guard could be set to heal it: {}",
                 problems.join("; ")
             )),
         }
     }
 
-    /// Takes a healed fault's scripts back.
+    /// Withdraws the scripts of a healed fault.
     pub(crate) async fn release(self: &Arc<Self>, fault: u32) {
         if self.setting.is_none() {
             return;
@@ -188,7 +187,7 @@ impl Guards {
             // The next renewal repeats it. Until then the guard could only heal what is healed
             // already.
             if let Some(Err(why)) = answer {
-                tracing::warn!(node = %self.nodes[at].name, why, "its guard was not told");
+                tracing::warn!(node = %self.nodes[at].name, why, "cannot update the node's guard");
             }
         }
     }
@@ -250,7 +249,7 @@ impl Guards {
     }
 }
 
-/// What a guard did, for people.
+/// Describes a guard's heal.
 pub(crate) fn evidence(node: &Node, healed: &GuardHealed) -> Evidence {
     let silent_s = Duration::from_millis(healed.silent_ms).as_secs_f64();
     let (did, how) = match &healed.problem {
@@ -262,7 +261,7 @@ pub(crate) fn evidence(node: &Node, healed: &GuardHealed) -> Evidence {
     };
     Evidence {
         node: node.name.to_string(),
-        text: format!("{did} after {silent_s:.1} s without a word from the controller: {how}"),
+        text: format!("{did} after {silent_s:.1} s without contact with the controller: {how}"),
     }
 }
 

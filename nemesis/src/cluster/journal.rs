@@ -1,4 +1,4 @@
-//! Writing down what happens to a fault: in the ledger first, then in the history.
+//! Records the steps of a fault: first in the ledger, then in the history.
 
 use std::{
     io,
@@ -12,32 +12,32 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// Where faults are journalled.
+/// The durable log of faults.
 pub trait Ledger: Send + Sync {
-    /// Appends a line and returns once it is on disk (fsync). Blocks; the executor calls it where that is allowed.
+    /// Appends a line and blocks until it is on disk (fsync). The executor calls it on a blocking thread.
     ///
     /// # Errors
-    /// If it may not be on disk. An intent that is not on disk is not acted upon.
+    /// If the line may not be on disk. A fault whose intent is not on disk is not injected.
     fn append(&self, line: &LedgerLine) -> io::Result<()>;
 }
 
-/// The times that are written down. Waiting is tokio's matter.
+/// The source of recorded timestamps. Timers use tokio's clock instead.
 pub trait Clock: Send + Sync {
-    /// Nanoseconds since the run began, monotonic.
+    /// Nanoseconds since the run started, monotonic.
     fn run_ns(&self) -> u64;
 
     /// Nanoseconds since 1970.
     fn wall_ns(&self) -> u64;
 }
 
-/// The machine's clocks; the run began when it was made, or at the instant that was given.
+/// The controller's real clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
     began: Instant,
 }
 
 impl SystemClock {
-    /// For a run that began at that instant.
+    /// Counts run time from this instant.
     #[must_use]
     pub fn since(began: Instant) -> Self {
         Self { began }
@@ -51,7 +51,7 @@ impl Clock for SystemClock {
 
     fn wall_ns(&self) -> u64 {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-        // A clock before 1970 is broken, and wall times are only for people.
+        // A clock before 1970 is broken, and wall times are only informational.
         since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
     }
 }
@@ -65,17 +65,17 @@ pub struct NemesisEvent {
     pub f: String,
     /// `{"fault":1,"step":"observed","label":"partition leader: n2 | n1 n3","nodes":["n2"]}`.
     pub value: Value,
-    /// What went wrong: kind `not-observed` or `heal-failed`.
+    /// Its kind is `not-observed` or `heal-failed`.
     pub error: Option<OpError>,
 }
 
-/// Where the nemesis' events go.
+/// Receives the events of the nemesis.
 pub trait NemesisLog: Send + Sync {
-    /// Records one, with the time of this call. Must not block.
+    /// Records an event with the current time. Must not block.
     fn record(&self, event: NemesisEvent);
 }
 
-/// What names a fault in every line about it.
+/// Identifies a fault in ledger lines and events.
 #[derive(Clone, Debug)]
 pub(crate) struct Head {
     pub(crate) id: u32,
@@ -88,7 +88,7 @@ pub(crate) struct Journal {
     ledger: Arc<dyn Ledger>,
     log: Arc<dyn NemesisLog>,
     clock: Arc<dyn Clock>,
-    /// So that times in the file never go back.
+    /// Keeps the timestamps in the file monotonic.
     order: Arc<Mutex<()>>,
     problems: Mutex<Vec<String>>,
 }
@@ -144,7 +144,7 @@ impl Journal {
         written
     }
 
-    /// Like `write`, where what was begun must be finished even if the ledger fails.
+    /// Like `write`, for steps that must continue even if the ledger fails.
     pub(crate) async fn note(&self, head: &Head, step: Step) {
         if let Err(error) = self.write(head, step).await {
             tracing::error!(fault = head.id, %error, "the ledger cannot be written");

@@ -1,5 +1,5 @@
-//! The nodes of a run, and the state that overlapping faults share on them: what one fault heals,
-//! another may still hold. Nothing here knows a particular fault.
+//! The nodes of a run, and the state that overlapping faults share: a process or rule that one fault
+//! releases may still be held by another. This module knows no particular fault.
 
 pub mod action;
 pub mod guard;
@@ -39,14 +39,14 @@ pub(crate) struct Cluster {
     boots: Vec<RwLock<()>>,
 }
 
-/// The scripted faults in force on one node, by their numbers.
+/// The active scripted faults of one node, by number.
 #[derive(Default)]
 pub(crate) struct Conditions {
     /// The owner of each exclusive part of the node.
     pub owners: BTreeMap<&'static str, u32>,
-    /// Faults begun here, with how often the node had been wiped then.
+    /// Faults injected here, each with the node's wipe count at that time.
     pub begun: BTreeMap<u32, u64>,
-    /// Those of them that killed the process and hold it down.
+    /// The faults that killed the process and hold it down.
     pub down: BTreeSet<u32>,
 }
 

@@ -1,6 +1,6 @@
 //! Applies, observes and removes cuts between nodes.
 //!
-//! - A node's rules are always rendered from all cuts in force, under its lock, so healing one cut
+//! - A node's rules are always rendered from all active cuts, under its lock, so healing one cut
 //!   leaves the others.
 //! - A cut is observed once every node has dropped packets of every peer. Idle pairs are made to
 //!   connect; a connection that succeeds disproves the cut.
@@ -34,23 +34,21 @@ use super::{
 };
 use crate::target::cut::{Cut, Drops};
 
-/// How long a command of ours may take on a node.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to look for dropped packets.
+/// How long to poll for dropped packets.
 const OBSERVE_LIMIT: Duration = Duration::from_secs(5);
-/// How long between two looks at the counters.
 const OBSERVE_PAUSE: Duration = Duration::from_millis(100);
-/// How long a node that does not answer is tried again.
+/// How long to retry a node that does not answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// How long a node that booted may be without our rules.
 const RESTORE_PAUSE: Duration = Duration::from_secs(2);
-/// How long to wait before a node's rules are changed again, if that failed.
+/// Pause before a failed change of rules is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// The nodes' network, with all cuts in force.
+/// The network between the nodes, with its active cuts.
 pub(crate) struct Network {
     nodes: Vec<Node>,
-    /// As they were before the load.
+    /// Measured before the load.
     connections: Arc<Connections>,
     /// One for each node; held while its rules are changed.
     locks: Vec<Mutex<()>>,
@@ -83,12 +81,12 @@ impl Network {
         change(&mut self.cuts.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// What the ledger is to know of a cut, so that it can be healed without us.
+    /// The connections that a cut breaks, for the ledger, so that a later heal can verify them.
     pub(crate) fn connections(&self, cut: &Cut) -> Vec<Connection> {
         self.connections.record(&self.nodes, &cut.pairs())
     }
 
-    /// From now on nothing is cut any more.
+    /// Refuses all further cuts.
     pub(crate) fn close(&self) {
         self.cuts(|_| self.closed.store(true, Ordering::Relaxed));
     }
@@ -97,7 +95,7 @@ impl Network {
         self.cuts(|cuts| Cut::union(cuts.values()))
     }
 
-    /// Cuts, on all nodes at once; what did not work.
+    /// Applies a cut on all its nodes concurrently, and returns the failures.
     pub(crate) async fn inject(self: &Arc<Self>, fault: u32, cut: &Cut) -> Vec<Trouble> {
         let begun = self.cuts(|cuts| {
             let open = !self.closed.load(Ordering::Relaxed);
@@ -107,7 +105,7 @@ impl Network {
             open
         });
         if !begun {
-            return vec![Trouble::lab("nobody was cut", CLOSED)];
+            return vec![Trouble::lab("no node was cut off", CLOSED)];
         }
         let jobs = cut.nodes().into_iter().map(|node| {
             let network = Arc::clone(self);
@@ -159,12 +157,12 @@ impl Network {
                 continue;
             }
             if let Err(trouble) = self.inject_node(*node).await {
-                tracing::warn!(%trouble, "rules that a boot took away could not be put back");
+                tracing::warn!(%trouble, "cannot restore the rules after a reboot");
             }
         }
     }
 
-    /// Waits until the cut is seen to hold on every node of it.
+    /// Waits until the cut is observed on each of its nodes.
     pub(crate) async fn observe(self: &Arc<Self>, cut: &Cut) -> Result<Vec<Evidence>, String> {
         let mut jobs = Vec::new();
         for node in cut.nodes() {
@@ -184,7 +182,7 @@ impl Network {
                     .to_owned(),
             );
         }
-        // A last look may begin just before the limit and wait for the node's answer.
+        // The last poll may start just before the timeout and still wait for the node's answer.
         let deadline = Instant::now() + ANSWER_LIMIT + COMMAND_TIMEOUT;
         let mut evidence = Vec::new();
         let mut failures = Vec::new();
@@ -193,7 +191,7 @@ impl Network {
             match answer {
                 Some(Ok(text)) => evidence.push(Evidence { node: name, text }),
                 Some(Err(failure)) => failures.push(failure),
-                None => failures.push(format!("{name} did not say what it drops")),
+                None => failures.push(format!("{name} did not report its dropped packets")),
             }
         }
         if failures.is_empty() {
@@ -296,7 +294,7 @@ impl Network {
             let lost = lost.unwrap_or_default();
             if !lost.is_empty() {
                 let (name, peers) = (self.name(node), self.names(&lost));
-                lapsed.push(format!("{name} has no rule any more against {peers}"));
+                lapsed.push(format!("{name} has lost its rules against {peers}"));
             }
         }
         (!lapsed.is_empty()).then(|| lapsed.join("; "))
@@ -315,8 +313,8 @@ impl Network {
         peers.iter().copied().filter(lost).collect()
     }
 
-    /// Makes a node and its peers talk, both ways where only the peer connects: what it alone sends would be lost before it
-    /// is counted as coming from the peer.
+    /// Generates traffic between a node and its peers. Where only the peer can connect, both directions
+    /// are tried: the node's own packets would be lost before any is counted as coming from the peer.
     fn start_probes(
         self: &Arc<Self>,
         node: usize,
@@ -394,7 +392,7 @@ impl Network {
                 "rules removed; another fault still cuts it from {peers}"
             ));
         }
-        // Another lane may have cut it again since, then its table is not ours to miss.
+        // Another lane may have cut the node since; the table is then expected.
         if has_table(&self.nodes[node]).await? && self.union().peers(node).is_empty() {
             let text = "table inet harness is still there";
             return Err(Trouble::lab(self.name(node), text));
@@ -410,7 +408,7 @@ pub(crate) async fn has_table(node: &Node) -> Result<bool, Trouble> {
         .map_err(|error| Trouble::lab(node.name.as_str(), error.to_string()))
 }
 
-/// Removes our table whatever is in it, and sees that it is gone.
+/// Removes our table with all its rules, and confirms that it is gone.
 pub(crate) async fn remove_table(node: &Node) -> Result<String, Trouble> {
     run(node, shell(nft::HEAL)).await?;
     if has_table(node).await? {

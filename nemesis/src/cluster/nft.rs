@@ -1,17 +1,14 @@
-//! The text that cuts a node's network, and the reading of what nft says of it.
+//! Renders the nftables rules of a partition, and parses nft's output.
 //!
-//! Laws:
-//! - everything is in a table of our own, `inet harness`; nothing else is named, flushed or changed;
-//! - one text is one transaction: the old table goes and the new one comes in the same instant, so
-//!   that there is no moment in which a partition has a hole or a node is cut from everybody;
-//! - only addresses of peers are dropped: what comes from the controller, and what a node sends
-//!   to itself, passes;
-//! - each rule has a counter, because a partition is believed only once packets were dropped.
+//! - All rules are in our own table, `inet harness`. No other table is touched.
+//! - One transaction replaces the whole table, so no intermediate set of rules is ever active.
+//! - Only the addresses of peers are dropped. Traffic from the controller and to the node itself passes.
+//! - Each rule has a counter, because dropped packets are the evidence for a partition.
 //!
 //! Debian 12 has nft 1.0.6, which has no `destroy`: a table is removed by adding it (which does
 //! nothing if it is there) and deleting it. Dropping packets, unlike rejecting connections, also
 //! stops the ones that were open before. Rules run at priority -300, before connection tracking,
-//! so that no state of it lets packets through.
+//! so that tracked connections are cut too.
 
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 
@@ -22,7 +19,7 @@ use crate::target::cut::Drops;
 
 /// The family and name of our table.
 pub const TABLE: &str = "inet harness";
-/// The shell command that reads a transaction from its input. `nft` may not be in the search path.
+/// The shell command that applies a transaction from stdin. `nft` may not be in `PATH`.
 pub const APPLY: &str = "PATH=\"$PATH:/usr/sbin:/sbin\" exec nft -f -";
 /// The shell command whose output [`counters`] reads; it fails if there is no table.
 pub const LIST_TABLE: &str = "PATH=\"$PATH:/usr/sbin:/sbin\" exec nft -j list table inet harness";
@@ -32,7 +29,7 @@ pub const LIST_TABLES: &str = "PATH=\"$PATH:/usr/sbin:/sbin\" exec nft -j list t
 pub const HEAL: &str =
     "PATH=\"$PATH:/usr/sbin:/sbin\" exec nft 'add table inet harness; delete table inet harness'";
 
-/// A transaction after which the node drops exactly this; nothing: no table is left.
+/// Renders a transaction that drops exactly these peers. Without peers it removes the table.
 #[must_use]
 pub fn render(peers: &BTreeMap<IpAddr, Drops>) -> String {
     let mut text = format!("add table {TABLE}\ndelete table {TABLE}\n");
@@ -61,11 +58,10 @@ pub fn render(peers: &BTreeMap<IpAddr, Drops>) -> String {
     text
 }
 
-/// What nft wrote is not what it writes.
+/// Unexpected output from nft.
 #[derive(Debug, Error)]
-#[error("nft's answer cannot be understood ({detail})")]
+#[error("cannot parse the output of nft ({detail})")]
 pub struct NftError {
-    /// What was wrong.
     pub detail: String,
 }
 
@@ -167,7 +163,7 @@ table inet harness {
         assert_eq!(render(&BTreeMap::new()), golden);
     }
 
-    /// As nft 1.0.6 wrote it.
+    /// Output of nft 1.0.6.
     const LISTED: &str = r#"{"nftables": [{"metainfo": {"version": "1.0.6", "release_name": "Lester Gooch #5", "json_schema_version": 1}}, {"table": {"family": "inet", "name": "harness", "handle": 3}}, {"chain": {"family": "inet", "table": "harness", "name": "input", "handle": 1, "type": "filter", "hook": "input", "prio": -300, "policy": "accept"}}, {"rule": {"family": "inet", "table": "harness", "chain": "input", "handle": 3, "expr": [{"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "saddr"}}, "right": "10.0.0.2"}}, {"counter": {"packets": 2, "bytes": 120}}, {"drop": null}]}}, {"rule": {"family": "inet", "table": "harness", "chain": "output", "handle": 4, "expr": [{"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "daddr"}}, "right": "10.0.0.2"}}, {"counter": {"packets": 5, "bytes": 300}}, {"drop": null}]}}, {"rule": {"family": "inet", "table": "harness", "chain": "output", "handle": 5, "expr": [{"match": {"op": "==", "left": {"payload": {"protocol": "ip6", "field": "daddr"}}, "right": "fd00::2"}}, {"counter": {"packets": 0, "bytes": 0}}, {"drop": null}]}}]}"#;
 
     #[test]

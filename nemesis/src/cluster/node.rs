@@ -14,16 +14,17 @@ use tokio::time::{Instant, timeout_at};
 use super::report::{Trouble, Undone};
 use crate::error::{PREPARE_LIMIT, PrepareError};
 
-/// How much of what a failed command wrote is kept, in characters.
+/// How much of a failed command's stderr is kept.
 const DETAIL_CHARS: usize = 300;
-/// Why nothing is injected any more.
+/// The reason recorded for an injection that comes too late.
 pub(crate) const CLOSED: &str = "the final heal has begun";
 
 pub(crate) fn index_of(nodes: &[Node], name: &str) -> Option<usize> {
     nodes.iter().position(|node| node.name.as_str() == name)
 }
 
-/// Runs them all; the answers in the order of the jobs, none for a job that had not ended by the deadline.
+/// Runs the jobs concurrently. Returns their results in order, with `None` for each that missed the
+/// deadline.
 pub(crate) async fn each<K, T, F>(
     jobs: impl IntoIterator<Item = (K, F)>,
     deadline: Instant,

@@ -32,11 +32,11 @@ use super::{
 };
 use crate::instant::NodeInstant;
 
-/// How long to wait before trying again to bring a process back on a node that did not answer.
+/// Pause before a start or resume is retried on a node that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Evidence for a node that is not started again.
 const WIPED: &str = "was wiped since, and is left as it is";
-/// How long after an unanswered SIGTERM to look again whether the process is still there.
+/// Grace period for a process whose stop timed out, before it is checked again.
 const LATE_STOP_PAUSE: Duration = Duration::from_secs(2);
 
 /// The result on each node; `None` if it did not answer in time.
@@ -101,7 +101,7 @@ impl Processes {
         })
     }
 
-    /// Enters a fault whose probe has signalled the process already. Idempotent.
+    /// Registers a fault whose probe has signalled the process already. Idempotent.
     pub async fn hold(&self, at: usize, state: State, fault: u32) {
         let mut holds = self.holds[at].lock().await;
         if holds.in_state(state).insert(fault) && state == State::Down {
@@ -318,7 +318,8 @@ impl Processes {
         }
     }
 
-    /// Kills the process for a heal that needs it gone, and holds it down until [`Self::heal`]. Works during the final heal too.
+    /// Kills the process for a heal that needs it gone, and holds it down until [`Self::heal`]. Also
+    /// works during the final heal.
     pub async fn kill_to_heal(&self, at: usize, fault: u32) -> Result<String, String> {
         let mut holds = self.holds[at].lock().await;
         let already = holds.already_down();
@@ -331,7 +332,8 @@ impl Processes {
         Ok(limited("kill", kill).await?.detail)
     }
 
-    /// Starts it after a fault that may have ended it, if it is to run: unless a fault holds it down, or it was wiped since.
+    /// Starts the process after a fault that may have ended it, unless another fault holds it down or the
+    /// node was wiped since.
     pub(crate) async fn ensure_running(&self, at: usize, wipings: u64) -> Result<String, Trouble> {
         let holds = self.holds[at].lock().await;
         if let Some(other) = holds.down.first() {
@@ -355,15 +357,15 @@ impl Processes {
         match timeout(ACTION_LIMIT, action).await {
             Ok(Some(Ok(seen))) => Ok(seen.detail),
             Ok(Some(Err(error))) => Err(Trouble::capability(name, &error)),
-            Ok(None) => Err(Trouble::lab(name, "the system offers no way back")),
+            Ok(None) => Err(Trouble::lab(name, "the system lacks the capability to recover the node")),
             Err(_) => Err(Trouble::lab(
                 name,
-                format!("no way back within {} s", ACTION_LIMIT.as_secs()),
+                format!("not started or resumed within {} s", ACTION_LIMIT.as_secs()),
             )),
         }
     }
 
-    /// Starts processes that stopped only after their stop had timed out. Call it when nothing is held any more.
+    /// Starts processes that exited only after their stop had timed out. Call it after all heals.
     pub async fn restart_late_stops(self: &Arc<Self>, deadline: Instant) -> Undone {
         // A lock that is still taken belongs to an action that hangs, which is reported already.
         let is_late = |at: &usize| {

@@ -19,16 +19,15 @@ use super::{
     report::{Trouble, Undone, with_sources},
 };
 
-/// The port at which the controller reaches a node, or a bastion does. Other nodes may not.
+/// Open to the controller or a bastion, but not necessarily to other nodes.
 const SSH_PORT: u16 = 22;
-/// How long a connection may take that shows whether a node reaches another.
+/// Timeout of one connection attempt.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long finding out which nodes connect may take before the load.
+/// Timeout for measuring all pairs before the load.
 const MEASURE_LIMIT: Duration = Duration::from_secs(20);
-/// How long to wait before a node tries again to connect.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// What a connection attempt from one node to another says.
+/// The result of a connection attempt between two nodes.
 enum Probe {
     Connected,
     Refused,
@@ -45,7 +44,7 @@ pub(crate) struct Way {
 }
 
 impl Way {
-    /// As it was taken for granted before connections were recorded.
+    /// The default for a pair without a recorded connection.
     pub(crate) fn by_ssh((from, to): (usize, usize)) -> Self {
         Self {
             from,
@@ -54,7 +53,7 @@ impl Way {
         }
     }
 
-    /// Why a connection does not come to be; none if packets go there and back.
+    /// Returns why the connection fails; `None` if packets pass in both directions.
     pub(crate) async fn blocked(self, nodes: &[Node]) -> Option<String> {
         match self.probe(nodes).await {
             Probe::Connected | Probe::Refused => None,
@@ -62,7 +61,7 @@ impl Way {
         }
     }
 
-    /// Whether a server listens there that may be sent anything.
+    /// Whether the listener is sshd, which tolerates arbitrary bytes.
     pub(crate) fn is_ssh(self) -> bool {
         self.port == SSH_PORT
     }
@@ -86,7 +85,7 @@ impl Way {
     }
 }
 
-/// The pairs of nodes that connected before the load, by place, the smaller first.
+/// The pairs of nodes that connected before the load, by index, the smaller first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Connections(BTreeMap<(usize, usize), Way>);
 
@@ -113,7 +112,7 @@ impl Connections {
         if !apart.is_empty() {
             let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
             tracing::warn!(
-                "nodes that do not connect to each other at port {}, with no fault in force: {}",
+                "nodes that do not connect to each other at port {}, even without a fault: {}",
                 ports.join(" or "),
                 apart.join(", ")
             );
@@ -126,7 +125,7 @@ impl Connections {
         self.0.get(&(a.min(b), a.max(b))).copied()
     }
 
-    /// These pairs as the ledger has them.
+    /// Converts these pairs to the ledger's format.
     pub(crate) fn record(&self, nodes: &[Node], pairs: &[(usize, usize)]) -> Vec<Connection> {
         let name = |at: usize| nodes[at].name.to_string();
         let record = |(a, b): &(usize, usize)| {
@@ -160,7 +159,7 @@ async fn find(nodes: &[Node], (a, b): (usize, usize), ports: &[u16]) -> Option<W
     refused
 }
 
-/// All pairs of them, in their order.
+/// All unordered pairs of these nodes.
 pub(crate) fn pairs_of(nodes: &[usize]) -> Vec<(usize, usize)> {
     let later = |at: usize| nodes[at + 1..].iter().map(move |other| (nodes[at], *other));
     (0..nodes.len()).flat_map(later).collect()
@@ -170,7 +169,7 @@ pub(crate) fn pairs_of(nodes: &[usize]) -> Vec<(usize, usize)> {
 pub(crate) fn note_unconnected(nodes: &[Node], apart: &[(usize, usize)], undone: &mut Undone) {
     for (from, peers) in by_node(nodes, apart.iter().copied().map(Way::by_ssh)) {
         let text = format!(
-            "did not connect to {peers} before the load, so whether it does now was not asked"
+            "did not connect to {peers} before the load, so this was not checked"
         );
         undone.saw(nodes[from].name.as_str(), text);
     }
@@ -190,7 +189,7 @@ pub(crate) async fn reach(nodes: &[Node], ways: &[Way], deadline: Instant) -> Un
     undone
 }
 
-/// Says which of these pairs connect, where it is not known whether they ever did.
+/// Reports which pairs connect. A failure is not an error, because the pair may never have connected.
 pub(crate) async fn look(nodes: &[Node], ways: &[Way], deadline: Instant) -> Undone {
     let (reached, lost) = connect(nodes, ways, deadline).await;
     let mut undone = Undone::default();
@@ -222,7 +221,7 @@ fn by_node(nodes: &[Node], ways: impl Iterator<Item = Way>) -> BTreeMap<usize, S
     by_node.into_iter().map(joined).collect()
 }
 
-/// Tries until the deadline; those that connect, and why the others do not.
+/// Retries until the deadline. Returns the pairs that connect, and the others with their errors.
 async fn connect(
     nodes: &[Node],
     ways: &[Way],

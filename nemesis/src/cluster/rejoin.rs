@@ -1,4 +1,4 @@
-//! Bringing back a node that lost its data: a live member removes it by force, and it joins again.
+//! Rejoins a node that lost its data: a live member removes it by force, and it joins again.
 //!
 //! Until then no other fault may touch or start it. Damaged data are healed the same way where
 //! possible, because an older copy lacks what the node has acknowledged since.
@@ -26,20 +26,19 @@ use crate::target::resolve::minority;
 const LIST_LIMIT: Duration = Duration::from_secs(5);
 /// How long one removal, invitation or join may take.
 const CHANGE_LIMIT: Duration = Duration::from_secs(45);
-/// How much longer such a call may take to end by itself.
+/// Extra time for such a call to hit its own timeout first.
 const CHANGE_MARGIN: Duration = Duration::from_secs(10);
-/// Pause before another try.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long the system may take to list its voters.
 const VOTERS_LIMIT: Duration = Duration::from_secs(5);
 
-/// How a refusal to wipe so many nodes ends.
+/// The suffix of a refusal to wipe too many voters. Stored ledgers are matched against it.
 pub(crate) const TOO_MANY: &str = "and the others could not let them in again";
-/// How long nodes may take to be let in again without the run.
+/// Timeout for rejoining nodes outside a run.
 const JOIN_LIMIT: Duration = Duration::from_secs(60);
 
-/// Lets nodes in again whose data are gone or damaged, one after the other, where it is known what the system can do. What they come
-/// to replaces the troubles about their data.
+/// Rejoins the nodes whose data is lost or damaged, one at a time, if the system's capabilities are
+/// known. The result replaces each node's data errors.
 pub(crate) async fn let_in_again(
     nodes: &[Node],
     can: Option<&Capabilities>,
@@ -96,7 +95,7 @@ pub(crate) async fn wipe(can: &Capabilities, node: &Node) -> Applied {
             Applied::Seen(format!("{}, and its data are removed", seen.detail))
         }
         Ok(seen) => Applied::Already(format!(
-            "no process to strike ({}), and its data are removed",
+            "no process is running ({}), and its data are removed",
             seen.detail
         )),
         Err(why) => Applied::Failed(why),
@@ -116,7 +115,7 @@ impl Processes {
         };
         let mut gone: BTreeSet<usize> = nodes.iter().copied().collect();
         for (at, holds) in self.holds.iter().enumerate() {
-            // One that is locked is being acted on: counted as if it were down.
+            // A locked node is being acted on, so count it as lost.
             if holds.try_lock().map_or(true, |holds| holds.wiped.is_some()) {
                 gone.insert(at);
             }
@@ -131,7 +130,8 @@ impl Processes {
         ))
     }
 
-    /// Empties a node whose data were damaged, and lets it in again. What came of it, or why it was left as it is.
+    /// Wipes a node with damaged data and rejoins it. The inner result is the evidence, or the reason why
+    /// the node was left alone.
     pub(crate) async fn renew(
         &self,
         at: usize,
@@ -172,7 +172,7 @@ impl Processes {
         let node = &self.nodes[at];
         let name = node.name.as_str();
         let Some(membership) = &self.can.membership else {
-            return Err(Trouble::lab(name, "the system offers no way back"));
+            return Err(Trouble::lab(name, "the system lacks the capability to recover the node"));
         };
         loop {
             match self.remove_and_join(node, membership, deadline).await {
@@ -184,7 +184,7 @@ impl Processes {
                     return Err(Trouble {
                         node: name.to_owned(),
                         cause: Cause::System,
-                        text: format!("was wiped, and was not let in again: {why}"),
+                        text: format!("was wiped, and could not rejoin: {why}"),
                     });
                 }
                 Err(_) => sleep(RETRY_PAUSE).await,
@@ -201,7 +201,7 @@ impl Processes {
         let left = || CHANGE_LIMIT.min(deadline.saturating_duration_since(Instant::now()));
         let (via, listed) = self.member_that_answers(node, membership).await?;
         let name = node.name.as_str();
-        let mut removed = "was listed no more";
+        let mut removed = "was no longer listed";
         if listed.iter().any(|member| member == name) {
             ended(left(), membership.remove(via, node, true, left())).await?;
             removed = "removed by force";
@@ -214,7 +214,7 @@ impl Processes {
         let began = Instant::now();
         ended(left(), membership.join(via, node, &invitation, left())).await?;
         Ok(format!(
-            "{removed} and joined anew through {} in {:.1} s",
+            "{removed} and rejoined through {} in {:.1} s",
             via.name,
             began.elapsed().as_secs_f64()
         ))
@@ -232,7 +232,7 @@ impl Processes {
                 Ok(listed) if listed.iter().any(|member| member == via.name.as_str()) => {
                     return Ok((via, listed));
                 }
-                Ok(_) => last = format!("{} is no member itself", via.name),
+                Ok(_) => last = format!("{} is not a member", via.name),
                 Err(why) => last = format!("{}: {why}", via.name),
             }
         }
@@ -240,7 +240,7 @@ impl Processes {
     }
 }
 
-/// A call that ends by itself, and is given up if it does not.
+/// Awaits a call, and abandons it if it overruns its own timeout.
 async fn ended<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, ChangeError>>,

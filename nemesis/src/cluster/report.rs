@@ -1,28 +1,27 @@
-//! What healing came to, node by node.
+//! The results of healing, by node and by fault.
 
 use std::{fmt, io};
 
 use harness_core::fault::Evidence;
 use harness_lab::{TransportError, capability::CapabilityError};
 
-/// Whose trouble it is that something could not be done.
+/// The component to blame for a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// The node is unreachable, not ours, or a command failed on it: the lab is dirty.
     Lab,
     /// The node works, but the system did not come back: a finding about the system.
     System,
-    /// The system's data on the node are not what they were before the fault. They go when a new cluster is formed.
+    /// The system's data on the node is still damaged. Forming a new cluster discards it.
     Data,
 }
 
-/// Something that could not be done on a node.
+/// A failed step on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
     pub node: String,
-    /// Whose trouble it is.
     pub cause: Cause,
-    /// What happened, as a fragment for people.
+    /// A sentence fragment for messages.
     pub text: String,
 }
 
@@ -60,7 +59,7 @@ impl Trouble {
 
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // What transports and capabilities say mostly has the node's name already.
+        // Errors of transports and capabilities usually name the node already.
         if self.cause != Cause::Data && self.text.contains(&self.node) {
             f.write_str(&self.text)
         } else {
@@ -69,24 +68,24 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// Whether there are some, and all of them are about the system's data.
+/// Whether there are failures, and all of them concern the system's data.
 pub(crate) fn is_data_alone(troubles: &[Trouble]) -> bool {
     !troubles.is_empty() && troubles.iter().all(|t| t.cause == Cause::Data)
 }
 
-/// Troubles as one reason.
+/// Joins failures into one message.
 pub(crate) fn reason(troubles: &[Trouble]) -> String {
     let texts: Vec<String> = troubles.iter().map(Trouble::to_string).collect();
     texts.join("; ")
 }
 
-/// An error with what caused it; library messages do not repeat their sources.
+/// Formats an error with its chain of sources, which library messages do not repeat.
 pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
         let cause_text = cause.to_string();
-        // A transparent wrapper says the same again.
+        // A transparent wrapper repeats the text of its source.
         if !text.ends_with(&cause_text) {
             text.push_str(": ");
             text.push_str(&cause_text);
@@ -96,49 +95,45 @@ pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// What became of one fault.
+/// The result of healing one fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultHeal {
     /// Its number in its run.
     pub fault: u32,
     /// Its kind, as in the ledger.
     pub kind: String,
-    /// For people.
     pub label: String,
-    /// Whether it was seen to be undone.
+    /// Whether the heal was confirmed.
     pub healed: bool,
 }
 
-/// What became of one node.
+/// The result of healing one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeHeal {
     pub node: String,
-    /// What was done on it and seen, in order.
+    /// Evidence of the completed steps, in order.
     pub done: Vec<String>,
-    /// What could not be done on it.
     pub troubles: Vec<Trouble>,
 }
 
-/// What healing came to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HealReport {
-    /// Every node that something was to be done on.
+    /// Every node that needed healing.
     pub nodes: Vec<NodeHeal>,
-    /// Every fault that was open.
+    /// Every fault that needed healing.
     pub faults: Vec<FaultHeal>,
-    /// What went wrong with the harness itself, such as a ledger that cannot be written.
+    /// Failures of the harness itself, such as a ledger that cannot be written.
     pub problems: Vec<String>,
 }
 
 impl HealReport {
-    /// Whether everything was undone.
+    /// Whether everything was healed.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.troubles().next().is_none() && self.faults.iter().all(|fault| fault.healed)
     }
 
-    /// Whether something of ours may be left on a node: exit code 3. False if it is only that the
-    /// system does not come back.
+    /// Whether a fault may remain on a node (exit code 3). False if the system merely fails to restart.
     #[must_use]
     pub fn lab_is_dirty(&self) -> bool {
         self.troubles().any(|trouble| trouble.cause == Cause::Lab)
@@ -151,7 +146,7 @@ impl HealReport {
         troubles.peek().is_some() && troubles.all(|trouble| trouble.cause == Cause::Data)
     }
 
-    /// All that could not be done.
+    /// The failures of all nodes.
     pub fn troubles(&self) -> impl Iterator<Item = &Trouble> {
         self.nodes.iter().flat_map(|node| &node.troubles)
     }
@@ -186,7 +181,7 @@ impl HealReport {
     }
 }
 
-/// What was seen when something was undone, and what could not be.
+/// The evidence and failures of one heal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Undone {
     pub(crate) evidence: Vec<Evidence>,

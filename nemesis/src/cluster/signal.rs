@@ -1,6 +1,6 @@
 //! Signalling processes on several nodes at one instant, and confirming that a signal took effect.
 //!
-//! The processes are looked up first, so nothing is asked between the instant and the signal. Each
+//! The processes are looked up first, so no request comes between the instant and the signal. Each
 //! agent gets the instant on its own clock; the error bound of that is part of the evidence.
 
 use std::{collections::BTreeMap, io, path::Path, time::Duration};
@@ -15,15 +15,14 @@ use tokio::{
 use super::report::with_sources;
 use crate::instant::{Instants, NodeInstant};
 
-/// How far ahead the instant is: long enough for each agent to hear of it, on a busy machine too.
+/// Lead time for the request to reach every agent, even on a busy machine.
 const AHEAD: Duration = Duration::from_millis(250);
-/// How long clocks are asked for.
+/// Timeout for measuring the clock offsets.
 const MEASURE_LIMIT: Duration = Duration::from_secs(5);
-/// Bytes of `/proc/PID/stat` that are read, at most.
+/// Read limit for `/proc/PID/stat`.
 const STAT_BYTES: usize = 4096;
 /// How long a signal may take to show in the state of the process.
 const STATE_LIMIT: Duration = Duration::from_secs(10);
-/// How long between two looks at it.
 const STATE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Identifies a process even if its id is reused.
@@ -52,7 +51,8 @@ pub(crate) async fn find_process(
     Ok(start_time.map(|start_time| ProcessId { pid, start_time }))
 }
 
-/// A near instant on the clock of each selected node. A node without an agent, or whose clock cannot be read, is left out.
+/// An instant in the near future, on the clock of each selected node. Omits nodes without an agent or
+/// a readable clock.
 pub(crate) async fn common_instant(
     nodes: &[Node],
     selected: &[usize],
@@ -125,7 +125,7 @@ async fn send(
     ))
 }
 
-/// What [`confirm`] saw, for evidence.
+/// Describes the state that [`confirm`] waits for.
 pub(crate) fn effect(signal: ProbeSignal) -> &'static str {
     match signal {
         ProbeSignal::Kill => "gone after SIGKILL",
@@ -187,7 +187,7 @@ pub(crate) fn start_time(fields: &str) -> &str {
     fields.split_whitespace().nth(19).unwrap_or_default()
 }
 
-/// `ENOENT`, or `ESRCH` where it went between opening and reading.
+/// `ENOENT`, or `ESRCH` if the process exited between open and read.
 fn is_gone(error: &io::Error) -> bool {
     const ESRCH: i32 = 3;
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(ESRCH)

@@ -1,6 +1,6 @@
-//! What the lanes of a run share, and the steps that resolve and record a fault.
+//! State shared by the lanes of a run, and the steps that resolve and record a fault.
 //!
-//! A fault is listed as open from before its intent is written until it is seen healed, so the final
+//! A fault is listed as open from before its intent is written until its heal is confirmed, so the final
 //! heal finds it wherever its lane was interrupted.
 
 use std::{
@@ -51,7 +51,7 @@ const LEADER_PAUSE: Duration = Duration::from_millis(250);
 /// How many steps of other faults a lane may lag behind.
 const STEPS_KEPT: usize = 1024;
 
-/// What an executor works with.
+/// The dependencies of an executor.
 pub struct Setup {
     /// In the order that the schedule was drawn for.
     pub nodes: Vec<Node>,
@@ -192,7 +192,7 @@ impl Context {
             let spared = members.get_or_insert_with(|| (0..names.len()).collect());
             spared.retain(|at| !open.iter().any(|fault| fault.injection.nodes.contains(at)));
             if spared.is_empty() {
-                return Err("a fault in force strikes every member already".to_owned());
+                return Err("every member already has an active fault".to_owned());
             }
         }
         let facts = Facts {
@@ -381,7 +381,7 @@ impl Context {
 
 fn label(planned: &Planned, resolved: Option<&Resolved>) -> String {
     let Some(Resolved { label, .. }) = resolved else {
-        return format!("{} {}: nobody", planned.kind, planned.target);
+        return format!("{} {}: no node", planned.kind, planned.target);
     };
     let options = planned.options.given.iter();
     let options: Vec<_> = options
@@ -398,7 +398,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Asks again and again until there is an answer; none at the deadline.
+/// Polls until there is an answer; `None` at the deadline.
 async fn poll<T, F: Future<Output = Option<T>>>(
     deadline: Instant,
     ask: impl Fn() -> F,

@@ -1,4 +1,5 @@
-//! Injects a fault where the system's process enters a function: the kernel sends the signal at that instruction.
+//! Injects a fault when the system's process enters a function. The kernel sends the signal at that
+//! instruction.
 //!
 //! ```text
 //! intent ──► arm ──► hit ──► triggered, asked, observed
@@ -7,7 +8,7 @@
 //!
 //! - Arming counts as injecting: a probe that may have fired is healed as if it had.
 //! - A probe that was lost with its agent is armed again, but only if the process still runs, which
-//!   shows that it had not fired. Entries are then counted anew, and the gap is part of the evidence.
+//!   shows that it had not fired. The entry count then restarts, and the gap is part of the evidence.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -44,7 +45,7 @@ use crate::{
     points::Point,
 };
 
-/// How long finding and trying a function on all nodes may take before the run begins.
+/// How long finding and trying a function on all nodes may take before the run.
 const CHECK_LIMIT: Duration = Duration::from_secs(120);
 /// How long a process that was frozen for an injection may take to resume.
 const RESUME_LIMIT: Duration = Duration::from_secs(30);
@@ -60,7 +61,7 @@ pub(super) enum ProbeOutcome {
     NotArmed,
 }
 
-/// Tries every function on every node that it may be watched on, without a signal. Changes nothing there.
+/// Arms and disarms each function, without a signal, on every node that its target may select.
 pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
     let Some(program) = setup.can.program.as_ref().map(|can| can.program()) else {
         return Ok(());
@@ -87,7 +88,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
                 let point = functions
                     .arm(&node, &program, &function, fire, None)
                     .await?;
-                // Dropping it takes it away as well; this waits until it is gone.
+                // Dropping the probe would disarm it too, but would not wait for that.
                 Ok(point.probe.disarm().await.is_ok())
             }));
         }
@@ -163,7 +164,8 @@ pub(super) async fn inject(
     (observation, ProbeOutcome::Hit)
 }
 
-/// Removes the fault's probe. Returns `Some` if it certainly never fired: then there is nothing else to heal.
+/// Removes the fault's probe. Returns `Some` if it certainly never fired, which leaves nothing to
+/// heal.
 pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<Undone> {
     let (point, at) = (fault.point()?, fault.probed?);
     let ended = timeout_at(deadline, point.probe.disarm()).await;
@@ -175,7 +177,7 @@ pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<Undon
         }
         (Ok(Ok(_)), None) => {
             let mut undone = Undone::default();
-            let text = "is not watched any more, and was not struck";
+            let text = "the probe was removed and had not fired";
             undone.saw(fault.injection.cluster.name(at), text);
             Some(undone)
         }
@@ -190,7 +192,7 @@ fn signal(fault: &OpenFault) -> ProbeSignal {
     }
 }
 
-/// Enters the fault as a holder of the process that its probe signalled.
+/// Registers the fault as a holder of the process that its probe signalled.
 async fn hold_process(fault: &OpenFault) {
     if let Some(at) = fault.probed {
         let state = Signal(signal(fault)).state();
@@ -275,7 +277,7 @@ impl Site<'_> {
                     point = self.fault.set_point(again);
                     let away_ms = lost.elapsed().as_millis();
                     gaps.push(if point.probe.armed().kept {
-                        format!("the agent was not reached for {away_ms} ms, and watched on: no entry was missed")
+                        format!("the agent was not reached for {away_ms} ms, but the probe stayed armed: no entry was missed")
                     } else {
                         format!(
                             "not watched for {away_ms} ms, because the agent was lost: entries until then do not count"
@@ -321,7 +323,7 @@ impl Site<'_> {
         };
         match state {
             None | Some('Z' | 'X' | 'T') => {
-                Err("the system's process does not run, and may have been struck".to_owned())
+                Err("the system's process does not run, and may have been signalled".to_owned())
             }
             Some(_) => Ok(()),
         }
@@ -331,9 +333,9 @@ impl Site<'_> {
         let FunctionEntry { name, nth, .. } = self.entry;
         let entered = match entries {
             0 => "never entered".to_owned(),
-            _ => format!("entered {entries} times of the {nth} that were asked for"),
+            _ => format!("entered {entries} times of the {nth} required"),
         };
-        let until = given_up.unwrap_or("it was taken away");
+        let until = given_up.unwrap_or("the probe was removed");
         format!(
             "armed on {} at {name}, {entered} until {until}",
             self.node.name

@@ -26,7 +26,7 @@ use crate::{
 
 const INTERRUPTED: &str = "the run was interrupted";
 
-/// A fault of the plan as done.
+/// A planned fault that was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
     /// Its number in the ledger.
@@ -34,13 +34,13 @@ pub struct Done {
     /// Its number in the plan.
     pub planned: u32,
     pub kind: &'static Fault,
-    /// Whether it was seen to hold.
+    /// Whether it was observed to take effect.
     pub observed: bool,
-    /// Whether its lane saw it undone. If not, the final heal tries again.
+    /// Whether its lane confirmed the heal. If not, the final heal tries again.
     pub healed: bool,
 }
 
-/// A fault of the plan that was not begun.
+/// A planned fault that was never started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Skipped {
     /// Its number in the plan.
@@ -48,31 +48,31 @@ pub struct Skipped {
     pub reason: String,
 }
 
-/// What became of a plan.
+/// The result of executing a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// What was begun, by number in the ledger.
+    /// Sorted by number in the ledger.
     pub done: Vec<Done>,
-    /// What was not, by number in the plan.
+    /// Sorted by number in the plan.
     pub skipped: Vec<Skipped>,
-    /// What went wrong with the harness itself: exit code 255.
+    /// Failures of the harness itself (exit code 255).
     pub problems: Vec<String>,
 }
 
 pub(super) struct Runner {
     context: Arc<Context>,
-    /// Load time 0.
+    /// The start of the load.
     began: Instant,
     cancel: watch::Receiver<bool>,
     steps: broadcast::Receiver<StepEvent>,
-    /// Why the lane begins no more faults.
+    /// Why the lane starts no more faults.
     stopped: Option<String>,
     /// Whether the trigger of any of its faults has fired.
     fired: bool,
     outcome: Outcome,
 }
 
-/// What follows an attempt at a fault.
+/// How a lane continues after an attempt at a fault.
 enum Next {
     Fault,
     /// The operation did not reach the crash point: try the same fault during the next one.
@@ -108,7 +108,7 @@ impl Runner {
             // The next fault waits only for what happens from now on.
             self.steps = self.context.steps.subscribe();
         }
-        // The ledger says once for a lane that none of its triggers fired.
+        // Record once per lane that none of its triggers fired.
         if let Some(planned) = last_waiting
             && let Some(why) = self.never_fired(planned)
         {
@@ -232,7 +232,7 @@ impl Runner {
         };
         tokio::select! {
             observation = both => observation,
-            () = cancelled(&mut self.cancel) => Err(format!("{INTERRUPTED} before it was seen to hold")),
+            () = cancelled(&mut self.cancel) => Err(format!("{INTERRUPTED} before the fault was observed")),
         }
     }
 
@@ -269,7 +269,7 @@ impl Runner {
         });
     }
 
-    /// The reason to record if the lane has waited in vain so far.
+    /// The reason to record if no trigger of this lane has fired so far.
     fn never_fired(&self, planned: &Planned) -> Option<String> {
         let trigger = planned.trigger.as_ref().filter(|_| !self.fired)?;
         Some(format!("{NEVER_FIRED}: it waited for {trigger}"))
@@ -294,8 +294,8 @@ pub(super) async fn heal(context: &Context, fault: &OpenFault, deadline: Instant
         && let Some(why) = method.lapsed(injection, recheck_by).await
     {
         // It is unknown for how long it was in effect, so it earns no coverage.
-        let reason = format!("it held no more when it was to be healed: {why}");
-        tracing::warn!(fault = id, %reason, "a fault counts for nothing");
+        let reason = format!("it was no longer in effect before the heal: {why}");
+        tracing::warn!(fault = id, %reason, "a fault earns no coverage");
         context.record_observation(fault, Err(reason)).await;
     }
     context.live.stage(id, Stage::Healing);

@@ -1,4 +1,4 @@
-//! The faults in force, for the progress display and the heartbeat.
+//! The active faults, for the progress display and the heartbeat.
 
 use std::{
     collections::BTreeMap,
@@ -7,46 +7,43 @@ use std::{
 
 use crate::fault::Fault;
 
-/// How far a fault is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Not observed yet.
     Injecting,
-    /// A function is watched, and was not entered yet.
+    /// A probe is armed and has not fired yet.
     Armed,
-    /// It was seen to hold.
+    /// Observed to take effect.
     Holding,
-    /// It was not seen to hold, and may hold all the same.
+    /// Not observed, but it may be in effect anyway.
     Unseen,
     Healing,
-    /// Undoing it failed.
+    /// The heal failed.
     Stuck,
 }
 
-/// A fault in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InForce {
     /// Its number in this run.
     pub fault: u32,
     pub kind: &'static Fault,
-    /// For people: `partition leader: n2 | n1 n3 n4 n5`.
+    /// For example `partition leader: n2 | n1 n3 n4 n5`.
     pub label: String,
     /// The nodes that it is injected into, by name.
     pub nodes: Vec<String>,
-    /// Nanoseconds since the run began when its heal was journalled.
+    /// When its intent was recorded, since the start of the run.
     pub since_ns: u64,
-    /// How far it is.
     pub stage: Stage,
 }
 
-/// The faults in force, by number. Shared; reading never waits for a node.
+/// The active faults, by number. Reading them never waits for a node.
 #[derive(Debug, Default)]
 pub struct Live {
     faults: Mutex<BTreeMap<u32, InForce>>,
 }
 
 impl Live {
-    /// As they are now, by number.
+    /// The currently active faults, sorted by number.
     #[must_use]
     pub fn snapshot(&self) -> Vec<InForce> {
         self.lock().values().cloned().collect()
@@ -67,7 +64,7 @@ impl Live {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, InForce>> {
-        // Nothing is left half done under this lock, so a panic elsewhere does not spoil it.
+        // Every update under this lock is atomic, so poisoning is harmless.
         self.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

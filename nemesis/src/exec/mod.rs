@@ -55,14 +55,14 @@ use crate::{
     plan::{Planned, Schedule},
 };
 
-/// How long the final heal should be given.
+/// The recommended timeout for the final heal.
 pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Injects and heals the faults of one run.
 pub struct Executor {
     context: Arc<Context>,
     lanes: BTreeMap<u32, Vec<Planned>>,
-    /// Renews the leases of the nodes' guards, as long as this lives.
+    /// Renews the leases of the guards until the executor is dropped.
     renewing: Option<AbortHandle>,
 }
 
@@ -104,15 +104,15 @@ impl Executor {
         })
     }
 
-    /// The faults in force, for the progress display.
+    /// The active faults, for the progress display.
     #[must_use]
     pub fn live(&self) -> Arc<Live> {
         Arc::clone(&self.context.live)
     }
 
-    /// Does the plan; load time 0 is the instant of this call. Returns when every lane is through or,
-    /// once `cancel` holds true, when every lane has healed what it holds. It may be dropped, too:
-    /// then everything is left to [`Self::final_heal`], which must be called in any case.
+    /// Executes the plan, whose times count from this call. Returns when all lanes have finished or,
+    /// after `cancel` becomes true, have healed their faults. Dropping the future leaves the healing to
+    /// [`Self::final_heal`], which must be called in any case.
     pub fn run(&self, cancel: watch::Receiver<bool>) -> BoxFuture<'_, Outcome> {
         Box::pin(self.run_plan(cancel))
     }
@@ -138,7 +138,7 @@ impl Executor {
                 }
                 Err(error) => outcome
                     .problems
-                    .push(format!("a lane of faults broke off: {error}")),
+                    .push(format!("a lane of faults aborted: {error}")),
             }
         }
         outcome.done.sort_by_key(|done| done.fault);
@@ -149,9 +149,9 @@ impl Executor {
         outcome
     }
 
-    /// Undoes everything that is still open, and returns within about `limit` even if nodes do not
-    /// answer. Call it after [`Self::run`] has returned or was dropped; it may be called again. From its
-    /// first call on nothing is injected any more.
+    /// Heals all remaining faults, and returns within about `limit` even if nodes do not answer. Call it
+    /// after [`Self::run`] has returned or was dropped. It can be repeated, and blocks all further
+    /// injections.
     pub fn final_heal(&self, limit: Duration) -> BoxFuture<'_, HealReport> {
         Box::pin(self.heal_open(limit))
     }
@@ -180,7 +180,7 @@ impl Executor {
                         healed: undone.troubles.is_empty(),
                     });
                 }
-                Err(error) => report.problems.push(format!("a heal broke off: {error}")),
+                Err(error) => report.problems.push(format!("a heal aborted: {error}")),
             }
         }
         let processes = &self.context.cluster.processes;

@@ -6,7 +6,7 @@
 //! - A partition is healed once our table is gone and the nodes connect as they did before the
 //!   load; at the SSH port if an older ledger does not say how.
 //! - A node that lost data joins its cluster again if the system's capabilities are known.
-//!   Otherwise the fault stays open and says what is left.
+//!   Otherwise the fault stays unhealed, and the remaining damage is reported.
 //! - A node without our marker is left alone and reported.
 
 use std::{
@@ -43,24 +43,24 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 const NODE_LIMIT: Duration = Duration::from_secs(180);
 /// How long nodes may take to reach each other again.
 const REACH_LIMIT: Duration = Duration::from_secs(15);
-/// The same for nodes that may never have done so.
+/// A shorter timeout for nodes that may never have reached each other.
 const PERHAPS_LIMIT: Duration = Duration::from_secs(3);
-/// How heals of older ledgers say that a damaged file was changed since.
+/// Heal scripts in older ledgers print this if the system has changed a damaged file.
 const LEFT_CHANGED: &str = "is left as it is";
 /// How much of a script's output appears in messages.
 const SAID_CHARS: usize = 80;
 
-/// One script, and which faults it undoes.
+/// A heal script and the faults that it heals.
 struct Job {
     faults: Vec<u32>,
     script: String,
     is_partition: bool,
-    /// Whether it takes the node's data away, as the fault did.
+    /// Whether the script wipes the node, as the fault did.
     wipes: bool,
 }
 
-/// Undoes every open fault of a ledger, and writes down what became of it. Times of its lines are 0
-/// since the run began, because the run is no more. `can` is what the run's system can do, if that is known.
+/// Heals every unhealed fault of a ledger and appends the results, with run time 0 because the run is
+/// over. `can` holds the capabilities of the run's system, if known.
 pub fn heal_ledger<'a>(
     lines: &'a [LedgerLine],
     nodes: &'a [Node],
@@ -152,7 +152,7 @@ async fn healed_alone(
         let healed = match answer {
             Some(Ok(healed)) => healed,
             Some(Err(why)) => {
-                tracing::warn!(node = %node.name, why, "its guard was not told");
+                tracing::warn!(node = %node.name, why, "cannot update the node's guard");
                 continue;
             }
             None => continue,
@@ -174,7 +174,8 @@ async fn healed_alone(
     steps
 }
 
-/// Ends the guards of all nodes and removes what the agent put there; it ends itself when its channel is closed.
+/// Stops the guards of all nodes and removes the agent's files. The agent exits when its channel
+/// closes.
 pub fn purge(nodes: &[Node]) -> BoxFuture<'_, HealReport> {
     Box::pin(purge_all(nodes))
 }
@@ -188,8 +189,8 @@ async fn purge_all(nodes: &[Node]) -> HealReport {
     report
 }
 
-/// Does something on every node that is ours, at once, after its guard has let go, for good if it is purged.
-/// What became of each, and the places of those on which it was done.
+/// Runs a job concurrently on every node that is ours, after disarming its guard (or stopping it,
+/// with `purge`). Returns the report and the indices of the nodes where the job succeeded.
 async fn on_each<F>(
     nodes: &[Node],
     purge: bool,
@@ -228,9 +229,12 @@ where
     (report, mended)
 }
 
-/// Removes our table from every node and undoes what has left notes there, whatever any ledger says, and sees which of them reach
-/// each other: those that ledgers say did so before must; the others may be kept apart by a firewall, and are reported.
-/// Processes are not touched: which ones should run is only known to a ledger or a run.
+/// Heals without a ledger: removes our table from every node and heals each fault that left notes
+/// there.
+///
+/// Pairs that connected according to `known` must connect again. Other pairs are only reported,
+/// because a firewall may separate them. Processes are not touched: only a ledger or a run knows
+/// which should run.
 pub fn heal_everything<'a>(
     nodes: &'a [Node],
     known: &'a [Connection],
@@ -270,7 +274,7 @@ async fn heal_all(nodes: &[Node], known: &[Connection]) -> HealReport {
     report
 }
 
-/// How recorded pairs connected, as far as both nodes are among these, and the pairs that did not.
+/// Splits the recorded pairs within `among` into those that connected and those that did not.
 fn ways_between(
     recorded: &[Connection],
     nodes: &[Node],
@@ -296,7 +300,7 @@ fn ways_between(
 /// The scripts of all open faults, by node, each distinct one once.
 fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
     let mut by_node: BTreeMap<String, Vec<Job>> = BTreeMap::new();
-    // What was refused because too many nodes would have lost their data must not be done by its heal.
+    // The heal script of a wipe also wipes, so it must not run if the wipe was refused.
     let refused = |fault: &FaultRecord| {
         let mut problems = fault.problems.iter();
         fault.heal_asked_ns.is_none() && problems.any(|why| why.ends_with(TOO_MANY))
@@ -391,12 +395,12 @@ async fn undo(node: &Node, script: &str) -> Result<String, Trouble> {
 async fn heal_one(node: &Node, job: &Job) -> Result<String, Trouble> {
     let said = undo(node, &job.script).await?;
     if job.wipes {
-        let text = "its data were removed by the fault, and it is no member any more";
+        let text = "its data were removed by the fault, and it is no longer a member";
         return Err(Trouble::data(node.name.as_str(), text));
     }
     if is_heal(&job.script) {
         let said = said.trim().replace('\n', "; ");
-        // So the scripts of older ledgers end.
+        // Scripts in older ledgers report remaining damage on stdout, with exit code 0.
         return match said.contains(LEFT_CHANGED) {
             true => Err(Trouble::data(node.name.as_str(), said)),
             false => Ok(said),
@@ -405,7 +409,7 @@ async fn heal_one(node: &Node, job: &Job) -> Result<String, Trouble> {
     if !job.is_partition {
         let last = said.lines().rev().find(|line| !line.trim().is_empty());
         let last: String = last.unwrap_or("nothing").chars().take(SAID_CHARS).collect();
-        return Ok(format!("its script succeeded, and said: {last}"));
+        return Ok(format!("its script succeeded, and printed: {last}"));
     }
     if has_table(node).await? {
         return Err(Trouble::lab(
@@ -457,7 +461,7 @@ async fn see_partitions_healed(
     // Each ends by its own deadline.
     for (fault, answer) in each(jobs, deadline + REACH_LIMIT).await {
         let lost = || Undone {
-            troubles: vec![Trouble::lab("its nodes", "were not seen to connect again")],
+            troubles: vec![Trouble::lab("its nodes", "were not observed to reconnect")],
             ..Undone::default()
         };
         seen.insert(fault, answer.unwrap_or_else(lost));

@@ -20,9 +20,8 @@ use tokio::{
 pub struct PhaseEvent {
     /// Index of the event in the history.
     pub index: u64,
-    /// When, nanoseconds since the run began.
+    /// Since the start of the run.
     pub time_ns: u64,
-    /// Which phase.
     pub moment: Moment,
     /// The operation's kind.
     pub f: Arc<str>,
@@ -30,30 +29,30 @@ pub struct PhaseEvent {
     pub subject: Option<String>,
 }
 
-/// A fault of some lane has come to a step.
+/// A fault has reached a step.
 #[derive(Clone, Debug)]
 pub(super) struct StepEvent {
     pub(super) lane: u32,
     pub(super) step: FaultMoment,
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the run started.
     pub(super) time_ns: u64,
     pub(super) fault: u32,
     pub(super) label: String,
     pub(super) nodes: Vec<String>,
 }
 
-/// Keeps an operation that was recorded from being begun, until it is dropped: what is to be watched during it takes time to set up.
+/// Delays the start of a recorded operation until it is dropped, so that a probe or watch can be set
+/// up.
 #[derive(Debug)]
 pub struct Hold {
     _released: oneshot::Sender<()>,
 }
 
-/// What an operation waits for before it is begun.
+/// The operation's half of a [`Hold`].
 #[derive(Debug)]
 pub struct Held(oneshot::Receiver<()>);
 
 impl Hold {
-    /// One, and what waits for its end.
     #[must_use]
     pub fn new() -> (Self, Held) {
         let (sender, receiver) = oneshot::channel();
@@ -72,13 +71,13 @@ impl Held {
 
 /// The source of phases of operations.
 pub trait Phases: Send + Sync {
-    /// From now on.
+    /// Receives all phases after this call.
     fn subscribe(&self) -> broadcast::Receiver<PhaseEvent>;
     /// Also delays the next operation of this kind until the hold is dropped, for a limited time.
     fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, Hold);
 }
 
-/// Phases that a fault hears, and what keeps the operation back that it waits for.
+/// A subscription to phases, with an optional hold on the awaited operation.
 #[derive(Debug)]
 pub(super) struct Listening {
     pub(super) events: broadcast::Receiver<PhaseEvent>,
@@ -86,7 +85,7 @@ pub(super) struct Listening {
 }
 
 impl Listening {
-    /// From now on. What is watched `during` an operation is to be watched from its very beginning.
+    /// Subscribes. Holds the operation if a watch must cover it from its invocation.
     pub(super) fn new(phases: &Arc<dyn Phases>, during: Option<&OperationPhase>) -> Self {
         match during {
             Some(phase) if phase.moment == Moment::Invoked && phase.delay_ms == 0 => {
@@ -102,14 +101,14 @@ impl Listening {
     }
 }
 
-/// What set a fault off.
+/// The event that triggered a fault.
 #[derive(Clone, Debug)]
 pub(super) struct Fired {
     pub(super) triggered: Triggered,
     pub(super) subject: Option<String>,
 }
 
-/// Waits for a phase, and then for its delay; none if it was cancelled before.
+/// Waits for a phase and then for its delay; `None` if the run was cancelled first.
 async fn fired(
     phase: &OperationPhase,
     events: &mut broadcast::Receiver<PhaseEvent>,
@@ -147,7 +146,7 @@ async fn fired(
     pause(delay, cancel).await.then_some(fired)
 }
 
-/// Waits for a step of another lane's fault, and then for its delay; none if it was cancelled before.
+/// Waits for a step of another lane's fault and then for its delay; `None` if cancelled first.
 pub(super) async fn stepped(
     step: &FaultStep,
     events: &mut broadcast::Receiver<StepEvent>,
@@ -181,12 +180,12 @@ fn due_ns(fired_ns: u64, delay: Duration) -> u64 {
     fired_ns.saturating_add(u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// False if it was cancelled before.
+/// Returns false if the run was cancelled first.
 async fn pause(delay: Duration, cancel: &mut watch::Receiver<bool>) -> bool {
     until(Instant::now() + delay, cancel).await
 }
 
-/// What a trigger has seen so far.
+/// The progress of a trigger.
 #[derive(Default)]
 pub(super) struct Cue {
     pub fired: Option<Fired>,
@@ -264,7 +263,7 @@ async fn next<T: Clone>(events: &mut broadcast::Receiver<T>, fits: impl Fn(&T) -
             Ok(event) if fits(&event) => return event,
             Ok(_) => {}
             Err(broadcast::error::RecvError::Lagged(lost)) => {
-                tracing::warn!(lost, "more went by than a trigger could look at");
+                tracing::warn!(lost, "a trigger lagged behind and missed events");
             }
             Err(broadcast::error::RecvError::Closed) => return std::future::pending().await,
         }

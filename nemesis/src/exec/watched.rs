@@ -40,37 +40,34 @@ use crate::{
     plan::Planned,
 };
 
-/// How long trying a watch on all nodes may take before the run begins.
+/// How long trying a watch on all nodes may take before the run.
 const CHECK_LIMIT: Duration = Duration::from_secs(60);
-/// How long to wait before a watch that was lost begins again.
+/// Pause before a lost watch is restarted.
 const REARM_PAUSE: Duration = Duration::from_millis(250);
-/// How long between an answer and the next question.
+/// Pause between polls.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
-/// How long an answer may take.
+/// Timeout of one poll.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// How much of a line or an answer is recorded.
 const SHOWN_CHARS: usize = 160;
 
-/// What waiting came to.
 pub(super) enum WatchOutcome {
-    /// It was seen.
     Seen(Fired),
-    /// What it was watched during was over first.
+    /// The operation completed before the watch fired.
     Over,
-    /// It was cancelled first.
     Cancelled,
 }
 
-/// Something that was seen.
+/// An event that matched a watch.
 struct Sighting {
     what: String,
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the run started.
     fired_ns: u64,
     bound_ns: Option<u64>,
     subject: Option<String>,
 }
 
-/// What is asked of an agent on this node; none for what no agent watches.
+/// The request for this node's agent; `None` for watches that are polled.
 fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchRequest> {
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let what = match &watch.what {
@@ -83,7 +80,7 @@ fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchReques
         }
         Watched::File { event, glob } => {
             let folder = can.data.as_ref()?.files_folder(node);
-            // What begins with / stays as it is.
+            // `join` leaves an absolute glob unchanged.
             WatchTarget::File {
                 glob: text(&folder.join(glob)),
                 event: *event,
@@ -95,7 +92,7 @@ fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchReques
     Some(WatchRequest { what, nth })
 }
 
-/// Refuses what cannot be watched here, by trying it. Changes nothing on the nodes.
+/// Tries each watch and refuses those that do not work. Changes nothing on the nodes.
 pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
     let mut tried: Vec<&Watch> = Vec::new();
     let mut jobs = Vec::new();
@@ -125,7 +122,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
                 let node = node.clone();
                 let key = (id, watch.what.to_string(), node.name.to_string());
                 jobs.push((key, async move {
-                    // Dropping it takes it away.
+                    // Dropping the watch removes it.
                     begin(&node, request).await.map(drop)
                 }));
             }
@@ -186,7 +183,7 @@ async fn begin(
     }
 }
 
-/// Watches until it is seen, or until the operation of `cue` completes.
+/// Waits until the watch fires or the operation of `cue` completes.
 pub(super) async fn wait_for(
     context: &Context,
     watch: &Watch,
@@ -199,7 +196,7 @@ pub(super) async fn wait_for(
         loop {
             match looking.join_next().await {
                 Some(Ok(sighting)) => return sighting,
-                Some(Err(error)) => tracing::error!(%error, "a watch broke off"),
+                Some(Err(error)) => tracing::error!(%error, "a watch aborted"),
                 None => return std::future::pending().await,
             }
         }
@@ -221,8 +218,8 @@ pub(super) async fn wait_for(
     })
 }
 
-/// Where it is watched: on the node that it names; else, where an operation came first, and what it leaves is on a node, on the
-/// one that the operation is about; else everywhere.
+/// The nodes to watch: the one that the trigger names; otherwise, for a log or file during an
+/// operation, the operation's subject; otherwise all.
 fn watched_nodes(nodes: &[Node], watch: &Watch, first: Option<&Fired>) -> Vec<Node> {
     let of_one_node = match &watch.what {
         Watched::Log { .. } | Watched::File { .. } => true,
@@ -268,7 +265,7 @@ fn start_watching(
                         can: Arc::clone(can),
                         node: node.clone(),
                         path: path.clone(),
-                        // It was read when the plan was made.
+                        // The parser has validated the pattern.
                         pattern: pattern.as_ref().and_then(|text| Regex::new(text).ok()),
                     };
                     looking.spawn(ask_until(ask, context.journal.clock()));
@@ -304,7 +301,7 @@ fn start_watching(
     looking
 }
 
-/// The places of a source; costly ones only if there are no others.
+/// The locations to read a source from; costly ones only if there are no others.
 fn cheap_places(places: &[Place], source: Source) -> Vec<Place> {
     let of_source = places.iter().filter(|place| place.source == source);
     let (cheap, costly): (Vec<Place>, Vec<Place>) = of_source
@@ -317,7 +314,7 @@ fn clip(text: &str) -> String {
     text.chars().take(SHOWN_CHARS).collect()
 }
 
-/// Watches by a node's agent.
+/// Watches a log or file through the node's agent.
 async fn follow(
     node: Node,
     request: WatchRequest,
@@ -334,7 +331,7 @@ async fn follow(
             },
             Err(error) => with_sources(&error),
         };
-        tracing::warn!(node = %node.name, lost, "a watch begins again; what happened in between is missed");
+        tracing::warn!(node = %node.name, lost, "restarting a lost watch; events in between are missed");
         sleep(REARM_PAUSE).await;
     };
     let what = match &request.what {
@@ -354,7 +351,7 @@ async fn follow(
     }
 }
 
-/// When something was on the run's clock that a node timed, and how exact that is.
+/// Converts a node's wall time to run time. Also returns the error bound.
 pub(super) async fn on_our_clock(
     node: &Node,
     node_wall_ns: i64,
@@ -369,15 +366,15 @@ pub(super) async fn on_our_clock(
             let age_ns = wall_ns.saturating_sub(ours);
             (run_ns.saturating_sub(age_ns), Some(offset.bound_ns))
         }
-        // Then it is known only that it was before now.
+        // Without an offset, the current time is only an upper bound.
         Err(_) => (run_ns, None),
     }
 }
 
-/// Something that is asked again and again.
+/// A condition that is polled.
 #[async_trait::async_trait]
 trait Poll: Send + Sync {
-    /// What was seen, if it holds now.
+    /// Describes the observation if the condition holds.
     async fn ask(&self) -> Option<String>;
 
     /// The node that it is about.
@@ -481,7 +478,7 @@ struct Look {
 impl Poll for Look {
     async fn ask(&self) -> Option<String> {
         let reading = self.can.read(&self.node, &self.place, ASK_LIMIT);
-        // A place may keep no deadline.
+        // The read may ignore its deadline.
         let readings = tokio::time::timeout(ASK_LIMIT, reading).await.ok()?;
         let of_now = readings.iter().filter(|reading| reading.label != Some(LOG));
         for reading in of_now {

@@ -1,4 +1,4 @@
-//! What a fault is: [`Fault`] describes it, and its `Method` injects, observes and heals it.
+//! [`Fault`] describes a kind of fault, and its `Method` injects, observes and heals it.
 //! The faults themselves are in [`crate::faults`].
 
 pub mod options;
@@ -30,7 +30,7 @@ use crate::{
 
 /// How long a lane tries to heal a fault before it leaves that to the final heal.
 pub const LANE_HEAL_LIMIT: Duration = Duration::from_secs(30);
-/// The same for a fault whose node is removed from the cluster and joins again.
+/// The heal timeout of a fault whose node is removed from the cluster and rejoins.
 pub const WIPE_HEAL_LIMIT: Duration = Duration::from_secs(90);
 
 /// One kind of fault. Two values are equal if their names are.
@@ -47,7 +47,7 @@ pub struct Fault {
     pub targets: Targets,
     pub needs: Needs,
     /// The part of a node that its scripts take over. Of the [`Scripted`] faults that name the same
-    /// part, only one can be in force on a node.
+    /// part, only one can be active on a node.
     pub exclusive: Option<&'static str>,
     /// The system's process is gone or frozen until the heal. Recorded in the ledger for checkers.
     pub keeps_node_down: bool,
@@ -118,7 +118,7 @@ impl Fault {
         missing
     }
 
-    /// Asks each node whether it supports the fault. Empty if there is nothing to ask.
+    /// Checks whether each node supports the fault. Empty if the fault has no such check.
     pub fn offers<'a>(
         &'static self,
         nodes: &'a [Node],
@@ -127,7 +127,7 @@ impl Fault {
         self.method.offers(self, nodes, can)
     }
 
-    /// Its shell scripts, if it consists of such.
+    /// Its shell scripts, if it is a scripted fault.
     #[must_use]
     pub fn scripted(&self) -> Option<&'static Scripted> {
         self.method.as_scripted()
@@ -237,7 +237,7 @@ pub enum Offer {
     Unknown(String),
 }
 
-/// What a fault does at a crash point (`@fn=`).
+/// The behaviour of a fault at a crash point (`@fn=`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AtFunction {
     /// The signal that the probe sends is the whole injection.
@@ -322,7 +322,8 @@ pub(crate) trait Method: Sync {
         None
     }
 
-    /// Heals it and confirms that. Also called if `inject` failed or never ran, and again if it failed itself.
+    /// Heals it and confirms that. Also called if `inject` failed or never ran, and retried after a
+    /// failure.
     async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone;
 
     fn as_scripted(&self) -> Option<&Scripted> {

@@ -1,4 +1,4 @@
-//! Reading the options of a fault: `NAME=VALUE`, as in `rate/bw=1mbit:leader`.
+//! Parses the options of a fault: `NAME=VALUE`, as in `rate/bw=1mbit:leader`.
 //!
 //! ```text
 //! share     30%  30             1 to 100
@@ -16,24 +16,17 @@ use std::{collections::BTreeMap, fmt};
 use harness_core::{length::parse_bytes, suggest::nearest};
 use thiserror::Error;
 
-/// The longest time of an option, in milliseconds.
 const TIME_MAX_MS: u64 = 600_000;
-/// The furthest that a clock may be moved, in milliseconds.
 const SHIFT_MAX_MS: u64 = 366 * 24 * 3_600_000;
-/// The most that a clock may run too fast or too slow, in parts per million.
+/// The largest clock drift in either direction, in parts per million.
 const DRIFT_MAX_PPM: u64 = 500_000;
-/// The most bits a second.
 const BANDWIDTH_MAX_BITS: u64 = 100_000_000_000;
-/// The fewest bits a second.
 const BANDWIDTH_MIN_BITS: u64 = 1_000;
-/// The most bytes of an option.
 const BYTES_MAX: u64 = 1 << 40;
-/// The highest count.
 const COUNT_MAX: u64 = 1_000_000;
-/// The longest pattern, in characters.
 const PATTERN_MAX_CHARS: usize = 100;
 
-/// What values of an option look like.
+/// The type of an option's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// Percent.
@@ -42,29 +35,27 @@ pub enum Shape {
     Time,
     /// Bits a second.
     Bandwidth,
-    /// Bytes.
     Bytes,
-    /// A number.
     Count,
-    /// Of a file's name.
+    /// A glob for a file name.
     Pattern,
     OneOf(&'static [&'static str]),
     /// Some of these joined by `+`, or `all`.
     SomeOf(&'static [&'static str]),
-    /// Milliseconds, either way.
+    /// Signed milliseconds.
     Shift,
-    /// Parts per million, either way.
+    /// Signed parts per million.
     Drift,
 }
 
 impl Shape {
-    /// How to write one, for people.
+    /// Describes the syntax, for help and errors.
     #[must_use]
     pub fn example(self) -> String {
         let example = match self {
             Self::Share => "1% to 100%",
             Self::Time => "a time such as 250ms or 2s, at most 600s",
-            Self::Bandwidth => "bits a second such as 64kbit or 1mbit",
+            Self::Bandwidth => "bits per second such as 64kbit or 1mbit",
             Self::Bytes => "bytes such as 4096, 64KiB or 2MiB",
             Self::Count => "a number",
             Self::Pattern => "a file's name with * and ?, such as open-*",
@@ -125,22 +116,20 @@ impl OptionInfo {
     }
 }
 
-/// What is wrong with an option.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OptionError {
     /// Not `NAME=VALUE`.
-    #[error("{text:?} is no option; options are written NAME=VALUE, as in {kind}/{example}")]
+    #[error("{text:?} is not an option; options are written NAME=VALUE, as in {kind}/{example}")]
     NotAnOption {
         kind: &'static str,
         text: String,
-        /// One that is.
+        /// A valid option.
         example: String,
     },
     /// A fault without options.
     #[error("{kind} has no options, and {text:?} looks like one")]
     HasNone { kind: &'static str, text: String },
-    /// A name that it does not have.
     #[error("{kind} has no option {name:?}{hint}; it has {possible}")]
     Unknown {
         kind: &'static str,
@@ -149,18 +138,16 @@ pub enum OptionError {
         hint: String,
         possible: String,
     },
-    /// The same one again.
     #[error("{kind} has the option {name} twice")]
     Twice { kind: &'static str, name: String },
-    /// One that means nothing with the others.
+    /// The option has no effect in this combination.
     #[error("{kind} takes {name} only with {needed}")]
     Pointless {
         kind: &'static str,
         name: String,
-        /// What must stand there as well.
+        /// The setting that it requires.
         needed: String,
     },
-    /// A value that it cannot have.
     #[error("{kind} cannot have {name}={value}; it takes {possible}")]
     BadValue {
         kind: &'static str,
@@ -170,7 +157,7 @@ pub enum OptionError {
     },
 }
 
-/// A value that was read.
+/// A parsed value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
     Number(i64),
@@ -335,7 +322,7 @@ fn read(shape: Shape, text: &str) -> Option<Value> {
     }
 }
 
-/// What stands behind a sign, which must be there.
+/// Splits off the mandatory sign.
 fn signed(text: &str) -> Option<(i64, &str)> {
     match text.strip_prefix('-') {
         Some(rest) => Some((-1, rest)),
@@ -353,7 +340,7 @@ fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
         .find_map(|(unit, each)| whole(text.strip_suffix(unit)?)?.checked_mul(*each))
 }
 
-/// Digits and nothing else.
+/// Parses a string that consists only of digits.
 fn whole(text: &str) -> Option<u64> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     digits.then(|| text.parse().ok())?

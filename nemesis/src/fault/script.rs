@@ -6,7 +6,7 @@
 //!
 //! | script | exit code | output |
 //! | --- | --- | --- |
-//! | check | 0 | nothing if supported, `way HOW` for a fallback; else `lacks REASON` and perhaps `mend REMEDY` |
+//! | check | 0 | nothing, `way HOW` for a fallback, or `lacks REASON` and optionally `mend REMEDY` |
 //! | inject | 0 | evidence |
 //! | observe | 0 | `seen TEXT` once it is in effect, `unseen TEXT` until then |
 //! | heal | 0 | evidence |
@@ -27,14 +27,14 @@ pub fn notes(fault: u32) -> String {
     format!("{NOTES}/{fault}")
 }
 
-/// What scripts need to know about their node.
+/// The facts about a node that scripts need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// The addresses of the other nodes.
     pub peers: Vec<IpAddr>,
-    /// The system's process, where it must be known.
+    /// The pid of the system's process, if the fault needs it.
     pub process: Option<u32>,
-    /// Where the system keeps its data, where it must be known.
+    /// The system's data folder, if it has one.
     pub data_folder: Option<PathBuf>,
 }
 
@@ -45,14 +45,11 @@ impl Place {
     }
 }
 
-/// What is done and seen on a node.
+/// The rendered scripts of one fault on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scripts {
-    /// Does it.
     pub inject: String,
-    /// Looks whether it holds.
     pub observe: String,
-    /// Undoes it.
     pub heal: String,
 }
 
@@ -64,7 +61,7 @@ pub struct Scripts {
 pub struct Scripted {
     /// Renders the check script, which must change nothing.
     pub(crate) check: fn(&Place) -> String,
-    /// Renders the scripts for the fault with this number. The heal must not depend on the place.
+    /// Renders the scripts for the fault with this number. The heal must not depend on the node.
     pub(crate) render: fn(&Options, u32, &Place) -> Scripts,
     /// For a fault that a service on the node could undo: renders, given the observe script, one
     /// that confirms before the heal that it is still in effect. It may rely only on the notes.
@@ -111,7 +108,7 @@ impl Scripted {
 }
 
 fn heal(setup: &str, body: &str) -> String {
-    // Nothing was done where there are no notes.
+    // Without notes, nothing was injected.
     let guard = "[ -d \"$notes\" ] || { echo 'nothing was done here'; exit 0; }\n";
     format!("{setup}{guard}{body}rm -rf \"$notes\"\n")
 }
@@ -120,14 +117,14 @@ fn setup(fault: u32) -> String {
     format!("{SETUP}notes={}\nin_run=\n", notes(fault))
 }
 
-/// Whether a script is the heal of such a fault: what it says has been seen.
+/// Whether this is the heal script of a scripted fault, whose output is evidence.
 #[must_use]
 pub fn is_heal(script: &str) -> bool {
     script.starts_with(SETUP)
 }
 
-/// Lists what faults left on a node, a line each; nothing if nothing is left. Notes of damage to data that are gone are removed first:
-/// they belong to an earlier cluster.
+/// A script that lists the faults left on a node, one per line. It first runs the heals of file
+/// damage, which clears the notes about data of an earlier cluster.
 #[must_use]
 pub fn leftovers() -> String {
     format!(
@@ -136,7 +133,7 @@ pub fn leftovers() -> String {
     )
 }
 
-/// Undoes whatever any fault left on a node, by the notes that it left there. Ends as the heal of a fault does.
+/// A script that heals every fault with notes on a node. It has the exit codes of a heal script.
 #[must_use]
 pub fn heal_leftovers() -> String {
     format!(
@@ -152,7 +149,8 @@ const SETUP: &str = "PATH=\"$PATH:/usr/sbin:/sbin\" LC_ALL=C\nexport PATH LC_ALL
     way() { echo \"way $1\"; exit 0; }\n\
     lacks() { echo \"lacks $1\"; [ -z \"$2\" ] || echo \"mend $2\"; exit 0; }\n";
 
-/// Sets `$start` to when process `$pid` began, in ticks since boot; empty if there is none.
+/// Defines a function that prints the start time of process `$1` in ticks since boot, or nothing if
+/// the process is gone.
 pub(crate) const START_TIME: &str = r#"begun() {
   line=$(cat "/proc/$1/stat" 2>/dev/null) || return 0
   line=${line##*) }
@@ -162,7 +160,7 @@ pub(crate) const START_TIME: &str = r#"begun() {
 }
 "#;
 
-/// What a script is started by: on a node the agent, or its guard.
+/// The executable of the script's parent: the agent or its guard.
 pub(crate) const STARTER: &str = "\"/proc/$PPID/exe\"";
 
 /// Sets `$pid`, and refuses if there is no such process.
@@ -197,7 +195,7 @@ fn quote(path: &Path) -> String {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lack {
     pub reason: String,
-    /// What to do, if something can be done.
+    /// A remedy, if there is one.
     pub mend: Option<String>,
 }
 
@@ -221,9 +219,9 @@ pub fn way(said: &str) -> Option<String> {
 /// The result of an observe script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Look {
-    /// It holds, and this was seen.
+    /// The fault is in effect, with this evidence.
     Seen(String),
-    /// It was not seen to hold, because of this.
+    /// The fault was not observed, for this reason.
     Unseen(String),
 }
 
@@ -239,5 +237,5 @@ pub fn look(said: &str) -> Look {
             unseen.map(|text| Look::Unseen(text.trim().to_owned()))
         })
     });
-    line.unwrap_or_else(|| Look::Unseen(format!("its script said {said:?}")))
+    line.unwrap_or_else(|| Look::Unseen(format!("its script printed {said:?}")))
 }

@@ -33,19 +33,18 @@ use crate::{
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the injection may take in all, with a process that is killed and started.
 const INJECT_LIMIT: Duration = Duration::from_secs(180);
-/// How long to look whether it holds.
+/// How long to poll for the fault's effect.
 const OBSERVE_LIMIT: Duration = Duration::from_secs(8);
-/// The same once more before it is undone.
+/// How long to poll when the effect is rechecked before the heal.
 const RECHECK_LIMIT: Duration = Duration::from_secs(4);
-/// How long between two looks.
 const OBSERVE_PAUSE: Duration = Duration::from_millis(200);
-/// How long to wait before trying again to undo it.
+/// Pause before a failed heal is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long a process that was killed for a fault may take to be started again.
 const START_LIMIT: Duration = Duration::from_secs(30);
-/// How long a node may take to say something to another, where we make it talk.
+/// Connect timeout for generated traffic.
 const TALK_LIMIT: Duration = Duration::from_secs(1);
-/// What it says, in bytes: more than a limited class sends at once.
+/// The size of generated traffic; more than the burst of a rate-limited class.
 const TALK_BYTES: usize = 16 << 10;
 
 // Options that this module implements for every fault that lists them.
@@ -53,13 +52,13 @@ pub(crate) const KILL: OptionInfo = option(
     "kill",
     Shape::OneOf(&["yes", "no"]),
     "yes",
-    "whether the process is killed before, and started on what is left after",
+    "kill the process before the damage, and start it afterwards",
 );
 pub(crate) const REJOIN: OptionInfo = option(
     "rejoin",
     Shape::OneOf(&["yes", "no"]),
     "yes",
-    "whether the node is wiped and joins anew afterwards; else the file is put back as it was",
+    "heal by wiping and rejoining the node; otherwise restore the file",
 );
 
 #[async_trait]
@@ -189,7 +188,7 @@ async fn refuse_leftovers(node: Node) -> Result<(), PrepareError> {
     }
 }
 
-/// Enters the fault on a node, unless another one owns its exclusive part. Idempotent.
+/// Registers the fault on a node, unless another one owns its exclusive part. Idempotent.
 fn claim(fault: &Injection, at: usize, held: &mut Conditions) -> Result<(), String> {
     let processes = &fault.cluster.processes;
     if processes.is_closed() {
@@ -198,7 +197,7 @@ fn claim(fault: &Injection, at: usize, held: &mut Conditions) -> Result<(), Stri
     if let Some(part) = fault.kind.exclusive {
         let owner = *held.owners.entry(part).or_insert(fault.id);
         if owner != fault.id {
-            return Err(format!("fault {owner} has it already, and only one can"));
+            return Err(format!("fault {owner} has it already; the two faults cannot overlap on a node"));
         }
     }
     held.begun.entry(fault.id).or_insert(processes.wipings(at));
@@ -272,7 +271,7 @@ async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<Str
             Look::Unseen(why) => why,
         };
         if began.elapsed() >= OBSERVE_LIMIT {
-            return Err(format!("not seen to hold: {why}"));
+            return Err(format!("not observed: {why}"));
         }
         while talks.try_join_next().is_some() {}
         if fault.kind.needs.traffic && talks.is_empty() {
@@ -306,18 +305,18 @@ async fn recheck(node: Node, script: String) -> Option<String> {
     }
 }
 
-/// Whether the heal may wipe the nodes and let them join again; `None` if the options do not ask for it.
+/// Whether the heal may wipe and rejoin the nodes; `None` if the options do not request that.
 async fn may_rejoin(fault: &Injection) -> Option<Result<(), String>> {
     let cluster = &fault.cluster;
     if fault.options.word(REJOIN.name) != "yes" {
         return None;
     }
     if cluster.processes.members.is_some() {
-        let why = "the workload keeps its own account of who is a member";
+        let why = "the workload manages the membership";
         return Some(Err(why.to_owned()));
     }
     if cluster.can.wipe.is_none() || cluster.can.membership.is_none() {
-        return Some(Err("the system offers no way in".to_owned()));
+        return Some(Err("the system cannot wipe and rejoin a node".to_owned()));
     }
     Some(cluster.processes.may_wipe(&fault.nodes).await)
 }
@@ -345,9 +344,9 @@ async fn heal_node(
     let is_new = matches!(renewed, Some(Ok(_)));
     texts.extend(renewed.map(|renewed| match renewed {
         Ok(text) => text,
-        Err(why) => format!("is not let in anew, but put right from what was kept: {why}"),
+        Err(why) => format!("is restored from the saved copy instead of rejoining: {why}"),
     }));
-    // Files are put back while no process has them open.
+    // Restore files only while no process has them open.
     let kills = fault.options.word(KILL.name) == "yes" && !wiped && !is_new;
     if kills {
         held.down.insert(id);

@@ -9,11 +9,11 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the lowest bit of one byte of a file of the data folder is flipped",
-    evidence: "which byte of which file changed from what to what",
+    summary: "flips the lowest bit of one byte in a file of the data folder",
+    evidence: "the file, the offset, and the old and new value of the byte",
     options: &[
         damage::FILE,
-        option("at", Shape::Share, "50%", "how far into the file"),
+        option("at", Shape::Share, "50%", "position in the file"),
         KILL,
         REJOIN,
     ],

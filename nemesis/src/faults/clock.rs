@@ -14,11 +14,11 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the wall clock jumps, goes there and back again and again, or runs at a wrong rate: the node's where it owns it, with the service that keeps it right stopped; in a container, and for a rate, that of the system's process alone, in C and in Go, until it is started anew",
-    evidence: "how far it is off, by the monotonic clock, which is right; for a process, what the clock functions in its memory tell when they are run",
-    heal: "it is set back and that service started again, or the process's clock functions are put back; seen when it is right, and these are byte by byte as they were or the process is gone",
+    summary: "makes the wall clock jump, strobe or drift. On a node that owns its clock, time services are stopped and that clock is set. In a container, and always for drift, only the system's process (C and Go) is affected, until it restarts",
+    evidence: "the offset, measured against the monotonic clock; for a process, the result of running its patched clock functions",
+    heal: "resets the clock and starts the time services, or restores the process's clock functions; confirmed when the clock is correct, the functions match the original bytes, or the process is gone",
     needs: Needs {
-        node: "a clock of its own, or x86-64 and the right to trace processes",
+        node: "a clock of its own, or x86-64 and permission to trace processes",
         kernel: &[KernelFeature::ProcessClock],
         ..Needs::system(&[Capability::Program])
     },
@@ -27,27 +27,27 @@ pub static FAULT: Fault = Fault {
             "how",
             Shape::OneOf(&["jump", "strobe", "skew"]),
             "jump",
-            "once, there and back again and again, or at a wrong rate",
+            "jump once, jump back and forth, or drift",
         ),
         option(
             "by",
             Shape::Shift,
             "+60s",
-            "how far it jumps, and which way",
+            "size and direction of the jump",
         )
         .only_with("how", &["jump", "strobe"]),
         option(
             "period",
             Shape::Time,
             "1s",
-            "of a strobe: how long it is off, and then right",
+            "for strobe: time between jumps",
         )
         .only_with("how", &["strobe"]),
         option(
             "rate",
             Shape::Drift,
             "+5%",
-            "of a skew: how much faster or slower it runs",
+            "for skew: how much faster or slower the clock runs",
         )
         .only_with("how", &["skew"]),
     ],
@@ -62,17 +62,16 @@ static SCRIPTS: Scripted = Scripted {
     recheck: Some(recheck),
 };
 
-/// How far the clock may be from where it should be, in milliseconds; less where it is moved by less than twice of it.
+/// The tolerance for the clock's offset. A small jump uses half its own size instead.
 const NEAR_MAX_MS: i64 = 1_000;
-/// How late setting it may be, in milliseconds.
+/// Allowance for the latency of setting the clock.
 const SETTING_MS: i64 = 100;
-/// How often it is set, should a busy node be late each time.
+/// Attempts to set the clock, since a busy node may be late each time.
 const SETS_MAX: u32 = 10;
-/// How long a node's clock that alternates is watched, in milliseconds.
+/// How long a strobing clock is observed.
 const WATCH_MS: i64 = 3_000;
 /// A strobe ends by itself after this many seconds.
 const STROBE_MAX_S: u32 = 1_800;
-/// Nanoseconds of a millisecond.
 const NS_PER_MS: i64 = 1_000_000;
 
 /// Succeeds where the node owns its clock and may set it; else `$why` says why not.
@@ -97,7 +96,7 @@ fn check(place: &Place) -> String {
     )
 }
 
-/// Stops those that are active, each noted before.
+/// Stops the active time services, noting each one first.
 const STOP_SERVICES: &str = r#"stop_services() {
   command -v systemctl >/dev/null || return 0
   for service in SERVICES; do
@@ -109,7 +108,7 @@ const STOP_SERVICES: &str = r#"stop_services() {
 }
 "#;
 
-/// Starts what was noted, and sets `$bad` if one does not run then.
+/// Starts the noted services, and sets `$bad` if one fails.
 const START_SERVICES: &str = r#"start_services() {
   [ -s "$notes/services" ] || return 0
   while read -r service; do
@@ -121,7 +120,7 @@ const START_SERVICES: &str = r#"start_services() {
 
 /// Sets `$wall` and `$mono` to milliseconds of the two clocks.
 const CLOCKS: &str = "clocks() { wall=$(($(date +%s%N) / 1000000)); mono=$(awk '{ printf \"%d\", $1 * 1000 }' /proc/uptime); }\n";
-/// Which boot of the node the notes are of.
+/// Identifies the boot that the notes belong to.
 const BOOT: &str = "boot_id() { cat /proc/sys/kernel/random/boot_id; }\n";
 /// Reads the notes to `$was` and `$since`, and sets `$booted` if the node has booted since.
 const NOTED: &str = "was= since= boot= booted=\n\
@@ -189,7 +188,8 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
     }
 }
 
-/// A process's clock ends with the process, which other faults and the system itself may bring about; nothing else sets it.
+/// Skips the recheck for a patched process. Only its exit undoes the patch, and other faults or the
+/// system itself may cause that.
 fn recheck(observe: &str) -> String {
     format!(
         "[ ! -e \"$notes/process\" ] || {{ echo 'seen it is of a process'; exit 0; }}\n{observe}"
@@ -224,7 +224,8 @@ fn alternate(by: i64, period: i64) -> String {
     )
 }
 
-/// Watches until the clock was seen there and back, if it comes to both in time.
+/// Polls until the clock was observed both shifted and correct. With a long period, shifted is
+/// enough.
 fn look_both(by: i64, near: i64, period: i64) -> String {
     let both = if period * 2 <= WATCH_MS { "yes" } else { "" };
     format!(

@@ -8,12 +8,12 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "some of what the node sends to other nodes has a bit flipped; checksums mostly find it, and it is lost",
+    summary: "flips a bit in some packets to other nodes; most of them fail their checksum and are dropped",
     options: &[option(
         "share",
         Shape::Share,
         "10%",
-        "how many of the packets",
+        "share of the packets",
     )],
     ..netem::fault("corrupt", &SCRIPTS)
 };

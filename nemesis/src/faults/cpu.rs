@@ -1,4 +1,4 @@
-//! Limits the processor time of the system's process.
+//! Limits the CPU time of the system's process.
 
 use super::shared::cgroup::{self, Controller, Limit};
 use crate::fault::{
@@ -8,14 +8,14 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the process gets a small share of one processor, by a control group",
-    evidence: "it was held back, and how often",
-    heal: "the control group is removed; seen when it is gone",
+    summary: "limits the process to a share of one CPU, using a cgroup",
+    evidence: "how often the process was throttled",
+    heal: "removes the cgroup; confirmed when it is gone",
     needs: Needs {
         node: "a writable cgroup (v1, or v2 with the cpu controller for children)",
         ..Needs::system(&[Capability::Program])
     },
-    options: &[option("share", Shape::Share, "5%", "of one processor")],
+    options: &[option("share", Shape::Share, "5%", "share of one CPU")],
     exclusive: Some("cpu cgroup"),
     ..Fault::new("cpu", &SCRIPTS)
 };
@@ -26,9 +26,9 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-/// The period of a processor limit, microseconds.
+/// The period of the CPU quota.
 const PERIOD_US: i64 = 100_000;
-/// The least that the kernel takes as a quota, microseconds.
+/// The smallest quota that the kernel accepts.
 const QUOTA_MIN_US: i64 = 1_000;
 
 const CONTROLLER: Controller = Controller {
@@ -51,7 +51,7 @@ fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
     let limit = Limit {
         write,
         seen,
-        description: format!("{share} % of a processor"),
+        description: format!("{share} % of a CPU"),
     };
     cgroup::render(&CONTROLLER, &limit, fault, place)
 }

@@ -10,9 +10,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the data folder's mount, which must be its own, is filled up",
-    evidence: "a write of ours was refused (ENOSPC), and nothing is free",
-    heal: "what filled it is removed, a process that ended is started; seen when a write succeeds",
+    summary: "fills the data folder, which must be a separate mount",
+    evidence: "a test write failed with ENOSPC, and no space is free",
+    heal: "removes the filler file and starts the process if it exited; confirmed when a write succeeds",
     needs: Needs {
         node: "a mount of at most 4 GiB on just the data folder (--data-size)",
         kernel: &[KernelFeature::LoopDevices],

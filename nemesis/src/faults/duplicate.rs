@@ -8,12 +8,12 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "some of what the node sends to other nodes comes twice",
+    summary: "duplicates some packets to other nodes",
     options: &[option(
         "share",
         Shape::Share,
         "10%",
-        "how many of the packets",
+        "share of the packets",
     )],
     ..netem::fault("duplicate", &SCRIPTS)
 };

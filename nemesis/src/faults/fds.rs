@@ -7,9 +7,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the process may open no more files: its limit is lowered to the lowest number that is not in use",
-    evidence: "all numbers below the limit are in use, so that the next open fails (EMFILE)",
-    heal: "its old limit is set again; seen when it reads back, or the process is gone",
+    summary: "lowers the process's limit of open files to its lowest unused file descriptor",
+    evidence: "all file descriptors below the limit are in use, so the next open fails with EMFILE",
+    heal: "restores the limit; confirmed when it reads back, or the process is gone",
     needs: Needs {
         node: "prlimit",
         ..Needs::system(&[Capability::Program])
@@ -18,7 +18,7 @@ pub static FAULT: Fault = Fault {
         "spare",
         Shape::Count,
         "0",
-        "how many more it may open",
+        "how many more files the process may open",
     )],
     exclusive: Some("file descriptors"),
     ..Fault::new("fds", &SCRIPTS)
@@ -30,7 +30,7 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-/// The lowest number that is not in use: with the limit there, the next open fails.
+/// Prints the lowest unused file descriptor. With that as the limit, the next open fails.
 const LOWEST_FREE: &str = "free() { n=0; while [ -e \"/proc/$1/fd/$n\" ] || [ -L \"/proc/$1/fd/$n\" ]; do n=$((n+1)); done; echo $n; }\n";
 /// The limits of a process's open files, soft then hard.
 const LIMITS: &str = "limits() { awk '/^Max open files/ { print $4, $5 }' \"/proc/$1/limits\"; }\n";

@@ -10,9 +10,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "reads, writes and syncs of the data folder fail, by a layer over it; making, renaming and removing files do not",
-    evidence: "a read, a write or a sync of ours failed with that error; and how many of the system's did",
-    heal: "everything passes again, a process that ended is started; seen when a write, a sync and a read succeed",
+    summary: "fails reads, writes and syncs in the data folder, using a FUSE layer; creating, renaming and removing files still work",
+    evidence: "a test read, write or sync failed with that error; the system's failed calls are counted",
+    heal: "stops the errors and starts the process if it exited; confirmed when a write, a sync and a read succeed",
     needs: Needs {
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
@@ -23,15 +23,15 @@ pub static FAULT: Fault = Fault {
             "errno",
             Shape::OneOf(&["EIO", "ENOSPC", "EDQUOT", "EROFS"]),
             "EIO",
-            "what they fail with",
+            "the error to return",
         ),
         option(
             "ops",
             Shape::SomeOf(&["read", "write", "sync"]),
             "all",
-            "what fails",
+            "the calls that fail",
         ),
-        option("share", Shape::Share, "100%", "how many of them"),
+        option("share", Shape::Share, "100%", "share of those calls"),
     ],
     exclusive: Some(LAYER),
     ..Fault::new("io-error", &SCRIPTS)
@@ -43,9 +43,9 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-/// What is written and read to see whether it fails; the layer counts it apart.
+/// The file for test reads and writes. The layer counts its failures separately.
 const TRIAL: &str = ".harness-trial";
-/// How often a look tries, where only a share fails.
+/// Attempts per observation, since only a share of the calls may fail.
 const TRIES: u32 = 60;
 
 fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
@@ -98,7 +98,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
     }
 }
 
-/// What fails, for people.
+/// Names the failing calls, for evidence.
 fn words(works: &str) -> String {
     let of = |work: &str| match work {
         "read" => "reads",
@@ -111,7 +111,7 @@ fn words(works: &str) -> String {
     }
 }
 
-/// What programs say of an error in the locale C.
+/// The `strerror` text in the C locale.
 fn text(errno: &str) -> &'static str {
     match errno {
         "ENOSPC" => "No space left on device",

@@ -8,9 +8,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the system's process is killed at once (SIGKILL)",
+    summary: "kills the system's process (SIGKILL)",
     evidence: "the process is gone, ended by signal 9",
-    heal: "it is started again; seen when its process runs",
+    heal: "starts the system; confirmed when its process runs",
     needs: Needs::system(&[Capability::Kill, Capability::Start]),
     keeps_node_down: true,
     explains_exit: Exit::killed_before_healed,

@@ -18,9 +18,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the leader hands leadership to another voter",
-    evidence: "the other one is seen to lead",
-    heal: "nothing is to be undone",
+    summary: "transfers leadership to another voter",
+    evidence: "that voter is the leader",
+    heal: "nothing to heal",
     needs: Needs::system(&[Capability::Transfer, Capability::Leader]),
     targets: Targets::Successor,
     ..Fault::new("leader-transfer", &Transfer)
@@ -63,7 +63,7 @@ impl Method for Transfer {
             .map_err(|_| format!("no answer within {} s", ACTION_LIMIT.as_secs()))?
             .map_err(|error| with_sources(&error))?;
         let before = before.map_or_else(
-            || "nobody was known to lead before".to_owned(),
+            || "no leader was known before".to_owned(),
             |before| format!("{} led before", before.name),
         );
         Ok(vec![Evidence {
@@ -75,7 +75,7 @@ impl Method for Transfer {
     async fn heal(&self, fault: &Injection, _deadline: Instant) -> Undone {
         let mut undone = Undone::default();
         for at in &fault.nodes {
-            undone.saw(fault.cluster.name(*at), "nothing is to be undone");
+            undone.saw(fault.cluster.name(*at), "nothing to heal");
         }
         undone
     }

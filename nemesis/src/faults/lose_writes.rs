@@ -10,9 +10,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "a power cut: the process is killed, on several nodes at one instant, and what it wrote to its data folder and did not sync is lost; that files were made, renamed and removed is not",
-    evidence: "the process is gone, and how many bytes of which files were lost, or that nothing was un-synced",
-    heal: "the process is started on what is left; what was lost stays lost",
+    summary: "simulates a power cut: kills the process on all target nodes at one instant and discards unsynced writes in the data folder; creations, renames and removals of files survive",
+    evidence: "the process is gone; the bytes lost in each file, if any",
+    heal: "starts the process on the remaining data; lost writes stay lost",
     needs: Needs {
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],

@@ -1,5 +1,5 @@
 //! Drops packets at random, each direction drawn separately. Each fault has its own table,
-//! `inet harness_loss_ID`, so several can be in force on a node.
+//! `inet harness_loss_ID`, so several can be active on a node.
 
 use std::fmt::Write as _;
 
@@ -13,9 +13,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "packets between the node and each other node are lost at random, both ways; the controller's are not",
-    evidence: "some were lost, and others were not",
-    heal: "the rules are removed; seen when they are gone",
+    summary: "drops random packets to and from other nodes; the controller's traffic is not affected",
+    evidence: "the counts of dropped and passed packets",
+    heal: "removes the rules; confirmed when they are gone",
     needs: Needs {
         node: "nftables, a kernel with nft_numgen",
         kernel: &[KernelFeature::Numgen],
@@ -26,7 +26,7 @@ pub static FAULT: Fault = Fault {
         "share",
         Shape::Share,
         "30%",
-        "how many of the packets",
+        "share of the packets",
     )],
     ..Fault::new("loss", &SCRIPTS)
 };

@@ -8,9 +8,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the process is put in a control group whose memory is limited: counted is what it takes from then on, file cache included; the kernel may kill it for it",
-    evidence: "the limit was met, and how often",
-    heal: "the control group is removed, a process that was killed is started; seen when it is gone",
+    summary: "limits the process's memory, using a cgroup; only new allocations count, including page cache, and the kernel may kill the process",
+    evidence: "how often the limit was hit",
+    heal: "removes the cgroup and starts the process if it was killed; confirmed when the cgroup is gone",
     needs: Needs {
         node: "a writable cgroup (v1, or v2 with the memory controller for children)",
         ..Needs::system(&[Capability::Program, Capability::Start])
@@ -19,7 +19,7 @@ pub static FAULT: Fault = Fault {
         "limit",
         Shape::Bytes,
         "1MiB",
-        "how much it may take from then on",
+        "how much more memory the process may allocate",
     )],
     exclusive: Some("memory cgroup"),
     explains_exit: Exit::killed_before_healed,

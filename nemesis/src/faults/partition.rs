@@ -1,4 +1,4 @@
-//! Drops packets between nodes. The rules of all partitions in force are merged by `cluster::network`.
+//! Drops packets between nodes. The rules of all active partitions are merged by `cluster::network`.
 //!
 //! A boot clears the rules and counters of a node, so each step that sets or reads them waits until
 //! no other fault is booting one of its nodes.
@@ -22,9 +22,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "nodes do not hear each other: packets between them are dropped on both sides, open connections included; the controller is never cut off",
-    evidence: "each node dropped packets of each node that it is cut from",
-    heal: "the rules are removed; seen when they are gone and every pair that was cut connects as it did before the load",
+    summary: "drops all packets between groups of nodes, on established connections too; the controller is never cut off",
+    evidence: "each node dropped packets of every peer that it is cut off from",
+    heal: "removes the rules; confirmed when they are gone and every separated pair connects as it did before the load",
     needs: Needs {
         node: "nftables",
         traffic: true,

@@ -8,9 +8,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the system's process is frozen (SIGSTOP): it is there, holds its connections, and does nothing",
+    summary: "freezes the system's process (SIGSTOP); its connections stay open",
     evidence: "the process is in state T",
-    heal: "it goes on (SIGCONT); seen when it is in another state",
+    heal: "resumes the process (SIGCONT); confirmed when it has left state T",
     needs: Needs::system(&[Capability::Pause]),
     keeps_node_down: true,
     at_function: AtFunction::Signal(ProbeSignal::Stop),

@@ -10,9 +10,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "what the node sends to other nodes is limited in its rate; the controller's is not",
-    evidence: "packets to other nodes had to wait for it",
-    heal: "the queue discipline and the rules are removed; seen when neither is there",
+    summary: "limits the bandwidth to other nodes; the controller's traffic is not affected",
+    evidence: "the limit delayed packets to other nodes",
+    heal: "removes the queue discipline and the rules; confirmed when both are gone",
     needs: Needs {
         node: "tc, nftables, a kernel with sch_htb",
         kernel: &[KernelFeature::Htb],
@@ -23,7 +23,7 @@ pub static FAULT: Fault = Fault {
         "bw",
         Shape::Bandwidth,
         "256kbit",
-        "bits a second to all other nodes together",
+        "total bandwidth to all other nodes",
     )],
     exclusive: Some(QUEUE),
     ..Fault::new("rate", &SCRIPTS)

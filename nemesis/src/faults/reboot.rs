@@ -20,9 +20,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the node itself boots anew: all its processes end at once (on a machine with systemd, in order); the system is started at the heal",
-    evidence: "process 1 began anew under another boot id, and the system does not run",
-    heal: "the system is started again; seen when its process runs",
+    summary: "reboots the node: all its processes end at once (in order on a machine with systemd); the system stays down until the heal",
+    evidence: "the boot id or the start time of process 1 changed",
+    heal: "starts the system; confirmed when its process runs",
     needs: Needs::system(&[Capability::Start]),
     keeps_node_down: true,
     boots_node: true,
@@ -34,15 +34,15 @@ pub static FAULT: Fault = Fault {
 
 /// How long a node may take to come back: machines take longer than containers.
 const BOOT_LIMIT: Duration = Duration::from_secs(100);
-/// How long between two tries to reach it.
+/// Pause between attempts to reach the node.
 const BOOT_PAUSE: Duration = Duration::from_millis(100);
-/// The most that is read of the boot id.
+/// Read limit for the boot id.
 const BOOT_BYTES: usize = 4096;
 /// The capability CAP_SYS_BOOT, as a bit of `CapEff`.
 const CAP_SYS_BOOT: u32 = 22;
-/// The pid namespace that a kernel begins with.
+/// The kernel's initial pid namespace.
 const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
-/// What is asked before the run begins.
+/// Prints the node's capabilities, boot id and pid namespace, for the check before the run.
 const LOOK: &str = "grep CapEff: /proc/self/status; cat /proc/sys/kernel/random/boot_id; readlink /proc/self/ns/pid";
 
 struct Reboot;
@@ -98,11 +98,11 @@ impl Action for Reboot {
     }
 }
 
-/// Whether the system ran before, and what was seen.
+/// Returns whether the system was running before, and the evidence.
 async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
     let node = process.node;
     let (Some(agent), Some(start)) = (node.transport.agent(), &process.can.start) else {
-        return Err("it cannot be booted anew".to_owned());
+        return Err("it cannot be rebooted".to_owned());
     };
     let describe = |error: TransportError| with_sources(&error);
     let before = boot(node).await.map_err(describe)?;
@@ -136,7 +136,7 @@ async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
     Ok((
         ran,
         format!(
-            "booted anew, back after {:.1} s: process 1 began at tick {} and now at {}, boot id {} and now {}; {system}",
+            "rebooted, back after {:.1} s: process 1 began at tick {} and now at {}, boot id {} and now {}; {system}",
             began.elapsed().as_secs_f64(),
             before.began,
             after.began,
@@ -149,9 +149,9 @@ async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
 /// Distinguishes one boot of a node from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Boot {
-    /// The kernel's id; a container has one of its own where its manager gives it one.
+    /// The kernel's boot id, or a container's own if its manager provides one.
     id: String,
-    /// When process 1 began, in clock ticks.
+    /// The start time of process 1, in clock ticks.
     began: String,
 }
 

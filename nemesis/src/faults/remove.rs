@@ -9,8 +9,8 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "a file of the data folder is removed",
-    evidence: "which file it was",
+    summary: "removes a file from the data folder",
+    evidence: "the name and size of the file",
     options: &[damage::FILE, KILL, REJOIN],
     ..damage::fault("remove", &SCRIPTS)
 };

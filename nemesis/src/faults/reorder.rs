@@ -8,10 +8,10 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "some of what the node sends to other nodes overtakes the rest, which is delayed",
+    summary: "reorders packets to other nodes: some are sent at once, the rest are delayed",
     options: &[
-        option("share", Shape::Share, "25%", "how many of the packets"),
-        option("delay", Shape::Time, "50ms", "how late the others come"),
+        option("share", Shape::Share, "25%", "share of the packets"),
+        option("delay", Shape::Time, "50ms", "delay of the other packets"),
     ],
     ..netem::fault("reorder", &SCRIPTS)
 };

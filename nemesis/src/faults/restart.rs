@@ -9,9 +9,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the system is asked to stop (SIGTERM) and started again as soon as it has",
+    summary: "stops the system (SIGTERM) and starts it as soon as it has exited",
     evidence: "the process is gone, and another one runs",
-    heal: "it is started if it does not run; seen when its process runs",
+    heal: "starts the system if it is not running; confirmed when its process runs",
     needs: Needs::system(&[Capability::Stop, Capability::Start]),
     explains_exit: stop::explains_exit,
     ..Fault::new("restart", &OnProcess(&Restart))

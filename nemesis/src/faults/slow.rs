@@ -8,10 +8,10 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "what the node sends to other nodes comes late; the controller's does not",
+    summary: "delays packets to other nodes; the controller's traffic is not affected",
     options: &[
-        option("delay", Shape::Time, "100ms", "how late"),
-        option("jitter", Shape::Time, "20ms", "by how much that varies"),
+        option("delay", Shape::Time, "100ms", "added delay"),
+        option("jitter", Shape::Time, "20ms", "variation of the delay"),
     ],
     ..netem::fault("slow", &SCRIPTS)
 };

@@ -13,9 +13,9 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the data folder's file system, which must be a mount of its own, is frozen for a while, again and again: what writes to it waits",
-    evidence: "a write of ours took a quarter of that while at least",
-    heal: "nobody freezes it any more and it is thawed; seen when a write succeeds",
+    summary: "repeatedly freezes the file system of the data folder, which must be a separate mount, so that writes stall",
+    evidence: "a test write took at least a quarter of the stall time",
+    heal: "stops the freezing and thaws the file system; confirmed when a write succeeds",
     needs: Needs {
         node: "a mount of at most 4 GiB on just the data folder (--data-size), fsfreeze",
         kernel: &[KernelFeature::LoopDevices],
@@ -26,9 +26,9 @@ pub static FAULT: Fault = Fault {
             "stall",
             Shape::Time,
             "400ms",
-            "how long it stands still at a time",
+            "duration of each freeze",
         ),
-        option("every", Shape::Time, "1s", "how often, at least"),
+        option("every", Shape::Time, "1s", "time from one freeze to the next"),
     ],
     exclusive: Some(MOUNT),
     ..Fault::new("slow-io", &SCRIPTS)
@@ -104,7 +104,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
     }
 }
 
-/// Whether the process that freezes the file system still does: it ends by itself after [`SLOW_MAX_S`].
+/// Checks that the freeze loop still runs, since it exits after [`SLOW_MAX_S`].
 fn recheck(_observe: &str) -> String {
     "pid=\n[ -s \"$notes/pid\" ] && read -r pid <\"$notes/pid\"\n\
      if [ -n \"$pid\" ] && grep -q \"$notes/freeze\" \"/proc/$pid/cmdline\" 2>/dev/null; then echo \"seen process $pid freezes it\"\n\

@@ -8,14 +8,14 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the system is asked to stop (SIGTERM) and may tidy up",
+    summary: "stops the system gracefully (SIGTERM)",
     evidence: "the process is gone, with its exit code",
-    heal: "it is started again; seen when its process runs",
+    heal: "starts the system; confirmed when its process runs",
     needs: Needs::system(&[Capability::Stop, Capability::Start]),
     keeps_node_down: true,
     explains_exit,
     at_function: AtFunction::Refused(
-        "a process that is frozen there does not act upon being asked to stop",
+        "a process that is frozen there does not react when asked to stop",
     ),
     hatch: Some(3),
     ..Fault::new("stop", &OnProcess(&Stop))

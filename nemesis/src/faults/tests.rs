@@ -1,4 +1,4 @@
-//! The tables: what can be written, and what the scripts are made of.
+//! Tests of every fault's declaration, options and scripts.
 
 use std::net::IpAddr;
 
@@ -59,7 +59,7 @@ fn every_fault_has_its_own_name_and_hatch_and_is_described() {
     }
 }
 
-/// Ledgers that do not record it hold only kinds of the time before it was recorded.
+/// Ledgers without `keeps_node_down` contain only these kinds.
 #[test]
 fn ledgers_without_the_field_are_read_as_the_kind_says() {
     let released = "partition kill stop pause restart reboot wipe leader-transfer loss rate slow \
@@ -162,7 +162,7 @@ fn values_have_units_and_bounds() {
     );
 }
 
-/// What means nothing with the way that was asked for is refused, and not passed over.
+/// An option that has no effect in the chosen mode is refused, not ignored.
 #[test]
 fn options_of_a_clock_go_with_its_way() {
     let read = |given: &[&str]| {
@@ -194,7 +194,7 @@ fn options_of_a_clock_go_with_its_way() {
     );
 }
 
-/// What a shell makes of them, without running them: quotes, loops and here-documents are closed.
+/// Checks the syntax with `sh -n`, without running the scripts.
 #[test]
 fn every_script_is_one_that_a_shell_can_read() {
     let reads = |what: &str, text: &str| {
@@ -230,7 +230,7 @@ fn every_script_is_one_that_a_shell_can_read() {
     }
 }
 
-/// A heal is on disk before anybody knows what it will find on the node.
+/// The heal script is written to the ledger before the node is inspected.
 #[test]
 fn heals_do_not_depend_on_the_place() {
     for fault in scripted() {

@@ -9,11 +9,11 @@ use crate::fault::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "a file of the data folder loses its end",
-    evidence: "which file has how many bytes left",
+    summary: "truncates a file of the data folder",
+    evidence: "the file and its remaining size",
     options: &[
         damage::FILE,
-        option("keep", Shape::Share, "50%", "how much of it is left"),
+        option("keep", Shape::Share, "50%", "share of the file to keep"),
         KILL,
         REJOIN,
     ],

@@ -21,9 +21,9 @@ use crate::{
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "the system's process is killed and its data are removed, as if the disk were lost; not with the workload membership",
-    evidence: "the process is gone and so are its data",
-    heal: "a live member removes it by force, and it joins anew; seen when the system says so",
+    summary: "kills the system's process and removes its data, as if the disk were lost; not available with the membership workload",
+    evidence: "the process and its data are gone",
+    heal: "a live member removes the node by force, and it joins again; confirmed when the join succeeds",
     needs: Needs::system(&[Capability::Wipe, Capability::Membership]),
     targets: Targets::Nodes(&TARGETS),
     keeps_node_down: true,

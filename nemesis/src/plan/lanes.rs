@@ -1,4 +1,4 @@
-//! A file of lanes: faults with schedules of their own, that may begin and end with each other.
+//! Lane files: faults with their own schedules, which can start and end with each other.
 //!
 //! ```yaml
 //! lanes:
@@ -9,7 +9,7 @@
 //!     duration: 20s             # how long it is on (default 10s)
 //!     interval: 10s             # from its end to its next one's start (default 10s)
 //!     count: 2                  # how many (default: as many as fit)
-//!   - name: death               # killed 2 s after the cut is seen to hold
+//!   - name: death               # killed 2 s after the cut is observed
 //!     fault: kill
 //!     target: other
 //!     start: {with: cut, when: observed, after: 2s}    # when: asked, observed or healed (default observed)
@@ -20,12 +20,11 @@
 //!     trigger: log="became leader"                     # as after the @ in --nemesis
 //! ```
 //!
-//! Laws:
-//! - a lane draws from streams that carry its name, so that other lanes do not shift it;
-//! - what begins with another fault waits for each of that lane's faults in turn, and a lane that begins with one that begins with
-//!   it is refused: neither would ever begin;
-//! - each lane has one fault at least, or there is no plan;
-//! - an error names the file, the line, the lane and the field.
+//! - A lane's random streams are labelled with its name, so other lanes do not affect its schedule.
+//! - A lane that starts with another waits for each of that lane's faults in turn. Cycles are refused,
+//!   because no lane in them would ever start.
+//! - Every lane must have at least one fault.
+//! - An error names the file, the line, the lane and the field.
 
 use std::fmt;
 
@@ -50,10 +49,9 @@ use super::{
     trigger::WaitsFor,
 };
 
-/// Characters of a lane's name, at most.
 const MAX_NAME_CHARS: usize = 40;
 
-/// The lanes of a file, with what errors about them need.
+/// The lanes of a file, with its source text for error messages.
 #[derive(Clone, Debug)]
 pub struct LaneFile {
     document: Document,
@@ -74,7 +72,7 @@ impl LaneFile {
     }
 }
 
-/// An error about a field of a lane, or of what stands in that field.
+/// An error in a field of a lane, or in a nested field.
 fn wrong(
     document: &Document,
     (at, name): (usize, &str),
@@ -96,45 +94,43 @@ fn wrong(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedLane {
     pub name: String,
-    /// What it does to whom, and what each of its faults waits for.
+    /// The fault, target and trigger.
     pub lane: Lane,
-    /// When its first fault begins.
     pub start: Start,
-    /// How long a fault is on, milliseconds.
+    /// The range that each fault's duration is drawn from.
     pub duration_ms: (u64, u64),
     /// From a fault's end to the next one's start.
     pub interval_ms: (u64, u64),
-    /// How many; none: as many as fit.
+    /// The number of faults; `None` for as many as fit.
     pub count: Option<u64>,
-    /// What ends a fault before its duration is over.
+    /// Ends a fault before its duration is over.
     pub end: Option<With>,
 }
 
-/// When a lane's first fault begins.
+/// When a lane's first fault starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// Between these times of load, milliseconds.
+    /// Drawn from this range, in milliseconds since the start of the load.
     At(u64, u64),
     /// With a fault of another lane.
     With(With),
 }
 
-/// A step of another lane's fault, and between which delays after it one is drawn.
+/// A step of another lane's fault, plus a delay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct With {
     /// The other lane.
     pub lane: u32,
     pub name: String,
-    /// Which step.
     pub when: FaultMoment,
-    /// Between which delays, milliseconds.
+    /// The range that the delay is drawn from.
     pub after_ms: (u64, u64),
 }
 
 #[derive(Deserialize)]
 #[serde(
     deny_unknown_fields,
-    expecting = "`lanes:` and a list of lanes beneath it, as `harness run --help` tells"
+    expecting = "`lanes:` and a list of lanes beneath it, as `harness run --help` describes"
 )]
 struct RawFile {
     lanes: Vec<RawLane>,
@@ -167,7 +163,7 @@ struct RawWith {
     after: Option<String>,
 }
 
-/// By hand, so that an error has the place of the value.
+/// Implemented manually, so that an error has the position of the value.
 impl<'de> Deserialize<'de> for RawStart {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Either;
@@ -199,7 +195,7 @@ impl<'de> Deserialize<'de> for RawStart {
 /// Reads a file of lanes.
 ///
 /// # Errors
-/// The first thing that is wrong, with its place.
+/// The first error, with its position.
 pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
     let raw: RawFile = document.parse()?;
     let count = raw.lanes.len();
@@ -256,7 +252,7 @@ impl Reader<'_> {
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
         if name.is_empty() || name.len() > MAX_NAME_CHARS || !name.chars().all(plain) {
             let reason = format!(
-                "{name:?} is no name; write letters, digits, - and _, {MAX_NAME_CHARS} at most"
+                "{name:?} is not a valid name; write letters, digits, - and _, {MAX_NAME_CHARS} at most"
             );
             return Err(self.wrong("name", reason));
         }
@@ -284,10 +280,10 @@ impl Reader<'_> {
             Some(RawStart::With(with)) => Start::With(self.with("start", with)?),
         };
         if matches!(lane.trigger, Some(WaitsFor::At(_))) {
-            return Err(self.wrong("trigger", "a time stands in start here, as in start: 12s"));
+            return Err(self.wrong("trigger", "a time belongs in start, as in start: 12s"));
         }
         if matches!(start, Start::With(_)) && lane.trigger.is_some() {
-            let reason = "it begins with another fault already (start); choose one of both";
+            let reason = "the lane already starts with another fault (start); use only one of the two";
             return Err(self.wrong("trigger", reason));
         }
         let end = raw.end.as_ref().map(|end| self.with("end", end));
@@ -319,7 +315,7 @@ impl Reader<'_> {
         } else if raw.target.as_deref() == Some("subject")
             && let Some(RawStart::With(_)) = &raw.start
         {
-            // Another fault says whom it strikes as an operation would.
+            // The other fault supplies the subject. A dummy trigger makes the parser accept that target.
             let mut lane = parse::parse_part(&format!("{part}@join"))
                 .map_err(|error| self.wrong("target", error))?;
             lane.trigger = None;
@@ -334,7 +330,7 @@ impl Reader<'_> {
 
     fn with(&self, field: &str, raw: &RawWith) -> Result<With, YamlError> {
         let Some(other) = &raw.with else {
-            let reason = "name the lane whose fault it goes by, as in {with: LANE, when: observed, after: 2s}; a time of load stands alone, as in start: 10s";
+            let reason = "name the lane to wait for, as in {with: LANE, when: observed, after: 2s}; write a plain time without braces, as in start: 10s";
             return Err(self.wrong(field, reason));
         };
         let Some(lane) = self.names.iter().position(|name| name == other) else {
@@ -358,7 +354,7 @@ impl Reader<'_> {
             Some(word) => {
                 let found = FaultMoment::ALL.iter().find(|(_, known)| known == word);
                 found.map(|(when, _)| *when).ok_or_else(|| {
-                    let reason = format!("{word:?} is no step; write asked, observed or healed");
+                    let reason = format!("{word:?} is not a step; write asked, observed or healed");
                     self.wrong_in(&[field, "when"], reason)
                 })?
             }
@@ -373,7 +369,7 @@ impl Reader<'_> {
     }
 }
 
-/// Refuses lanes that begin with each other.
+/// Refuses lanes that wait for each other to start.
 fn refuse_cycle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlError> {
     for (number, lane) in lanes.iter().enumerate() {
         let (mut at, mut way) = (lane, vec![lane.name.as_str()]);
@@ -382,7 +378,7 @@ fn refuse_cycle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlErro
             way.push(&at.name);
             if way.len() > lanes.len() + 1 || at.name == lane.name {
                 let reason = format!(
-                    "{} begin with each other, so that none ever begins; give one a time",
+                    "{} wait for each other, so none would start; give one a time",
                     way.join(", ")
                 );
                 return Err(wrong(document, (number, &lane.name), &["start"], reason));
@@ -414,7 +410,7 @@ pub fn schedule_lanes(
             return Err(wrong(
                 "start",
                 format!(
-                    "the load ends after {load_ms} ms, before a fault of {} ms that begins then can be seen; begin earlier, or raise --time-limit",
+                    "the load ends after {load_ms} ms, before a fault of {} ms that starts then can be observed; start earlier, or raise --time-limit",
                     lane.duration_ms.0
                 ),
             ));
@@ -480,7 +476,7 @@ fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64)
             options: named.lane.options.clone(),
             target: drawn_target(&times, &named.lane, nodes, number),
             inject_ms,
-            // What waits is on for as long as it says, from when it strikes; the end of the load ends it anyhow.
+            // A triggered fault gets its full duration from its injection. The end of the load still ends it.
             heal_ms: match trigger {
                 Some(_) => end_ms,
                 None => end_ms.min(load_ms),

@@ -1,4 +1,4 @@
-//! Reading `--nemesis`.
+//! Parses `--nemesis`.
 //!
 //! The grammar; a value has no white space except around its parts:
 //!
@@ -15,11 +15,11 @@
 //! trigger = see [`super::trigger`]
 //! ```
 //!
-//! A comma always separates faults, never nodes, except within double quotes in a trigger: `partition:n1+n2|n3+n4+n5,kill:leader`. Options are
-//! the kind's, and stand beside it: `loss/share=30%:leader@join`.
-//! Words win over nodes of the same name. Whether nodes exist is known only once there is a
-//! lab, so [`check_nodes`] is a second step; a mistyped word is found there, as a node that
-//! does not exist.
+//! A comma separates faults, never nodes: `partition:n1+n2|n3+n4+n5,kill:leader`. In a trigger, double
+//! quotes protect a comma. Options follow the kind: `loss/share=30%:leader@join`.
+//!
+//! Keywords take precedence over nodes of the same name. Node names are known only once there is a lab, so
+//! [`check_nodes`] is a second step. It also catches a mistyped keyword, as an unknown node.
 
 use std::fmt;
 
@@ -36,20 +36,18 @@ use crate::{
     target::{Selector, Target, Targets},
 };
 
-/// Most parts that one `--nemesis` may have.
+/// The maximum number of parts in one `--nemesis`.
 pub const MAX_LANES: usize = 16;
-/// What separates names, and so cannot be in one.
+/// Separators, which a node name must not contain.
 const RESERVED: [char; 6] = [',', ':', '|', '+', '=', '@'];
 
-/// One kind of fault with its target: what one part of `--nemesis` asks for. Faults of one lane
-/// never overlap each other; lanes do.
+/// One part of `--nemesis`: a kind of fault with its target. Faults overlap only across lanes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lane {
     pub kind: &'static Fault,
-    /// What was chosen about it, by name.
     pub options: Options,
     pub target: Target,
-    /// What each of its faults waits for; none: its time alone.
+    /// `None` if its faults are injected at their scheduled times.
     pub trigger: Option<WaitsFor>,
 }
 
@@ -66,7 +64,7 @@ impl fmt::Display for Lane {
     }
 }
 
-/// What is wrong with a value of `--nemesis`. Each message names the part and what is possible.
+/// An invalid `--nemesis`. Each message names the part and the alternatives.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ParseError {
@@ -75,24 +73,21 @@ pub enum ParseError {
         "part {number} of the nemesis {value:?} is empty; write one of {possible}, or several joined by commas"
     )]
     EmptyPart {
-        /// The whole value.
         value: String,
-        /// Which part, from 1.
+        /// 1-based.
         number: usize,
         possible: String,
     },
     /// More than [`MAX_LANES`] parts.
     #[error("the nemesis has {parts} parts, and at most {MAX_LANES} are possible")]
     TooMany {
-        /// How many it has.
         parts: usize,
     },
     /// `none` and something else.
     #[error(
-        "the nemesis {value:?} asks for none and for some; write `none` alone, or leave it out"
+        "the nemesis {value:?} combines none with faults; write `none` alone, or leave it out"
     )]
     NoneAndSome {
-        /// The whole value.
         value: String,
     },
     /// A kind that does not exist.
@@ -104,7 +99,7 @@ pub enum ParseError {
         hint: String,
         possible: String,
     },
-    /// A target that this kind cannot have, or that nobody can.
+    /// A target that is malformed, or not valid for this kind.
     #[error("{kind} cannot have the target {target:?} ({reason}){hint}; targets are {possible}")]
     BadTarget {
         kind: &'static Fault,
@@ -114,19 +109,17 @@ pub enum ParseError {
         hint: String,
         possible: String,
     },
-    /// A trigger that is none.
     #[error(transparent)]
     Trigger(#[from] TriggerError),
-    /// An option that is none, or that this kind does not have.
     #[error(transparent)]
     Option(#[from] OptionError),
-    /// A target that only a trigger gives.
+    /// The target `subject` without a trigger that supplies one.
     #[error(
-        "{part:?} strikes the node that an operation is about, and waits for none; write which, as in {part}@join+300ms"
+        "{part:?} targets the subject of an operation, but waits for none; name the operation, as in {part}@join+300ms"
     )]
     NoSubject { part: String },
-    /// A fault that cannot strike at a function's entry.
-    #[error("{part:?} cannot strike where a function is entered ({reason})")]
+    /// A fault that cannot be injected at a crash point.
+    #[error("{part:?} cannot be injected at a function entry ({reason})")]
     AtFunction { part: String, reason: String },
     /// A word that is neither a target nor a node of the lab.
     #[error(
@@ -138,36 +131,31 @@ pub enum ParseError {
         kind: &'static Fault,
         /// `; did you mean …?`, or nothing.
         hint: Box<str>,
-        /// Which words may stand there.
         possible: String,
-        /// Which nodes may stand there.
         nodes: String,
     },
-    /// A trigger that names a node that is none.
-    #[error("{part:?} waits for {word:?}, which is no node; nodes are {nodes}")]
+    /// A trigger names an unknown node.
+    #[error("{part:?} waits for {word:?}, which is not a node; nodes are {nodes}")]
     WatchedNode {
         word: String,
         part: String,
-        /// Which nodes there are.
         nodes: String,
     },
     /// The lab has too few nodes for that target.
     #[error("{part:?} needs at least {least} nodes, and there are {nodes}")]
     TooFewNodes {
         part: String,
-        /// How many it needs.
         least: usize,
-        /// How many there are.
         nodes: usize,
     },
     /// A group that has every node in it.
     #[error(
-        "{part:?} names every node as one group, so that nobody is left to be cut from; write groups as in n1+n2|n3"
+        "{part:?} names every node as one group, which leaves none for the other side; write groups as in n1+n2|n3"
     )]
     NobodyLeft { part: String },
 }
 
-/// Reads a value of `--nemesis`. No lane means no faults.
+/// Parses a value of `--nemesis`. `none` gives no lanes.
 pub fn parse(value: &str) -> Result<Vec<Lane>, ParseError> {
     let parts: Vec<&str> = split(value).into_iter().map(str::trim).collect();
     if parts == ["none"] {
@@ -197,7 +185,7 @@ pub fn parse(value: &str) -> Result<Vec<Lane>, ParseError> {
     Ok(lanes)
 }
 
-/// At commas, except within double quotes; quotes that are not closed are letters like others.
+/// Splits at commas outside double quotes. Unbalanced quotes are ordinary characters.
 fn split(value: &str) -> Vec<&str> {
     let paired = value.matches('"').count().is_multiple_of(2);
     let mut quoted = false;
@@ -247,7 +235,7 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
     })
 }
 
-/// Whether that fault can strike at a function's entry, where the process is frozen or killed.
+/// Checks that this fault and target can be used at a crash point.
 fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), ParseError> {
     let wrong = |reason: &str| {
         Err(ParseError::AtFunction {
@@ -358,7 +346,7 @@ pub fn parse_target(kind: &'static Fault, text: &str) -> Result<Target, ParseErr
     }
 }
 
-/// Whether the lanes can be had with these nodes: named ones exist, and there are enough.
+/// Checks that the named nodes exist, and that there are enough nodes for each target.
 pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
     for lane in lanes {
         let least = lane.target.least_nodes(lane.kind.targets);
@@ -408,7 +396,7 @@ fn unknown_node(name: &str, lane: &Lane, nodes: &[&str]) -> ParseError {
         .iter()
         .map(Target::to_string)
         .collect();
-    // Names such as n1 and n9 are all near each other, so only words are worth a suggestion there.
+    // Suggest the nearest keyword or node name.
     let near = nearest(
         name,
         words

@@ -7,24 +7,20 @@ use harness_core::{
     meta::{Moment, OperationPhase},
 };
 
-/// The longest delay, milliseconds.
 pub const MAX_DELAY_MS: u64 = 600_000;
 
-/// A phase of an operation, and between which delays one is drawn.
+/// A phase of an operation, and the range that its delay is drawn from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Phase {
     /// The operation's kind.
     pub f: String,
-    /// Which phase of it.
     pub moment: Moment,
-    /// The shortest delay, milliseconds.
     pub from_ms: u64,
-    /// The longest.
     pub to_ms: u64,
 }
 
 impl Phase {
-    /// With this delay.
+    /// The planned form, with the drawn delay.
     pub(super) fn at(&self, delay_ms: u64) -> OperationPhase {
         OperationPhase {
             f: self.f.clone(),
@@ -45,7 +41,7 @@ pub(super) fn parse_phase(text: &str) -> Result<Phase, String> {
     };
     let plain = |c: char| c.is_ascii_lowercase() || c == '-';
     if f.is_empty() || !f.chars().all(plain) {
-        return Err(format!("{f:?} is no kind of operation"));
+        return Err(format!("{f:?} is not a kind of operation"));
     }
     let (from_ms, to_ms) = match delay {
         None => (0, 0),
@@ -74,7 +70,7 @@ fn delay_ms(text: &str) -> Result<u64, String> {
         return Err(format!("the delay {text:?} has no unit, ms or s"));
     }
     let delay = length::parse(text).ok_or_else(|| {
-        format!("the delay {text:?} is no length of time; write 300ms, 2s or 1m30s")
+        format!("the delay {text:?} is not a duration; write 300ms, 2s or 1m30s")
     })?;
     match u64::try_from(delay.as_millis()) {
         Ok(ms) if ms <= MAX_DELAY_MS => Ok(ms),

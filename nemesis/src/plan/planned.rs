@@ -95,7 +95,7 @@ impl Schedule {
 }
 
 impl Planned {
-    /// What is watched for it, if that is what it waits for.
+    /// Its trigger, if that is a watch.
     pub(crate) fn watch(&self) -> Option<&Watch> {
         match &self.trigger {
             Some(Trigger::Watch(watch)) => Some(watch),
@@ -103,7 +103,7 @@ impl Planned {
         }
     }
 
-    /// The operation during which something is watched for it, if it waits for that.
+    /// The operation during which its probe or watch is active, if any.
     pub(crate) fn during(&self) -> Option<&OperationPhase> {
         match &self.trigger {
             Some(Trigger::Function(entry)) => entry.after.as_ref(),

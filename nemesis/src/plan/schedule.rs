@@ -1,17 +1,15 @@
-//! When faults happen: the plan of a run, drawn from its seed.
+//! Draws the plan of a run from its seed.
 //!
-//! 1. Each lane is on and off in turn, for the same times. Its first fault begins when between
-//!    half and a whole off period has passed, drawn from the seed, so that lanes meet in ever
-//!    other ways.
-//! 2. A lane draws from streams that carry its own name (`nemesis/partition`, and
-//!    `nemesis/partition/2` for the second lane of that kind): what other lanes there are, and in
-//!    which order, does not shift it.
-//! 3. A fault that is cut short by the end of the load lasts at least [`MIN_SEEN_MS`], or the whole
-//!    on period if that is shorter; one that could not is left out, because it could not be seen.
-//! 4. Each lane has at least one fault, or there is no plan.
-//! 5. A lane with a time (`@at=12s`) has one fault, then; it is refused if the load is over by then.
-//! 6. Faults of a lane with a trigger begin to wait when they would otherwise strike, the first at once; how long after what they
-//!    wait for they strike is drawn for each.
+//! 1. Each lane alternates between fixed on and off periods. Its first fault starts after a random half to
+//!    whole off period, so that lanes overlap differently for each seed.
+//! 2. A lane's random streams are labelled with its kind (`nemesis/partition`, and `nemesis/partition/2`
+//!    for the second such lane), so lanes of other kinds do not affect it.
+//! 3. A fault that the end of the load cuts short must last [`MIN_SEEN_MS`], or the whole on period if that
+//!    is shorter. Otherwise it could not be observed, and is left out.
+//! 4. Every lane must have at least one fault.
+//! 5. A lane with a time (`@at=12s`) has one fault. It is refused if the load is over by then.
+//! 6. A fault with a trigger starts waiting at its scheduled time, the lane's first one immediately. The
+//!    delay after the trigger is drawn for each fault.
 
 use harness_core::seed::{Seed, Stream};
 use rand::{Rng, seq::SliceRandom};
@@ -24,33 +22,32 @@ use super::{
 };
 use crate::target::Target;
 
-/// How long a fault is on unless told otherwise, in milliseconds.
 pub const DEFAULT_ON_MS: u64 = 10_000;
-/// How long a lane rests between faults unless told otherwise, in milliseconds.
 pub const DEFAULT_OFF_MS: u64 = 10_000;
-/// The shortest time that a fault may be on, in milliseconds: less cannot be observed.
+/// A shorter fault cannot be observed.
 pub const MIN_ON_MS: u64 = 1_000;
-/// How long a fault that the end of the load cuts short must last, in milliseconds.
+/// The minimum duration of a fault that the end of the load cuts short.
 pub const MIN_SEEN_MS: u64 = 5_000;
-/// Most faults of one plan.
+/// The maximum number of faults in a plan.
 pub const MAX_FAULTS: u64 = 10_000;
 
-/// Which draw of a lane's stream `nemesis/…` is its first fault's time; later ones order the mix.
+/// The draw of the stream `nemesis/…` that times a lane's first fault. Later draws shuffle its
+/// targets.
 const DRAW_START: u64 = 0;
 
 /// How long faults are on and off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How long a fault is on, in milliseconds.
+    /// The duration of each fault.
     pub on_ms: u64,
-    /// How long its lane rests then, in milliseconds.
+    /// The pause between the faults of a lane.
     pub off_ms: u64,
     /// How long the load lasts, in milliseconds; no fault outlasts it.
     pub load_ms: u64,
 }
 
 impl Timing {
-    /// The usual times on and off, for a load of that length.
+    /// The default periods, for a load of this duration.
     #[must_use]
     pub fn for_load(load_ms: u64) -> Self {
         Self {
@@ -70,36 +67,32 @@ impl Timing {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ScheduleError {
-    /// The load ends before a fault can begin and be seen.
+    /// The load ends before a fault can be injected and observed.
     #[error(
         "a time limit of {} s is too short for a fault of each kind: the first begins after {} s at the earliest and lasts {} s; at least {} s are needed",
         seconds(*.load_ms), seconds(*.first_ms), seconds(*.least_ms), seconds(.first_ms.saturating_add(*.least_ms))
     )]
     TooShort {
-        /// How long the load lasts.
         load_ms: u64,
-        /// When the first fault begins at the earliest.
+        /// The earliest start of the first fault.
         first_ms: u64,
         /// How long it must last.
         least_ms: u64,
     },
-    /// A time at which the load is over, or nearly.
+    /// An `@at=` time near or after the end of the load.
     #[error(
-        "{part} strikes after up to {} s, and could not be seen before the load ends after {} s; strike earlier, or raise the time limit",
+        "{part} is injected after up to {} s, too late to be observed before the load ends after {} s; inject it earlier, or raise the time limit",
         seconds(*.at_ms), seconds(*.load_ms)
     )]
     TooLate {
-        /// Which fault.
         part: String,
-        /// When it strikes at the latest.
+        /// The latest injection time.
         at_ms: u64,
-        /// How long the load lasts.
         load_ms: u64,
     },
     /// Less than [`MIN_ON_MS`].
     #[error("faults that are on for {} s cannot be observed; at least {} s are needed", seconds(*.on_ms), seconds(MIN_ON_MS))]
     OnTooShort {
-        /// What was asked.
         on_ms: u64,
     },
     /// More than [`MAX_FAULTS`].
@@ -112,12 +105,12 @@ pub enum ScheduleError {
     Target(Box<ParseError>),
 }
 
-/// Seconds for people: `10`, `2.5`.
+/// Seconds for messages: `10`, `2.5`.
 fn seconds(ms: u64) -> f64 {
     std::time::Duration::from_millis(ms).as_secs_f64()
 }
 
-/// Draws the plan of a run. `nodes` are the names, in the lab's order; the faults' permutations are of their places.
+/// Draws the plan of a run. `nodes` are the names in lab order; each fault permutes their indices.
 pub fn schedule(
     seed: Seed,
     lanes: &[Lane],
@@ -213,7 +206,7 @@ fn lane_faults(
 }
 
 /// Between half and a whole off period, but early enough for a whole fault if there is time for
-/// one, and in any case for one that can be seen.
+/// one, and in any case for one that can be observed.
 fn first_inject_ms(times: &Stream, timing: Timing) -> u64 {
     let earliest = timing.off_ms / 2;
     let whole = timing.load_ms.saturating_sub(timing.on_ms);
@@ -226,7 +219,7 @@ fn first_inject_ms(times: &Stream, timing: Timing) -> u64 {
     times.draw(DRAW_START).random_range(earliest..=latest)
 }
 
-/// The target of a lane's `number`-th fault. The mix is shuffled anew whenever it is used up.
+/// The target of a lane's `number`-th fault. The mix is reshuffled whenever it is used up.
 pub(super) fn drawn_target(times: &Stream, lane: &Lane, nodes: usize, number: u64) -> Target {
     if lane.target != Target::Random {
         return lane.target.clone();
@@ -280,7 +273,7 @@ mod tests {
         );
     }
 
-    /// What a seed means must not change from one version to the next without somebody saying so.
+    /// The plan for a seed must not change between versions by accident.
     #[test]
     fn a_seed_means_this_plan() {
         let drawn: Vec<_> = plan(7, "partition,kill:leader", Timing::for_load(60_000))

@@ -1,24 +1,24 @@
-//! What a lane's faults wait for: `@join+300ms`, `@fn=main.run#2`, `@join/fn=main.run`, `@log=PATTERN` or `@at=12s` after the target.
+//! Triggers, which follow the target: `@join+300ms`, `@fn=main.run#2`, `@join/fn=main.run`, `@log=PATTERN`,
+//! `@at=12s`.
 //!
 //! ```text
 //! trigger   = phase | "at=" delay [ ".." delay ] | [ phase "/" ] ( "fn=" function [ "#" entry ] | watch )
 //! watch     = see [`super::watch`]
 //! phase     = operation [ ".done" ] [ "+" delay [ ".." delay ] ]
-//! delay     = a length of time with its unit: 300ms, 2s, 1m30s
-//! function  = its name as the program has it, without white space, comma and #; NAME@0xADDRESS where several are called so
-//! entry     = which one, from 1
+//! delay     = a duration with its unit: 300ms, 2s, 1m30s
+//! function  = a symbol without white space, comma or #; NAME@0xADDRESS if the name is ambiguous
+//! entry     = the number of the call, from 1
 //! ```
 //!
-//! `kill:subject@join+0ms..1500ms`: from the time at which the lane would strike it waits for the next `join` that is
-//! invoked, then for a delay that is drawn from the seed between 0 and 1,500 ms for each fault, then it strikes the
-//! node that the join is about. With `.done` it waits for the completion, whatever that is.
+//! A fault starts waiting at its scheduled time.
 //!
-//! `kill:n4@fn=main.run#2`: from that time on the function is watched on n4, and whoever enters it there for the second time
-//! is struck at that instruction. `kill:subject@join/fn=main.run`: it is watched on the node that the next join is about, from the
-//! join's invocation to its completion; if it was not entered until then, on the next one's. The join is begun when the function
-//! is watched. The same holds of what is watched.
-//!
-//! `partition@at=12s` strikes once, 12 s after load began.
+//! - `kill:subject@join+0ms..1500ms` waits for the next invocation of `join`, then for a delay drawn from
+//!   the seed, and kills the joining node. With `.done` it waits for the completion, whatever its outcome.
+//! - `kill:n4@fn=main.run#2` kills the process on n4 at the second entry of the function.
+//! - `kill:subject@join/fn=main.run` arms the probe on the joining node from the next join's invocation to
+//!   its completion. If the function is not entered, it tries the join after that. The join is delayed
+//!   until the probe is armed. Watches work the same way.
+//! - `partition@at=12s` is injected once, 12 s after the load starts.
 
 use std::{fmt, ops::RangeInclusive};
 
@@ -34,57 +34,49 @@ use super::{
 };
 use crate::symbols::MAX_NAME_BYTES;
 
-/// What begins a function's name.
 const FUNCTION: &str = "fn=";
-/// What begins a time.
 const AT: &str = "at=";
 
-/// A trigger as asked for on the command line; each fault of a plan has one with a delay of its own.
+/// A trigger as written on the command line. Each planned fault draws its own delay from it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WaitsFor {
     /// A phase of an operation.
     Phase(Phase),
     /// An entry of a function.
     Entry(Entry),
-    /// Something that is watched on the nodes.
+    /// A log line, file event, query or view.
     Watch(Watching),
-    /// A time of load.
     At(At),
 }
 
-/// A time of load, and between which one is drawn.
+/// The range that an injection time is drawn from, counted from the start of the load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct At {
-    /// The earliest, milliseconds.
     pub from_ms: u64,
-    /// The latest.
     pub to_ms: u64,
 }
 
 /// An entry of a function.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// The function's name.
     pub name: String,
     /// Which entry, from 1.
     pub nth: u64,
-    /// From when on it is watched; none: from the fault's time on.
+    /// The phase that arms the probe; `None` arms it at the fault's scheduled time.
     pub after: Option<Phase>,
 }
 
-/// What is wrong with a trigger.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "{text:?} is no trigger ({reason}); write an operation and perhaps a delay, as in kill:subject@join, kill:subject@join+300ms, partition:leader@remove.done+0ms..2s, a function, as in kill:n4@fn=main.run#2, kill:subject@join/fn=main.run, or at=12s, log=PATTERN, file=created:GLOB, query=sql:SELECT …, view=database:n4:pending"
+    "{text:?} is not a trigger ({reason}); write an operation and optionally a delay, as in kill:subject@join, kill:subject@join+300ms, partition:leader@remove.done+0ms..2s, a function, as in kill:n4@fn=main.run#2, kill:subject@join/fn=main.run, or at=12s, log=PATTERN, file=created:GLOB, query=sql:SELECT …, view=database:n4:pending"
 )]
 pub struct TriggerError {
     pub text: String,
-    /// What is wrong with it.
     pub reason: String,
 }
 
 impl WaitsFor {
-    /// The phase of an operation that comes first, if there is one: what is struck then may be the node that it is about.
+    /// The phase of an operation that it waits for first, if any. That operation supplies the subject.
     #[must_use]
     pub fn phase(&self) -> Option<&Phase> {
         match self {
@@ -95,20 +87,20 @@ impl WaitsFor {
         }
     }
 
-    /// Whether it may say which node it is about, for faults that strike the subject.
+    /// Whether it can supply a node for the target `subject`.
     #[must_use]
     pub fn has_subject(&self) -> bool {
         self.phase().is_some() || matches!(self, Self::Watch(_))
     }
 
-    /// Between which delays one is drawn, milliseconds.
+    /// The range that the delay is drawn from.
     #[must_use]
     pub fn delays_ms(&self) -> RangeInclusive<u64> {
         self.phase()
             .map_or(0..=0, |phase| phase.from_ms..=phase.to_ms)
     }
 
-    /// The trigger of a plan, with this delay; none for a time, which a plan has anyhow.
+    /// The planned trigger with this delay; `None` for a time, which the plan stores as `inject_ms`.
     #[must_use]
     pub fn with_delay(&self, delay_ms: u64) -> Option<Trigger> {
         match self {
@@ -124,10 +116,10 @@ impl WaitsFor {
     }
 }
 
-/// Reads what stands after the `@`.
+/// Parses the text after the `@`.
 ///
 /// # Errors
-/// With what is wrong, and examples.
+/// If the text is not a trigger. The message has the reason and examples.
 pub fn parse_trigger(text: &str) -> Result<WaitsFor, TriggerError> {
     let wrong = |reason: String| TriggerError {
         text: text.to_owned(),
@@ -163,7 +155,7 @@ pub fn parse_trigger(text: &str) -> Result<WaitsFor, TriggerError> {
     }
 }
 
-/// What to say of a word before a `=` that is none.
+/// The message for an unknown keyword before `=`.
 fn unknown(text: &str) -> Option<String> {
     let (head, _) = text.split_once('=')?;
     let word = head.rsplit('/').next().unwrap_or(head);
@@ -184,13 +176,13 @@ fn parse_entry(text: &str, after: Option<Phase>) -> Result<Entry, String> {
                 .ok()
                 .filter(|nth| (1..=MAX_ENTRY).contains(nth));
             let nth = nth.ok_or_else(|| {
-                format!("the entry {number:?} is no number between 1 and {MAX_ENTRY}")
+                format!("the entry {number:?} is not a number between 1 and {MAX_ENTRY}")
             })?;
             (name, nth)
         }
     };
     if name.is_empty() || name.contains(char::is_whitespace) {
-        return Err(format!("{name:?} is no function's name"));
+        return Err(format!("{name:?} is not a function name"));
     }
     if name.len() > MAX_NAME_BYTES {
         return Err(format!(
@@ -331,21 +323,21 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (text, fragment) in [
-            ("", "no kind of operation"),
+            ("", "not a kind of operation"),
             ("Join", "\"Join\""),
             ("join+", "no unit"),
             ("join+300", "no unit"),
-            ("join+-1ms", "no length of time"),
+            ("join+-1ms", "not a duration"),
             ("join+2s..1s", "is more than"),
             ("join+9999s", "at most"),
-            ("join+99999999999999999999s", "no length of time"),
-            ("fn=", "no function's name"),
-            ("fn=a b", "no function's name"),
+            ("join+99999999999999999999s", "not a duration"),
+            ("fn=", "not a function name"),
+            ("fn=a b", "not a function name"),
             ("fn=main.run#0", "between 1 and"),
             ("fn=main.run#", "between 1 and"),
             ("fn=main.run#1#2", "between 1 and"),
-            ("/fn=main.run", "no kind of operation"),
-            ("join/main.run", "no kind of operation"),
+            ("/fn=main.run", "not a kind of operation"),
+            ("join/main.run", "not a kind of operation"),
             ("join+300/fn=main.run", "no unit"),
         ] {
             let message = parse_trigger(text).unwrap_err().to_string();

@@ -5,12 +5,12 @@
 //!       | "file"  [ ":" node ] "=" ( "created" | "changed" | "removed" ) ":" glob [ "#" which ]
 //!       | "query" [ ":" node ] "=" ( "sql:" statement | "http:" path [ "~" pattern ] )
 //!       | "view"  [ ":" node ] "=" source ":" member ":" state
-//! which = the how-manieth time on a node, from 1
+//! which = the number of the occurrence on a node, from 1
 //! ```
 //!
-//! Without a node all nodes are watched, and the first counts. What stands after `=` may be put in double quotes, and has to be
-//! where it has a comma: `kill:subject@log="a, b"`. The subject is the node on which the log's line, the file or the query was
-//! seen, and the member of a view.
+//! Without a node, all nodes are watched and the first match fires. The text after `=` may be in double
+//! quotes, and must be if it contains a comma: `kill:subject@log="a, b"`. The subject is the node where the
+//! line, file or query matched, or the member of a view.
 
 use std::fmt;
 
@@ -26,20 +26,20 @@ use super::phase::Phase;
 /// The highest entry of a function, or occurrence of an event, that can be waited for.
 pub const MAX_ENTRY: u64 = 1_000_000_000;
 
-/// The words that begin a trigger of this kind.
+/// The keywords of these triggers.
 pub(super) const WORDS: [&str; 4] = ["log", "file", "query", "view"];
-/// Bytes of a pattern, a glob, a statement or a path, at most.
+/// The maximum length of a pattern, glob, statement or path.
 pub const MAX_TEXT_BYTES: usize = 1024;
 
-/// What is watched, as on the command line.
+/// A watch as written on the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Watching {
     pub what: Watched,
-    /// On which node; none: on every node.
+    /// `None` watches every node.
     pub node: Option<String>,
-    /// Which time, from 1.
+    /// The occurrence that fires, from 1.
     pub nth: u64,
-    /// From when on; none: from the fault's time on.
+    /// The phase that starts the watch; `None` starts it at the fault's scheduled time.
     pub after: Option<Phase>,
 }
 
@@ -64,7 +64,7 @@ impl Watching {
     }
 }
 
-/// Whether such a trigger begins here.
+/// Whether the text starts with a watch keyword.
 pub(super) fn begins(text: &str) -> bool {
     WORDS.into_iter().any(|word| {
         let rest = text.strip_prefix(word);
@@ -72,7 +72,7 @@ pub(super) fn begins(text: &str) -> bool {
     })
 }
 
-/// Reads one; `after` is the phase before it.
+/// Parses a watch; `after` is the phase that precedes it.
 pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String> {
     let (head, value) = text
         .split_once('=')
@@ -92,7 +92,7 @@ pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String
         .unwrap_or(value);
     if value.len() > MAX_TEXT_BYTES {
         return Err(format!(
-            "what stands after {word}= has {MAX_TEXT_BYTES} bytes at most"
+            "the text after {word}= has {MAX_TEXT_BYTES} bytes at most"
         ));
     }
     let what = match word {
@@ -102,7 +102,7 @@ pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String
         "file" => file(value)?,
         "query" => Watched::Query(predicate(value)?),
         "view" => view(value)?,
-        word => return Err(format!("nothing is watched that is called {word:?}")),
+        word => return Err(format!("unknown kind of watch {word:?}")),
     };
     Ok(Watching {
         what,
@@ -119,13 +119,13 @@ fn is_number(text: &str) -> bool {
 fn which(number: &str) -> Result<u64, String> {
     let parsed = number.parse().ok();
     let parsed = parsed.filter(|nth| (1..=MAX_ENTRY).contains(nth));
-    parsed.ok_or_else(|| format!("{number} is no number between 1 and {MAX_ENTRY}"))
+    parsed.ok_or_else(|| format!("{number} is not a number between 1 and {MAX_ENTRY}"))
 }
 
 fn node_name(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.is_empty() || !text.chars().all(plain) {
-        return Err(format!("{text:?} is no node's name"));
+        return Err(format!("{text:?} is not a node name"));
     }
     Ok(text.to_owned())
 }
@@ -140,12 +140,12 @@ fn pattern(text: &str) -> Result<String, String> {
             let said = error.to_string();
             let last = said.lines().last().unwrap_or_default();
             let last = last.trim_start_matches("error: ");
-            Err(format!("{text:?} is no regular expression: {last}"))
+            Err(format!("{text:?} is not a regular expression: {last}"))
         }
     }
 }
 
-/// The value of a word, or what was meant, and what there is.
+/// Looks up a keyword. The error suggests the nearest one and lists all.
 fn known<T: Copy>(what: &str, text: &str, all: &[(T, &'static str)]) -> Result<T, String> {
     if let Some((value, _)) = all.iter().find(|(_, word)| *word == text) {
         return Ok(*value);
@@ -193,7 +193,7 @@ fn predicate(value: &str) -> Result<Predicate, String> {
     }
     let Some(asked) = value.strip_prefix("http:") else {
         return Err(format!(
-            "{value:?} is no query; write query=sql:SELECT …, or query=http:/path and perhaps ~ and a regular expression"
+            "{value:?} is not a query; write query=sql:SELECT …, or query=http:/path and optionally ~ and a regular expression"
         ));
     };
     let (path, text) = match asked.split_once('~') {
@@ -202,7 +202,7 @@ fn predicate(value: &str) -> Result<Predicate, String> {
     };
     if !path.starts_with('/') || path.contains(char::is_whitespace) {
         return Err(format!(
-            "{path:?} is no path of a URL: it must begin with / and have no white space"
+            "{path:?} is not a URL path: it must begin with / and have no white space"
         ));
     }
     Ok(Predicate::Http {
@@ -217,7 +217,7 @@ fn view(value: &str) -> Result<Watched, String> {
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
         return Err(format!(
-            "{value:?} is no view; write a source, a member and a state, as in view=database:n4:pending"
+            "{value:?} is not a view; write a source, a member and a state, as in view=database:n4:pending"
         ));
     };
     let sources = Source::ALL.map(|source| (source, source.as_str()));
@@ -304,8 +304,8 @@ mod tests {
     fn what_is_wrong_is_named_with_what_is_meant() {
         for (text, fragments) in [
             ("log=", &["regular expression is missing"][..]),
-            ("log=a(b", &["no regular expression", "without closing"]),
-            ("log:=x", &["no node's name"]),
+            ("log=a(b", &["not a regular expression", "without closing"]),
+            ("log:=x", &["not a node name"]),
             ("log=x#0", &["between 1 and"]),
             (
                 "logs=x",
@@ -320,14 +320,14 @@ mod tests {
             ("query=SELECT 1", &["query=sql:SELECT"]),
             ("query=sql:DELETE FROM t", &["does not read"]),
             ("query=http:1.0", &["must begin with /"]),
-            ("query=http:/1.0~(", &["no regular expression"]),
+            ("query=http:/1.0~(", &["not a regular expression"]),
             ("view=database:n4", &["view=database:n4:pending"]),
             ("view=databse:n4:pending", &["did you mean \"database\"?"]),
             (
                 "view=raft:n4:voters",
                 &["did you mean \"voter\"?", "stand-by"],
             ),
-            ("Join/log=x", &["no kind of operation"]),
+            ("Join/log=x", &["not a kind of operation"]),
             ("join+3/log=x", &["no unit"]),
         ] {
             let message = parse_trigger(text).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! The ELF file: where addresses lie in it, its symbol tables, and the proof of one function.
+//! Reads an ELF file: maps addresses to offsets, reads symbol tables and verifies function addresses.
 
 use std::{cell::OnceCell, collections::HashMap};
 
@@ -14,10 +14,10 @@ use super::{Claim, ENTRY_BYTES, Function, MAX_NAME_BYTES, Origin, PADDING, Symbo
 
 /// Bytes of one entry of `.rela.dyn`: offset, info, addend.
 const RELA_BYTES: usize = 24;
-/// Sizes of an ELF file's first fields, up to and with its machine.
+/// The offset of `e_machine` in the ELF header.
 const MACHINE_AT: usize = 18;
 
-/// A stretch of the file that is mapped at an address.
+/// A range of the file that is mapped at an address.
 struct Segment<'a> {
     address: u64,
     file_offset: u64,
@@ -31,7 +31,7 @@ pub(super) struct Elf<'a> {
     segments: Vec<Segment<'a>>,
     /// Address ranges of sections that hold code; empty if the file has no sections.
     code: Vec<(u64, u64)>,
-    /// What the loader writes at an address, where the file itself may hold nothing.
+    /// The values that the loader writes, by address. The file itself may hold zeros there.
     relocated: OnceCell<HashMap<u64, u64>>,
 }
 
@@ -39,7 +39,7 @@ impl<'a> Elf<'a> {
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, SymbolError> {
         let not_elf = |detail: String| SymbolError::NotElf { detail };
         if !bytes.starts_with(b"\x7fELF") {
-            return Err(not_elf("it does not begin as an ELF file".into()));
+            return Err(not_elf("it has no ELF header".into()));
         }
         // Class 2: 64 bits; data 1: little-endian.
         if bytes.get(4..6) != Some(&[2, 1]) {
@@ -97,13 +97,13 @@ impl<'a> Elf<'a> {
         segment.bytes.get(skip..)
     }
 
-    /// The mapped stretches that hold no code: address and bytes.
+    /// Address and bytes of each non-executable segment.
     pub(super) fn data_segments(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
         let data = self.segments.iter().filter(|segment| !segment.executable);
         data.map(|segment| (segment.address, segment.bytes))
     }
 
-    /// A pointer as the loaded program sees it, before the loader's own shift.
+    /// Reads a pointer with relocations applied, but without the load bias.
     pub(super) fn pointer(&self, address: u64) -> Option<u64> {
         if let Some(value) = self.relocated().get(&address) {
             return Some(*value);
@@ -113,7 +113,7 @@ impl<'a> Elf<'a> {
             .map(|bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// Where the loader writes pointers by itself, and to what.
+    /// The relative relocations: address to value.
     pub(super) fn relocated(&self) -> &HashMap<u64, u64> {
         self.relocated.get_or_init(|| {
             if self.file.elf_header().e_type(LittleEndian) != ET_DYN {
@@ -161,7 +161,7 @@ impl<'a> Elf<'a> {
         Some(xz::unpack(packed))
     }
 
-    /// What its own symbol table says, under another origin.
+    /// The functions of `.symtab`, labelled with another origin.
     pub(super) fn claims_as(&self, origin: Origin) -> Vec<Claim> {
         let mut claims = self.claims(Origin::Symtab);
         for claim in &mut claims {
@@ -198,7 +198,7 @@ impl<'a> Elf<'a> {
         claims
     }
 
-    /// Turns a claim into a function, or says what speaks against it.
+    /// Verifies a claim. The error has the function's name and the reason.
     pub(super) fn prove(&self, claim: Claim) -> Result<Function, (String, &'static str)> {
         match self.proof(&claim) {
             Ok((file_offset, entry)) => Ok(Function {
@@ -234,9 +234,9 @@ impl<'a> Elf<'a> {
             .unwrap_or_default();
         let entry = *bytes
             .first_chunk::<ENTRY_BYTES>()
-            .ok_or("the code ends right behind its entry")?;
+            .ok_or("the code ends right after its entry")?;
         if entry[0] == PADDING || entry == [0; ENTRY_BYTES] {
-            return Err("padding stands where it should begin");
+            return Err("its entry is padding");
         }
         Ok((segment.file_offset + skip, entry))
     }

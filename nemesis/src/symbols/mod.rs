@@ -1,18 +1,20 @@
-//! Which functions a program has, and where each begins: from the bytes of an ELF file, for a probe on an unmodified binary.
+//! Finds the functions of an unmodified ELF binary and their addresses, for probes.
 //!
-//! A probe at a wrong address is armed without an error and never fires, so an address is used only once it is proven:
+//! A probe at a wrong address arms without an error and never fires, so each address is verified first:
 //!
 //! ```text
-//! .gopclntab   functions that ascend and lie in executable bytes; each descriptor names the offset that its entry
-//!              names; the linker's padding (0xcc) fills exactly the gaps that the tables predict  (see `pclntab`)
-//! .symtab .dynsym .gnu_debugdata, a debug file    a function with a size, whole in executable bytes, that begins
-//!              inside no other function; a debug file has the program's build id
+//! .gopclntab   entries ascend, lie in executable bytes and match their descriptors; the linker's
+//!              padding (0xcc) fills exactly the gaps that the tables predict (see `pclntab`)
+//! .symtab, .dynsym, .gnu_debugdata, debug file
+//!              the function has a size, lies wholly in executable bytes and does not start inside
+//!              another; a debug file has the program's build id
 //! ```
 //!
-//! Laws: pure (bytes in, values out); hostile bytes give an error or fewer functions, never a panic; what is not proven
-//! is kept with its reason and never handed out for use.
+//! This module does no I/O. Malformed input gives an error or fewer functions, never a panic. An unverified
+//! function is kept with the reason, but never returned.
 //!
-//! Sources: ELF-64 object file format; Go's `runtime/symtab.go` and `debug/gosym`; GDB's manual on mini debug information.
+//! Sources: ELF-64 object file format; Go's `runtime/symtab.go` and `debug/gosym`; GDB's manual on mini
+//! debug information.
 
 mod elf;
 mod pclntab;
@@ -27,24 +29,24 @@ use thiserror::Error;
 
 use elf::Elf;
 
-/// Bytes at a function's entry that are kept, so that whoever arms a probe can see that it is the same file.
+/// Bytes kept from each function's entry, so that the agent can verify that it probes the same file.
 pub const ENTRY_BYTES: usize = 8;
-/// Longest name of a function in bytes; what is longer is not a function's.
+/// Symbols with longer names are ignored.
 pub const MAX_NAME_BYTES: usize = 8 * 1024;
 /// Names that an error suggests, at most.
 const MAX_SUGGESTIONS: usize = 5;
-/// What the linkers fill gaps with, and no function begins with.
+/// Linkers fill gaps with this byte (`int3`); no function starts with it.
 const PADDING: u8 = 0xcc;
 
 /// Where a function's name and address came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Origin {
-    /// Go's table of functions, which stripping leaves.
+    /// Go's function table, which survives stripping.
     Pclntab,
     /// The symbol table.
     Symtab,
-    /// What a library or a program exports.
+    /// The exported symbols.
     Dynsym,
     /// The compressed symbol table in `.gnu_debugdata`.
     MiniDebugInfo,
@@ -69,38 +71,34 @@ impl fmt::Display for Origin {
 pub struct Function {
     /// Its name as the table has it, such as `main.(*App).run.func1` or `dqlite_node_start`.
     pub name: String,
-    /// Where it begins in the file's address space.
+    /// The virtual address of its entry.
     pub address: u64,
-    /// Its length in bytes.
     pub size_bytes: u64,
-    /// Where it begins in the file, in bytes: what a uprobe wants.
+    /// The offset of its entry in the file, as a uprobe needs it.
     pub file_offset: u64,
-    /// The file's bytes there.
+    /// The first bytes of its code.
     pub entry: [u8; ENTRY_BYTES],
-    /// Which table says so.
     pub origin: Origin,
-    /// The source file, as Go's table has it, such as `github.com/lxc/lxd/lxd/api_cluster.go`; none where no table says it.
+    /// The source file, such as `github.com/lxc/lxd/lxd/api_cluster.go`. Known only for Go functions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Box<str>>,
 }
 
-/// Why a function cannot be had.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SymbolError {
-    /// No ELF file of a kind that is understood.
-    #[error("this is no program that can be read: {detail}")]
+    /// Not a supported ELF file.
+    #[error("cannot parse the program: {detail}")]
     NotElf {
-        /// What is wrong.
         detail: String,
     },
-    /// Another machine's.
+    /// Built for another architecture.
     #[error("the program is for {machine}; only x86-64 is understood (mend: nodes of that kind)")]
     WrongMachine {
         /// The machine as ELF names or numbers it.
         machine: String,
     },
-    /// The debug file is another build's.
+    /// The debug file belongs to another build.
     #[error(
         "the debug file is of build {debug}, the program of build {program} (mend: the debug package of the program's own version)"
     )]
@@ -113,25 +111,20 @@ pub enum SymbolError {
     /// No such function.
     #[error("no function is called {name}{hint} (an inlined function has no entry of its own)")]
     NotFound {
-        /// What was asked for.
         name: String,
-        /// Similar names, and what of the file could not be used; may be empty.
+        /// Similar names and unusable tables; may be empty.
         hint: String,
     },
-    /// Several are called so.
-    #[error("{} functions are called {name}: say which one: {}", .addresses.len(), places(.name, .addresses))]
+    /// Several functions have this name.
+    #[error("{} functions are called {name}: choose one: {}", .addresses.len(), places(.name, .addresses))]
     Ambiguous {
-        /// What was asked for.
         name: String,
-        /// Where they begin.
         addresses: Vec<u64>,
     },
-    /// It is there, but its address could not be proven.
+    /// The function exists, but its address could not be verified.
     #[error("{name} is in the program, but its address is not proven: {reason}")]
     Unproven {
-        /// What was asked for.
         name: String,
-        /// What speaks against it.
         reason: String,
     },
 }
@@ -146,14 +139,14 @@ pub struct Symbols {
     build_id: Option<Vec<u8>>,
 }
 
-/// A function as a table tells it, before it is proven.
+/// A function as a table lists it, not yet verified.
 pub(crate) struct Claim {
     name: String,
     address: u64,
     size_bytes: u64,
     origin: Origin,
     file: Option<Box<str>>,
-    /// What speaks against it already.
+    /// A reason to reject it that was found while reading the table.
     against: Option<&'static str>,
 }
 
@@ -161,8 +154,8 @@ impl Symbols {
     /// Reads every table of a program, and of its debug file if there is one.
     ///
     /// # Errors
-    /// [`SymbolError::NotElf`], [`SymbolError::WrongMachine`] and [`SymbolError::OtherBuild`]. A single table that cannot be used
-    /// is no error: see [`Symbols::problems`].
+    /// [`SymbolError::NotElf`], [`SymbolError::WrongMachine`] and [`SymbolError::OtherBuild`]. A single
+    /// unusable table is not an error: see [`Symbols::problems`].
     pub fn read(program: &[u8], debug_file: Option<&[u8]>) -> Result<Self, SymbolError> {
         let elf = Elf::parse(program)?;
         let mut claims = Vec::new();
@@ -217,13 +210,13 @@ impl Symbols {
         &self.functions
     }
 
-    /// What of the file could not be used, for people.
+    /// One message for each table that could not be used.
     #[must_use]
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
 
-    /// How many names are known whose address is not proven.
+    /// The number of names whose address could not be verified.
     #[must_use]
     pub fn unproven_count(&self) -> usize {
         self.unproven.len()
@@ -235,7 +228,7 @@ impl Symbols {
         self.build_id.as_deref()
     }
 
-    /// Where a distribution puts this build's debug file, such as `/usr/lib/debug/.build-id/4f/8c6b….debug`.
+    /// The path of this build's debug file, such as `/usr/lib/debug/.build-id/4f/8c6b….debug`.
     #[must_use]
     pub fn debug_file_path(&self) -> Option<String> {
         let (first, rest) = self.build_id()?.split_first()?;
@@ -250,7 +243,7 @@ impl Symbols {
             .filter(|function| pattern.is_match(&function.name))
     }
 
-    /// The one function of that name; `NAME@0xADDRESS` where several are called so.
+    /// Finds a function by name, or by `NAME@0xADDRESS` if the name is ambiguous.
     ///
     /// # Errors
     /// [`SymbolError::NotFound`], [`SymbolError::Ambiguous`] and [`SymbolError::Unproven`].

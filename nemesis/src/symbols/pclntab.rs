@@ -1,51 +1,55 @@
-//! Go's table of functions, which the runtime needs and stripping leaves: Go 1.18 to 1.26.
+//! Reads the function table of Go 1.18 to 1.26. The runtime needs it, so it survives stripping.
 //!
 //! ```text
-//! 0  magic u32 (0xfffffff0 Go 1.18, 0xfffffff1 Go 1.20)   4  0 0   6  instruction quantum   7  bytes of a pointer
-//! 8  functions   16 files   24 text start (0 in Go 1.26)   32 names   40 units   48 files   56 pc tables   64 functions
-//! functions: (entry, descriptor) as u32 pairs, each an offset, and the last function's end; descriptors begin
-//! entry u32, name i32, arguments, defer return, pc-to-stack-pointer table u32, pc-to-file table u32, …, unit u32 at 32
-//! files: file number of the function + unit = index of a u32 of the units, which is where its name begins
+//! header      0 magic u32 (0xfffffff0 Go 1.18, 0xfffffff1 Go 1.20), 4 two zero bytes,
+//!             6 instruction quantum, 7 pointer size, 8 function count, 16 file count,
+//!             24 text start (0 in Go 1.26); offsets of 32 names, 40 units, 48 files,
+//!             56 pc tables, 64 functions
+//! functions   (entry, descriptor) offsets as u32 pairs, then the end of the last function
+//! descriptor  0 entry, 4 name, 8 arguments, 12 defer return, 16 pc-to-stack-pointer table,
+//!             20 pc-to-file table, 32 unit
+//! units       the u32 at index (unit + file number) is the offset of the file's name
 //! ```
 //!
-//! Entries are offsets from `runtime.text`, which with cgo is not where `.text` begins. It is looked for in the header, in
-//! the symbol table and in the module data (which begins with a pointer to this table, its 23rd word is the text); each is
-//! only a candidate. The proof: a function's stack table ends where its code ends, the linker fills what is left up to the
-//! next entry with 0xcc, and only the right text start makes all those gaps fall on such bytes.
+//! Entries are offsets from `runtime.text`, which with cgo is not the start of `.text`. Candidates for it
+//! come from the header, the symbol table and the module data (whose first word points to this table, and
+//! whose 23rd is the text start).
+//!
+//! Each candidate is verified. A function's stack table ends where its code ends, and the linker pads up to
+//! the next entry with 0xcc. Only the correct text start makes all those gaps fall on padding.
 //!
 //! Source: `runtime/symtab.go`, `runtime/runtime2.go`, `cmd/link/internal/ld/pcln.go` of Go 1.18 to 1.26.
 
 use super::{Claim, MAX_NAME_BYTES, Origin, PADDING, elf::Elf};
 
-/// Where the table may be: in a position-independent program it needs relocations, and then lies elsewhere.
+/// In a position-independent program the table needs relocations, and is in the second section.
 const SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
 const MAGIC_1_18: u32 = 0xffff_fff0;
 const MAGIC_1_20: u32 = 0xffff_fff1;
-/// Bytes of the header.
 const HEAD_BYTES: usize = 72;
 /// Where the header holds the text's start.
 const TEXT_START_AT: u64 = 24;
 /// Bytes of a (function, descriptor) pair.
 const PAIR_BYTES: usize = 8;
-/// Gaps that a proof needs, at least; the smallest Go program has over a thousand.
+/// The fewest gaps that verify a text start. The smallest Go program has over a thousand.
 const MIN_GAPS: usize = 16;
-/// Gaps that may hold something else, per thousand: none was seen.
+/// The tolerated share of gaps that contain something other than padding.
 const ODD_GAPS_PER_MILLE: usize = 1;
 /// The linker pads up to the next multiple of this many bytes, so a gap is shorter.
 const MAX_GAP_BYTES: u64 = 64;
 /// Steps of one pc table that are followed, at most.
 const MAX_STEPS: usize = 1 << 20;
 
-/// Words of the module data, from its start: where the table's parts are repeated, and where the text is.
+/// Word indices in the module data: pointers to the table's parts, the first pc and the text start.
 const WORD_NAMES: u64 = 1;
 const WORD_FUNCTIONS: u64 = 16;
 const WORD_FIRST_PC: u64 = 20;
 const WORD_TEXT: u64 = 22;
 
-/// The functions that the table tells.
+/// The functions that the table lists.
 ///
 /// # Errors
-/// None if there is no such table, else what is wrong with it, for people.
+/// `None` if there is no table, otherwise why it is unusable.
 pub(super) fn claims(elf: &Elf<'_>) -> Result<Vec<Claim>, Option<String>> {
     let Some((address, bytes)) = locate(elf) else {
         return Err(None);
@@ -57,7 +61,7 @@ pub(super) fn claims(elf: &Elf<'_>) -> Result<Vec<Claim>, Option<String>> {
     Ok(table.claims(elf, text))
 }
 
-/// By section; without sections by the magic at the beginning of a page-aligned or 32-byte-aligned place.
+/// Finds the table by section name, or else by scanning the data segments at 8-byte steps.
 fn locate<'a>(elf: &Elf<'a>) -> Option<(u64, &'a [u8])> {
     if let Some(found) = SECTIONS.iter().find_map(|name| elf.section(name)) {
         return Some(found);
@@ -89,7 +93,7 @@ struct Table<'a> {
 struct Entry<'a> {
     offset: u32,
     next: u32,
-    /// The first byte behind its code, if it has a stack table.
+    /// The first byte after its code, if it has a stack table.
     code_end: Option<u64>,
     name: &'a str,
     file: Option<&'a str>,
@@ -106,17 +110,17 @@ impl<'a> Table<'a> {
         }
         // Quantum and pointer size of x86-64.
         if head[4..8] != [0, 0, 1, 8] {
-            return Err("it is another machine's".into());
+            return Err("it is for another architecture".into());
         }
         let word = |at: usize| u64_at(head, at).unwrap_or(u64::MAX);
         let part = |at: usize| {
             let from = usize::try_from(word(at)).ok()?;
             bytes.get(from..)
         };
-        let outside = "a part of it lies outside of it";
+        let outside = "an offset is out of bounds";
         let functions = part(64).ok_or(outside)?;
         let count = usize::try_from(word(8)).map_err(|_| outside)?;
-        // So that every pair, and the last end, can be there.
+        // The table must be long enough for all pairs.
         if count == 0 || count > functions.len() / PAIR_BYTES {
             return Err(format!("it cannot hold {count} functions"));
         }
@@ -190,7 +194,7 @@ impl<'a> Table<'a> {
         (0..self.count).map_while(|index| self.entry(index))
     }
 
-    /// The first candidate that the program's bytes prove.
+    /// The first candidate that the padding confirms.
     fn text_start(&self, elf: &Elf<'_>) -> Result<u64, String> {
         let sound = self.entries().count();
         if sound != self.count {
@@ -219,7 +223,7 @@ impl<'a> Table<'a> {
         Err(tried.join("; "))
     }
 
-    /// What speaks against this text start; none if the gaps prove it.
+    /// The reason to reject this text start; `None` if the gaps confirm it.
     fn speaks_against(&self, elf: &Elf<'_>, text: u64) -> Option<String> {
         let (mut gaps, mut odd) = (0, 0);
         for entry in self.entries() {
@@ -233,11 +237,11 @@ impl<'a> Table<'a> {
             return Some(format!("only {gaps} gaps between functions to look at"));
         }
         (odd * 1000 > gaps * ODD_GAPS_PER_MILLE).then(|| {
-            format!("{odd} of {gaps} gaps between functions hold something else than padding")
+            format!("{odd} of {gaps} gaps between functions are not padding")
         })
     }
 
-    /// Whether padding fills the gap behind a function; none if there is no gap, or no end of the code is known.
+    /// Whether padding fills the gap after a function; `None` without a gap or a known end of the code.
     fn gap_is_filled(&self, elf: &Elf<'_>, text: u64, entry: &Entry<'_>) -> Option<bool> {
         let (end, next) = (entry.code_end?, u64::from(entry.next));
         if end == next || next - end.min(next) >= MAX_GAP_BYTES {
@@ -259,7 +263,7 @@ impl<'a> Table<'a> {
             .map(|entry| {
                 let behind = self.gap_is_filled(elf, text, &entry) != Some(false);
                 let against = (!(before && behind))
-                    .then_some("what stands before or behind it is not the linker's padding");
+                    .then_some("the gap before or after it is not linker padding");
                 before = behind;
                 let end = entry.code_end.unwrap_or(u64::from(entry.next));
                 Claim {
@@ -274,7 +278,7 @@ impl<'a> Table<'a> {
             .collect()
     }
 
-    /// The text start from the module data, which is known by its pointers to this table's parts.
+    /// The text start from the module data, which is recognised by its pointers to this table's parts.
     fn module_text(&self, elf: &Elf<'_>) -> Option<u64> {
         let first = u64::from(u32_at(self.functions, 0)?);
         let is_it = |at: u64| {

@@ -1,16 +1,16 @@
-//! Small ELF files made here, our own test program, and hostile bytes.
+//! Tests on synthetic ELF files, on the test binary itself, and on malformed input.
 
 use proptest::prelude::*;
 
 use super::*;
 
 const TEXT_ADDRESS: u64 = 0x40_0000;
-/// Go's text begins that far behind `.text`, as it does with cgo.
+/// The offset of Go's text from `.text`, as with cgo.
 const GO_TEXT_SKIP: u64 = 0x100;
 const DATA_ADDRESS: u64 = 0x80_0000;
 const TEXT_BYTES: usize = 0x1000;
 const HEAD_BYTES: usize = 64 + 2 * 56;
-/// What the header's text start is made to say.
+/// The text start to write into the header.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Header {
     Right,
@@ -34,7 +34,8 @@ fn code_bytes(index: usize) -> usize {
     20 + index % 30
 }
 
-/// A program without sections: one segment of code, one of data with the module data (if wanted) and the table.
+/// A program without sections: a code segment, and a data segment with the optional module data and
+/// the table.
 fn go_program(names: &[&str], header: Header, module: bool) -> Made {
     let names: Vec<String> = (0..40)
         .map(|index| {
@@ -85,7 +86,7 @@ fn table(names: &[String], header: Header) -> (Vec<u8>, u64, u64) {
         let name_at = u32::try_from(name_bytes.len()).unwrap();
         name_bytes.extend_from_slice(name.as_bytes());
         name_bytes.push(0);
-        // The stack table serves as the table of files too: its first value is 0. The second unit has the file.
+        // The stack table doubles as the file table: its first value is 0. The second unit has the file.
         for word in [entry, name_at, 0, 0, stack, stack, 0, 0, 1, 0] {
             descriptors.extend_from_slice(&word.to_le_bytes());
         }
@@ -203,7 +204,7 @@ fn a_start_of_the_text_that_is_not_proven_gives_no_function() {
 fn one_function_with_something_else_around_it_is_not_handed_out() {
     let names: Vec<String> = (0..40).map(|index| format!("main.f{index}")).collect();
     let mut made = go_program(&[], Header::Right, false);
-    // Too few gaps to allow for one odd one: the whole table is in doubt.
+    // With so few gaps, a single bad one invalidates the whole table.
     let gap = 0x1000 + usize::try_from(GO_TEXT_SKIP).unwrap() + 64 + code_bytes(1);
     made.bytes[gap] = 0x90;
     assert_eq!(made.names, names);
@@ -235,7 +236,7 @@ fn names_are_exact_and_several_of_one_name_need_an_address() {
     );
     let text = error.to_string();
     assert!(
-        text.ends_with("say which one: main.g[...]@0x400100, main.g[...]@0x400180"),
+        text.ends_with("choose one: main.g[...]@0x400100, main.g[...]@0x400180"),
         "{text}"
     );
     assert_eq!(
@@ -299,7 +300,7 @@ fn our_own_program_is_read_by_its_symbol_table_and_is_its_own_debug_file() {
     let subject = symbols.find("harness_symbols_test_subject").unwrap();
     let main = symbols.find("main").unwrap();
     assert_eq!(subject.origin, Origin::Symtab);
-    // The loader shifts both alike.
+    // The load bias is a multiple of the page size.
     let loaded = harness_symbols_test_subject as extern "C" fn(u64) -> u64 as usize as u64;
     assert_eq!(loaded & 0xfff, subject.address & 0xfff);
     assert_ne!(main.address, subject.address);

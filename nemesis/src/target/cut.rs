@@ -7,16 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node drops of what it and a peer send to each other.
+/// The directions in which a node drops a peer's packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Drops {
-    /// What comes from the peer.
     Incoming,
-    /// That, and what goes to it.
     Both,
 }
 
-/// Which nodes drop what of which others, by place in the lab.
+/// The peers that each node drops, by index in the lab.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cut {
     drops: BTreeMap<usize, BTreeMap<usize, Drops>>,
@@ -39,7 +37,7 @@ impl Cut {
         cut
     }
 
-    /// These two do not see each other. A node and itself: nothing.
+    /// Separates two nodes in both directions. Does nothing if they are the same.
     pub fn add(&mut self, a: usize, b: usize) {
         if a != b {
             self.drops.entry(a).or_default().insert(b, Drops::Both);
@@ -47,7 +45,7 @@ impl Cut {
         }
     }
 
-    /// `node` does not hear `peer`, which may hear it. A node and itself: nothing.
+    /// Makes `node` drop incoming packets from `peer`. Does nothing if they are the same.
     pub fn add_deaf(&mut self, node: usize, peer: usize) {
         if node != peer {
             let drops = self.drops.entry(node).or_default();
@@ -55,7 +53,7 @@ impl Cut {
         }
     }
 
-    /// All that any of them drops.
+    /// Drops every packet that any of the cuts drops.
     #[must_use]
     pub fn union<'a>(cuts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut all = Self::default();
@@ -92,7 +90,7 @@ impl Cut {
             .unwrap_or_default()
     }
 
-    /// What a node drops of which peers, in ascending order.
+    /// The peers that a node drops, with the directions, in ascending order.
     pub fn drops(&self, node: usize) -> impl Iterator<Item = (usize, Drops)> + '_ {
         let peers = self.drops.get(&node).into_iter().flatten();
         peers.map(|(peer, what)| (*peer, *what))
@@ -109,7 +107,7 @@ impl Cut {
         drops(a, b) || drops(b, a)
     }
 
-    /// The pairs that do not see each other, each once, the smaller first.
+    /// The separated pairs, each once, with the smaller index first.
     #[must_use]
     pub fn pairs(&self) -> Vec<(usize, usize)> {
         let mut pairs = BTreeSet::new();
@@ -152,7 +150,7 @@ mod tests {
         deaf.add_deaf(2, 2);
         assert_eq!(deaf.drops(0).collect::<Vec<_>>(), [(1, Drops::Incoming)]);
         assert_eq!((deaf.nodes(), deaf.pairs()), (vec![0], vec![(0, 1)]));
-        assert!(deaf.separates(1, 0), "no connection comes to be");
+        assert!(deaf.separates(1, 0), "a one-way cut prevents connections");
         let both = Cut::between(&[vec![0], vec![1]]);
         for cuts in [[&deaf, &both], [&both, &deaf]] {
             assert_eq!(Cut::union(cuts), both);

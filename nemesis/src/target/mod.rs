@@ -42,7 +42,7 @@ impl Targets {
     }
 }
 
-/// What a majority is counted in.
+/// The set that a majority or minority is taken from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Count {
     /// Nodes that have a vote when the fault is injected.
@@ -51,24 +51,21 @@ pub enum Count {
     Nodes,
 }
 
-/// Which nodes are meant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Selector {
-    /// One node.
     One,
-    /// The most that are less than half.
+    /// The largest minority.
     Minority(Count),
-    /// The fewest that are more than half.
+    /// The smallest majority.
     Majority(Count),
-    /// The most that are less than a third of the nodes, at least one.
+    /// The largest set of less than a third of the nodes, but at least one node.
     MinorityThird,
     /// The node that leads when the fault is injected.
     Leader,
-    /// Every node.
     All,
-    /// The node that the operation is about that set the fault off.
+    /// The subject of the trigger, such as the joining node.
     Subject,
-    /// A member without a fault in force.
+    /// A member without an active fault.
     Other,
     /// These, by name.
     List(Vec<String>),
@@ -76,7 +73,7 @@ pub enum Selector {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// Another word for each fault, drawn from the seed. A plan never holds it: there it has been drawn.
+    /// A different target for each fault, drawn from the seed. Scheduling replaces it with the drawn one.
     Random,
     /// These nodes; for a partition, these against all others.
     Nodes(Selector),
@@ -94,7 +91,7 @@ pub enum Target {
     Groups(Vec<Vec<String>>),
 }
 
-/// With this many nodes, the most that are less than a third are two.
+/// The smallest lab in which `minority-third` selects two nodes.
 const THIRD_IS_TWO_NODES: usize = 7;
 
 /// The words that name a target of a partition.
@@ -136,8 +133,8 @@ const NODE_WORDS: [Target; 11] = [
 const SUCCESSOR_WORDS: [Target; 2] = [Target::Random, Target::Nodes(Selector::One)];
 
 impl Target {
-    /// The targets that `random` draws from. It leaves out `nodes:…`, one-way cuts, and `minority-
-    /// third` where that equals `one`.
+    /// The targets that `random` draws from. It leaves out `nodes:…`, `subject`, `other`, one-way cuts,
+    /// and `minority-third` where that equals `one`.
     #[must_use]
     pub fn mix(targets: Targets, nodes: usize) -> Vec<Self> {
         let drawn = |target: &&Self| match target {
@@ -156,7 +153,7 @@ impl Target {
         targets.words().iter().filter(drawn).cloned().collect()
     }
 
-    /// The fewest nodes with which it means something.
+    /// The minimum number of nodes that the target needs.
     #[must_use]
     pub fn least_nodes(&self, targets: Targets) -> usize {
         match self {
@@ -188,7 +185,7 @@ impl Target {
         }
     }
 
-    /// The nodes that it names, if it does not take all.
+    /// `None` for `random` and for topologies.
     #[must_use]
     pub fn selector(&self) -> Option<&Selector> {
         match self {
@@ -212,7 +209,7 @@ impl Target {
             )
     }
 
-    /// One sentence for people on what it means.
+    /// A one-line description for help.
     #[must_use]
     pub fn meaning(&self, targets: Targets) -> &'static str {
         if let (Targets::Successor, Self::Nodes(selector)) = (targets, self) {
@@ -220,32 +217,32 @@ impl Target {
         }
         match (self, targets == Targets::Sides) {
             (Self::Random, true) => {
-                "another one of the shapes below for each fault, drawn from the seed, all before one again"
+                "a different topology for each fault, drawn from the seed; each is used once before any repeats"
             }
             (Self::Random, false) => {
-                "another one of the choices below for each fault, drawn from the seed, all before one again"
+                "a different target for each fault, drawn from the seed; each is used once before any repeats"
             }
             (Self::Mute(Selector::Leader), _) => {
-                "nobody hears the node that leads when the fault begins; it hears everybody"
+                "packets from the current leader are dropped; it still receives"
             }
             (Self::Mute(_), _) => {
-                "nobody hears these nodes; they hear everybody (mute:n1+n2 names them)"
+                "packets from these nodes are dropped; they still receive (by name: mute:n1+n2)"
             }
             (Self::Deaf(Selector::Leader), _) => {
-                "the node that leads when the fault begins hears nobody; everybody hears it"
+                "packets to the current leader are dropped; it can still send"
             }
             (Self::Deaf(_), _) => {
-                "these nodes hear nobody; everybody hears them (deaf:n1+n2 names them)"
+                "packets to these nodes are dropped; they can still send (by name: deaf:n1+n2)"
             }
             (Self::Halves, _) => "two groups of nodes that differ in size by one at most",
             (Self::MajoritiesRing, _) => {
-                "a ring in which every node sees a majority of the nodes and no two see the same; voters sit side by side, so that each of three or five voters sees a majority of them too"
+                "a ring in which every node reaches a different majority; voters are adjacent, so each of three or five voters also reaches a majority of the voters"
             }
             (Self::Bridge, _) => {
-                "two groups that do not see each other, and one voter that sees both; the other voters are dealt to both sides"
+                "two separated groups, and one voter that reaches both; the other voters are split between them"
             }
             (Self::Groups(_), _) => {
-                "these groups do not see each other; nodes in none of them see everybody"
+                "these groups are separated from each other; unlisted nodes reach all nodes"
             }
             (Self::Nodes(selector), true) => selector.meaning_as_side(),
             (Self::Nodes(selector), false) => selector.meaning_as_nodes(),
@@ -256,8 +253,8 @@ impl Target {
 impl Selector {
     fn meaning_as_successor(&self) -> &'static str {
         match self {
-            Self::List(_) => "the first of these that has a vote and does not lead is to lead",
-            _ => "a voter that does not lead is to lead, drawn from the seed",
+            Self::List(_) => "the first of these nodes that is a voter and not the leader",
+            _ => "a voter other than the leader, drawn from the seed",
         }
     }
 
@@ -265,29 +262,29 @@ impl Selector {
         match self {
             Self::One => "one node, drawn from the seed, against all others",
             Self::Minority(Count::Voters) => {
-                "the most voters that are less than half of them, against all others"
+                "the largest minority of the voters, against all others"
             }
             Self::Majority(Count::Voters) => {
-                "the fewest voters that are more than half of them, against all others: the side that can go on may have fewer nodes"
+                "the smallest majority of the voters, against all others; the side with the quorum may have fewer nodes"
             }
             Self::Minority(Count::Nodes) => {
-                "the most nodes that are less than half of the nodes, whoever votes, against all others"
+                "the largest minority of all nodes, voters or not, against all others"
             }
             Self::Majority(Count::Nodes) => {
-                "the fewest nodes that are more than half of the nodes, whoever votes, against all others"
+                "the smallest majority of all nodes, voters or not, against all others"
             }
             Self::MinorityThird => {
-                "the most nodes that are less than a third of the nodes (at least one), against all others"
+                "just under a third of the nodes (at least one), against all others"
             }
             Self::Leader => {
-                "the node that leads when the fault begins, against all others; a voter instead, with a note, if nobody is known to lead"
+                "the current leader against all others; a voter, with a note, if no leader is known"
             }
-            Self::All => "nobody is left to be cut from",
+            Self::All => "leaves no node for the other side",
             Self::Subject => {
-                "the node that the operation is about that set the fault off (see @), against all others"
+                "the subject of the trigger (see @), against all others"
             }
             Self::Other => {
-                "one member that no fault in force strikes, drawn from the seed, against all others"
+                "a member without an active fault, drawn from the seed, against all others"
             }
             Self::List(_) => "these nodes against all others",
         }
@@ -296,23 +293,23 @@ impl Selector {
     fn meaning_as_nodes(&self) -> &'static str {
         match self {
             Self::One => "one node, drawn from the seed",
-            Self::Minority(Count::Voters) => "the most voters that are less than half of them",
-            Self::Majority(Count::Voters) => "the fewest voters that are more than half of them",
+            Self::Minority(Count::Voters) => "the largest minority of the voters",
+            Self::Majority(Count::Voters) => "the smallest majority of the voters",
             Self::Minority(Count::Nodes) => {
-                "the most nodes that are less than half of the nodes, whoever votes"
+                "the largest minority of all nodes, voters or not"
             }
             Self::Majority(Count::Nodes) => {
-                "the fewest nodes that are more than half of the nodes, whoever votes"
+                "the smallest majority of all nodes, voters or not"
             }
             Self::MinorityThird => {
-                "the most nodes that are less than a third of the nodes, at least one"
+                "just under a third of the nodes, at least one"
             }
             Self::Leader => {
-                "the node that leads when the fault begins; a voter instead, with a note, if nobody is known to lead"
+                "the current leader; a voter, with a note, if no leader is known"
             }
             Self::All => "every node, at once",
-            Self::Subject => "the node that the operation is about that set the fault off (see @)",
-            Self::Other => "one member that no fault in force strikes, drawn from the seed",
+            Self::Subject => "the subject of the trigger (see @), such as the joining node",
+            Self::Other => "a member without an active fault, drawn from the seed",
             Self::List(_) => "these nodes",
         }
     }

@@ -9,10 +9,9 @@ use thiserror::Error;
 
 use super::{Count, Selector, Target, Targets, cut::Cut};
 
-/// What is known of the nodes when a fault is injected. Nodes are meant by their place in `nodes`.
+/// The known state of the cluster at the injection. Nodes are indices into `nodes`.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
-    /// Their names.
     pub nodes: &'a [String],
     /// `None` if no leader is known.
     pub leader: Option<usize>,
@@ -27,7 +26,7 @@ pub struct Facts<'a> {
 /// A target that was made concrete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resolved {
-    /// For people: `partition leader: n2 | n1 n3 n4 n5`, with what was assumed.
+    /// For example `partition leader: n2 | n1 n3 n4 n5`, followed by any assumptions.
     pub label: String,
     /// The selected nodes; for a shape, all nodes in the cut.
     pub nodes: Vec<usize>,
@@ -39,21 +38,18 @@ pub struct Resolved {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ResolveError {
-    /// A minority of two, for instance.
-    #[error("{target} means nobody here ({detail})")]
+    /// For example, the minority of two voters.
+    #[error("{target} selects no node ({detail})")]
     Nobody { target: String, detail: String },
-    /// The plan's permutation is of other nodes.
+    /// The plan's permutation does not match the nodes.
     #[error("the plan was made for {planned} nodes, and there are {nodes}")]
     OtherNodes {
-        /// How many the plan takes in turn.
         planned: usize,
-        /// How many there are.
         nodes: usize,
     },
-    /// A name that no node has.
     #[error("no node is called {0:?}")]
     NoSuchNode(String),
-    /// `random`, which a plan draws.
+    /// `random` must be replaced during scheduling.
     #[error("random is drawn when the plan is made")]
     NotDrawn,
     /// A target of another kind of fault.
@@ -100,7 +96,7 @@ struct Situation<'a> {
     voters: Vec<usize>,
     leader: Option<usize>,
     subject: Option<usize>,
-    /// What was assumed.
+    /// The assumptions made, for the label.
     notes: Vec<String>,
 }
 
@@ -224,7 +220,7 @@ impl<'a> Situation<'a> {
         let Some(successor) = candidates.into_iter().find(can_lead) else {
             return Err(ResolveError::Nobody {
                 target: selector.to_string(),
-                detail: "nobody of them has a vote and does not lead".to_owned(),
+                detail: "none of them is a voter other than the leader".to_owned(),
             });
         };
         Ok(Resolved {
@@ -283,7 +279,7 @@ impl<'a> Situation<'a> {
         if cut.is_empty() {
             return Err(ResolveError::Nobody {
                 target: target.to_string(),
-                detail: format!("nobody to be cut among {} nodes", self.order.len()),
+                detail: format!("no pair to separate among {} nodes", self.order.len()),
             });
         }
         // A list of names is in the label as the groups themselves.
@@ -305,7 +301,7 @@ impl<'a> Situation<'a> {
         (Cut::between(groups), sides.join(" | "))
     }
 
-    /// The second do not hear the first.
+    /// Drops the packets from `mute` to `deaf`.
     fn one_way(&self, mute: &[usize], deaf: &[usize]) -> (Cut, String) {
         let mut cut = Cut::default();
         for from in mute {
@@ -317,7 +313,7 @@ impl<'a> Situation<'a> {
         (cut, shape)
     }
 
-    /// One voter in the middle; the others dealt in turn to both sides, voters first.
+    /// One voter is the bridge. The other nodes alternate between the sides, voters first.
     fn bridge(&self) -> (Cut, String) {
         let dealt = self.voters_first();
         let Some((middle, others)) = dealt.split_first() else {
@@ -346,7 +342,8 @@ impl<'a> Situation<'a> {
             return (cut, format!("{} (the ends are cut)", self.chain(&ring)));
         }
         let neighbours = majority(count) - 1;
-        // An odd number of neighbours is the near ones and the one across; without one across, one more on each side.
+        // An odd number of neighbours includes the opposite node. If the ring has none, round up to an even
+        // number.
         let across = !neighbours.is_multiple_of(2) && count.is_multiple_of(2);
         let reach = if across {
             neighbours / 2
@@ -372,7 +369,7 @@ impl<'a> Situation<'a> {
         nodes
     }
 
-    /// In the plan's order.
+    /// The remaining nodes, in the plan's order.
     fn others(&self, but: &[usize]) -> Vec<usize> {
         self.order
             .iter()
@@ -406,19 +403,19 @@ impl<'a> Situation<'a> {
     }
 }
 
-/// The fewest that are more than half.
+/// The size of the smallest majority.
 #[must_use]
 pub fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// The most that are less than half.
+/// The size of the largest minority.
 #[must_use]
 pub fn minority(count: usize) -> usize {
     count.saturating_sub(1) / 2
 }
 
-/// The most that are less than a third, at least one.
+/// The largest number below a third of `count`, but at least one.
 #[must_use]
 pub fn minority_third(count: usize) -> usize {
     (count.saturating_sub(1) / 3).max(1)

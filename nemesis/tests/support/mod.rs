@@ -1,6 +1,6 @@
-//! A SIMULATION of nodes for tests of the executor: no SSH, no kernel, no product. It keeps which
-//! peers each node drops, counts what it drops, and has one make-believe process a node. Whatever
-//! happens is written to one trace, so that tests can say what came before what.
+//! Simulated nodes for tests of the executor, without SSH, kernel or product. Each node has one fake
+//! process, and counts the packets that it drops. All events go to one trace, so that tests can assert
+//! their order.
 
 use std::{
     collections::BTreeMap,
@@ -51,15 +51,15 @@ pub enum Mood {
     Unreachable,
     /// Every call waits for ever, as no real transport does.
     Hangs,
-    /// Says yes to rules and does not keep them.
+    /// Accepts firewall rules without applying them.
     IgnoresRules,
-    /// The system does not come back.
+    /// The system fails to start.
     WontStart,
     /// SIGTERM is answered too late.
     SlowToStop,
-    /// Something on it undoes faults on its conditions at once.
+    /// A service undoes scripted faults at once.
     Resists,
-    /// Its kernel lacks whatever a fault on its conditions takes.
+    /// Its kernel supports no scripted fault.
     Lacks,
 }
 
@@ -78,10 +78,10 @@ pub struct SimNode {
     pub boot_time: Duration,
     /// Whether it lost its data.
     pub wiped: bool,
-    /// What its guard was told last, and what it healed.
+    /// The requests that its guard received.
     pub guarded: Vec<GuardRequest>,
     pub healed: Vec<GuardHealed>,
-    /// Faults on its conditions that left notes.
+    /// The scripted faults that left notes.
     pub notes: std::collections::BTreeSet<u32>,
 }
 
@@ -101,11 +101,10 @@ pub struct World {
     pub wipings: u64,
     /// Functions that are watched, by node.
     pub armed: Vec<SimProbe>,
-    /// Whether the nodes' agents can be asked for more than commands.
+    /// Whether the transports offer an agent, besides running commands.
     pub has_agents: bool,
-    /// What nodes say of their rights, their boot and their pid namespace.
+    /// The output of the reboot check: capabilities, boot id and pid namespace.
     pub looks: String,
-    /// Who is a member.
     pub members: Vec<String>,
     /// Logs and files that are watched, by node.
     pub watches: Vec<SimWatch>,
@@ -115,7 +114,7 @@ pub struct World {
     pub apart: Vec<(usize, usize)>,
     /// Connections that were tried: from, to, port.
     pub tried: Vec<(usize, usize, u16)>,
-    /// Why nothing can be watched.
+    /// If set, watches are refused with this reason.
     pub no_watches: Option<String>,
     /// Every script that was run, with its node.
     pub scripts: Vec<(String, String)>,
@@ -133,14 +132,13 @@ pub struct SimProbe {
     pub progress: tokio::sync::watch::Sender<harness_lab::probe::ProbeProgress>,
 }
 
-/// What is watched on a node.
 pub struct SimWatch {
     at: usize,
     request: WatchRequest,
     ended: tokio::sync::oneshot::Sender<Result<WatchHit, String>>,
 }
 
-/// Where members of the make-believe system reach each other.
+/// The port at which members of the fake system reach each other.
 pub const PEER_PORT: u16 = 9001;
 /// The one function that the simulated program has.
 pub const RUN: &str = "example.com/sim/main.run";
@@ -270,7 +268,7 @@ impl Sim {
         }
     }
 
-    /// The same where nodes have agents that guard them, for a run of that name.
+    /// Like `setup`, with agents and guards.
     pub fn setup_with_guards(&self, lease: Duration) -> Setup {
         self.world().has_agents = true;
         let mut setup = self.setup();
@@ -281,7 +279,7 @@ impl Sim {
         setup
     }
 
-    /// What is watched now: node and request.
+    /// The active watches: node and request.
     pub fn watches(&self) -> Vec<(usize, WatchRequest)> {
         let mut world = self.world();
         world.watches.retain(|watch| !watch.ended.is_closed());
@@ -296,7 +294,7 @@ impl Sim {
         self.world().no_watches = Some(why.to_owned());
     }
 
-    /// Every agent is gone, once.
+    /// Ends all active watches, as if their agents had died.
     pub fn loses_watches(&self) {
         let watches = std::mem::take(&mut self.world().watches);
         for watch in watches {
@@ -304,7 +302,7 @@ impl Sim {
         }
     }
 
-    /// What is watched on that node is seen for the time that was asked for.
+    /// Fires the watches of this node.
     pub fn sees(&self, at: usize, path: &str, text: &str) {
         let mut world = self.world();
         let (here, elsewhere) = std::mem::take(&mut world.watches)
@@ -324,7 +322,7 @@ impl Sim {
         }
     }
 
-    /// The agent of a node is lost, and with it what it watched.
+    /// Loses a node's agent and its probes.
     pub fn lose_agent(&self, at: usize) {
         let mut world = self.world();
         world.trace.push(format!("n{} lost its agent", at + 1));
@@ -379,7 +377,7 @@ impl Sim {
         }
     }
 
-    /// The same where only these are members, and a node's data were wiped as often as the world says.
+    /// Like `setup`, with only these nodes as members and the world's wipe count.
     pub fn setup_with_members(&self, members: &[&str]) -> Setup {
         let mut setup = self.setup();
         setup.members = Some(Arc::new(SimMembers {
@@ -436,7 +434,7 @@ impl Sim {
             .collect()
     }
 
-    /// Where in the trace something stands.
+    /// The index of the first trace entry that contains this text.
     pub fn when(&self, what: &str) -> usize {
         let world = self.world();
         let found = world.trace.iter().position(|entry| entry.contains(what));
@@ -522,7 +520,7 @@ pub fn plan(faults: Vec<Planned>) -> Schedule {
     Schedule { seed: 0, faults }
 }
 
-/// Scripts of faults on a node's conditions, told apart as the laws of `fault::script` have them.
+/// Simulates the scripts of a scripted fault, recognised by the protocol of `fault::script`.
 fn condition(world: &mut World, at: usize, name: &str, script: &str) -> Result<String, String> {
     let mood = world.nodes[at].mood;
     let fault = script.split("notes=/var/lib/harness/faults/").nth(1);
@@ -574,7 +572,7 @@ struct SimTransport {
 }
 
 impl SimTransport {
-    /// What every call meets first.
+    /// Fails or hangs if the node is set to. Called at the start of a request.
     async fn answer(&self) -> Result<(), TransportError> {
         let mood = self.sim.world().nodes[self.at].mood;
         match mood {

@@ -1,4 +1,4 @@
-//! The make-believe system of the simulated nodes: what it can do.
+//! The capabilities of the fake system on the simulated nodes.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -24,7 +24,7 @@ impl Program for SimSystem {
     }
 }
 
-/// The make-believe system: one process a node.
+/// The fake system, with one process per node.
 pub struct SimSystem(pub(super) Sim);
 
 impl SimSystem {
@@ -158,7 +158,7 @@ impl Transfer for SimSystem {
     }
 }
 
-/// Refuses what a cluster refuses: who is in cannot join, and who does not answer cannot let anybody in.
+/// As in a real cluster, a member cannot join again, and a node that is down cannot admit another.
 #[async_trait]
 impl Membership for SimSystem {
     async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
@@ -227,7 +227,7 @@ impl SimSystem {
         let there = &world.nodes[node.ordinal];
         match there.pid.is_some() && !there.wiped && there.mood == Mood::Well {
             true => Ok(()),
-            false => Err(no("nobody listens")),
+            false => Err(no("not listening")),
         }
     }
 }

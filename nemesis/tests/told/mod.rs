@@ -1,11 +1,11 @@
-//! SIMULATED phases of operations: nobody does any.
+//! Simulated phases; no operation is really performed.
 
 use std::sync::{Mutex, PoisonError};
 
 use harness_nemesis::exec::{Held, Hold, PhaseEvent, Phases};
 use tokio::sync::broadcast;
 
-/// Tells what is sent, and keeps what operations would wait for.
+/// Forwards the phases that a test sends, and collects the holds.
 pub struct Told {
     phases: broadcast::Sender<PhaseEvent>,
     pub held: Mutex<Vec<Held>>,

@@ -1,4 +1,4 @@
-//! For faults that move the running process into a control group. One started later is not in it.
+//! For faults that move the running process into a cgroup. A process started later is not in it.
 
 use crate::fault::script::{Place, Scripts, noted, process};
 
@@ -20,7 +20,7 @@ pub(crate) struct Limit {
     pub description: String,
 }
 
-/// Sets `$v` to the version of control groups and `$group` to where process `$1` is in the hierarchy of this controller.
+/// Sets `$v` to the cgroup version, and `$group` to the cgroup of process `$1` for this controller.
 fn find_group(name: &str) -> String {
     format!(
         r#"group_of() {{
@@ -72,7 +72,7 @@ pub(crate) fn render(controller: &Controller, limit: &Limit, fault: u32, place: 
         "{}[ -d \"$ours\" ] || fail 'there is no control group'\n{seen}",
         noted("v group ours")
     );
-    // A process that was killed for its memory may be there as a zombie for a moment.
+    // An OOM-killed process may linger briefly as a zombie.
     let heal = format!(
         "{}if [ -n \"$ours\" ] && [ -d \"$ours\" ]; then\n\
          n=0\nwhile ! rmdir \"$ours\" 2>/dev/null; do\n\

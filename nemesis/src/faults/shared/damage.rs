@@ -1,7 +1,7 @@
 //! For faults that damage a file of the data folder.
 //!
-//! The heal must not do damage itself: it restores a file only if that is still as the fault left it,
-//! in the same folder. A file that the system has changed since is left, which a heal outside the run reports.
+//! The heal must not do damage itself, so it restores a file only if the file and its folder are as the
+//! fault left them. It keeps a file that the system has changed since; a heal outside the run reports that.
 
 use crate::fault::{
     Capability, Fault, Needs, WIPE_HEAL_LIMIT,
@@ -12,7 +12,7 @@ use crate::fault::{
 /// The fields that these faults have in common.
 pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fault {
     Fault {
-        heal: "the node is wiped and joins anew, as after wipe. Where that cannot be (rejoin=no, a workload that changes the membership itself, too many voters at once) the process is killed, the file is put back from the copy that the node kept, unless the system has changed it since, and the process is started; seen when it has joined, or when the file is as it was",
+        heal: "wipes and rejoins the node. If that is not possible (rejoin=no, a workload that changes the membership, too many voters at once), kills the process, restores the file from a copy unless the system has changed it, and starts the process; confirmed when the node has joined or the file matches the copy",
         needs: Needs::system(&[Capability::DataFolder, Capability::Kill, Capability::Start]),
         exclusive: Some("files"),
         // We kill the process before the damage and before the repair. If it reports the damage
@@ -27,16 +27,16 @@ pub(crate) const FILE: OptionInfo = option(
     "file",
     Shape::Pattern,
     "*",
-    "which file: the one written last of those whose names match and that are not empty",
+    "selects the most recently written non-empty file that matches",
 );
 
 /// The largest file that is saved before it is damaged, in bytes.
 const SAVED_MAX_BYTES: u64 = 256 << 20;
-/// `INODE BIRTH` of a folder: another one of the same name is not it.
+/// Prints device, inode and birth time of a file's folder, to detect that the folder was recreated.
 const IDENTITY: &str =
     "identity() { stat -c '%d %i %W' \"$(dirname \"$1\")\" 2>/dev/null | tr ' ' :; }\n";
 
-/// What the damage leaves behind.
+/// The state of the file after the damage.
 #[derive(Clone, Copy)]
 pub(crate) enum File {
     Changed,

@@ -22,7 +22,7 @@ pub(crate) fn check(place: &Place) -> String {
     )
 }
 
-/// Sets `$folder`, and writes it down.
+/// Sets `$folder` and saves it in the notes.
 pub(crate) fn begin(place: &Place) -> String {
     format!(
         "folder={}\n[ -x \"$folder.layer/agent\" ] || fail 'there is no layer over the data folder'\n\
@@ -31,7 +31,8 @@ pub(crate) fn begin(place: &Place) -> String {
     )
 }
 
-/// Sets `$folder` as it was written down, and ends if the layer went with the system. A dead one is replaced.
+/// Reads `$folder` from the notes and replaces a dead layer. Opens an `if`, which the caller closes;
+/// its `else` runs if the layer was removed with the system.
 pub(crate) const FIND: &str = "folder=\n[ -s \"$notes/folder\" ] && read -r folder <\"$notes/folder\"\n\
     tell() { \"$folder.layer/agent\" layer-tell \"$folder\" \"$@\"; }\n\
     if [ -n \"$folder\" ] && [ -x \"$folder.layer/agent\" ]; then\n\

@@ -6,7 +6,7 @@ pub(crate) const MOUNT: &str = "mount";
 /// The largest mount that is filled, in KiB: 4 GiB.
 const MOUNT_MAX_KIB: u64 = 4 << 20;
 
-/// What is written to see that writing works, or how long it takes.
+/// The file that tests whether writes work, and how long they take.
 pub(crate) const TRIAL: &str = ".harness-trial";
 /// How to get such a mount.
 pub(crate) const REMEDY: &str =

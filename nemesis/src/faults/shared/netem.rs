@@ -1,7 +1,8 @@
 //! Faults that netem implements, with the agent's relay (`lab/agent/src/netem`) as the fallback.
 //!
 //! The table `ip harness_netem_ID` diverts packets to the relay before our other tables see them. The
-//! relay runs from a copy of the agent in the notes and keeps its counts there. Packets pass once it is gone.
+//! relay runs from a copy of the agent in the notes and keeps its counts there. Packets pass once it is
+//! gone.
 
 use std::{fmt::Write as _, net::IpAddr};
 
@@ -18,8 +19,8 @@ use crate::fault::{
 /// The fields that these faults have in common.
 pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fault {
     Fault {
-        evidence: "packets to other nodes went by way of it; where the agent relays them, some that it struck",
-        heal: "the queue discipline, or the agent's relay, and the rules are removed; seen when nothing of it is there",
+        evidence: "packets to other nodes passed through netem, or the agent's relay affected some",
+        heal: "removes the rules and the queue discipline or relay; confirmed when all are gone",
         needs: Needs {
             node: "tc, nftables, a kernel with sch_htb and sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat for the agent's relay",
             kernel: &[KernelFeature::Netem],
@@ -31,7 +32,7 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
     }
 }
 
-/// What happens to packets.
+/// The effect on packets.
 pub(crate) struct Effect {
     /// As a queue discipline for `tc`.
     pub netem: String,
@@ -43,7 +44,7 @@ pub(crate) struct Effect {
     pub affected: &'static str,
 }
 
-/// How to try netem.
+/// The queue discipline that tests for netem support.
 const NETEM: &str = "netem delay 1ms";
 
 pub(crate) fn check(place: &Place) -> String {
@@ -53,7 +54,7 @@ pub(crate) fn check(place: &Place) -> String {
     check_queue(NETEM, &can_relay(place), &without, place)
 }
 
-/// What netem does: by the kernel, or by the relay where that is lacking.
+/// Renders scripts that use the kernel's netem, or the relay if the kernel has none.
 pub(crate) fn render(effect: &Effect, fault: u32, place: &Place) -> Scripts {
     let class = Class {
         rate: format!("rate 100gbit quantum {BURST_BYTES}"),
@@ -111,7 +112,7 @@ fn inject_relay(effect: &Effect, fault: u32, place: &Place) -> String {
     let mut rules = format!(
         "chain held {{ }}\nchain output {{ type filter hook output priority {PRIORITY}; policy accept;\nmeta skgid {GID} return\n"
     );
-    // Where there are others it is not offered.
+    // The check refuses the relay if any peer uses IPv6.
     for peer in place.peers.iter().filter(|peer| peer.is_ipv4()) {
         // Writing to a String cannot fail.
         let _ = writeln!(rules, "ip daddr {peer} goto held");

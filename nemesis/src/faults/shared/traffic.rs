@@ -16,14 +16,14 @@ const CLASS: &str = "4841:20";
 
 /// Before connection tracking, and after a partition's table (-300).
 pub(crate) const PRIORITY: &str = "-299";
-/// What a class may send at once, bytes: one packet, so that a limit is felt at once.
+/// One packet, so that a rate limit takes effect immediately.
 pub(crate) const BURST_BYTES: u32 = 1_600;
 
 pub(crate) fn family(peer: &IpAddr) -> &'static str {
     if peer.is_ipv4() { "ip" } else { "ip6" }
 }
 
-/// Tables of nft for a shell: replaced in one transaction.
+/// A shell command that replaces an nftables table in one transaction.
 pub(crate) fn apply(table: &str, body: &str) -> String {
     format!(
         "nft -f - <<'END' || fail 'nft refused'\nadd table {table}\ndelete table {table}\ntable {table} {{\n{body}}}\nEND\n"

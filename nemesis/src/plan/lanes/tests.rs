@@ -1,4 +1,4 @@
-//! Files of lanes, read and planned.
+//! Parsing and scheduling of lane files.
 
 use harness_core::meta::{Plan, PlannedFault};
 
@@ -105,7 +105,7 @@ fn what_is_wrong_is_named_with_its_line_and_field() {
         (one("start:\n      with: a\n      wehn: healed"), &["lanes.yaml:6:", "start", "did you mean `when`?"]),
         (one("end:\n      with: b\n      after: 3"), &["lanes.yaml:5:7: lane a: end.with: no lane is called"]),
         (one("trigger: logs=x"), &["lanes.yaml:4:", "lane a: trigger", "did you mean \"log\"?"]),
-        (one("trigger: at=3s"), &["stands in start"]),
+        (one("trigger: at=3s"), &["belongs in start"]),
         (one("count: 0"), &["lanes.yaml:4:", "leave the lane out"]),
         (one("target: subject"), &["lanes.yaml:4:", "waits for none"]),
         ("lanes:\n  - fault: kil\n".to_owned(), &["lanes.yaml:2:", "did you mean \"kill\"?"]),
@@ -118,11 +118,11 @@ fn what_is_wrong_is_named_with_its_line_and_field() {
         ),
         (
             "lanes:\n- {name: a, fault: kill, start: {with: b}}\n- {name: b, fault: stop, start: {with: a}}\n".to_owned(),
-            &["lanes.yaml:2:", "begin with each other"],
+            &["lanes.yaml:2:", "wait for each other"],
         ),
         (
             "lanes:\n- {name: a, fault: kill}\n- {name: b, fault: stop, start: {with: a}, trigger: join}\n".to_owned(),
-            &["lanes.yaml:3:", "choose one of both"],
+            &["lanes.yaml:3:", "use only one of the two"],
         ),
         (
             "lanes:\n- {name: a, fault: kill}\n- {name: b, fault: stop, end: {with: a, when: gone}}\n".to_owned(),
