@@ -1,10 +1,9 @@
 //! Builds `harness-agent` as a static binary and hands it to the crate, which embeds it.
 //!
-//! Laws:
-//! - the agent gets a target folder of its own below the workspace's, since the outer cargo holds the
-//!   lock of the other one while this runs;
-//! - nothing of the outer build's flags or wrappers (clippy, coverage) reaches it;
-//! - it never goes to the network: every crate that it needs is one that this crate needs too.
+//! Contract:
+//! - the agent has its own target folder, because the outer cargo locks the workspace's;
+//! - the outer build's flags and wrappers (clippy, coverage) do not apply to it;
+//! - the build is offline: the agent's dependencies are a subset of this crate's.
 
 use std::{
     env,
@@ -16,7 +15,7 @@ use std::{
 
 /// The profile in the workspace's Cargo.toml.
 const PROFILE: &str = "agent";
-/// What the outer build may have set, and the agent's build must not see.
+/// Variables that the agent's build must not inherit.
 const OUTER_ONLY: [&str; 9] = [
     "CARGO_ENCODED_RUSTFLAGS",
     "CARGO_BUILD_RUSTFLAGS",
@@ -77,8 +76,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Leaves an equal file as it is, or else the crate is compiled anew for nothing. Never writes into the old file: a target folder
-/// that was copied with hard links shares it with another one.
+/// Keeps an identical file, to avoid a rebuild. Never writes in place: the old file may be hard-linked
+/// into a copy of the target folder.
 fn replace(built: &Path, embedded: &Path) -> io::Result<()> {
     if fs::read(embedded).is_ok_and(|old| fs::read(built).is_ok_and(|new| old == new)) {
         return Ok(());

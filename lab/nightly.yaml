@@ -1,4 +1,4 @@
-# The lab of the nightly workflow: instances of the LXD that the machine has, by its socket.
+# The nightly workflow's lab: instances of the locally installed LXD.
 provider: lxd
 nodes: 5
 suite: bookworm

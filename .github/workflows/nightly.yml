@@ -1,4 +1,4 @@
-# Each night: whole runs on real nodes, which are containers of the runner's own LXD.
+# Nightly end-to-end runs on containers of the runner's LXD.
 name: nightly
 on:
   schedule:
@@ -32,7 +32,7 @@ jobs:
           sudo snap install lxd --channel=5.21/stable || sudo snap refresh lxd --channel=5.21/stable
           sudo lxd waitready --timeout=120
           sudo lxd init --auto --storage-backend=dir
-          # Docker's policy drops what nodes send each other.
+          # Docker's FORWARD policy drops traffic between nodes.
           sudo iptables -P FORWARD ACCEPT
       - name: build
         run: |
@@ -48,7 +48,7 @@ jobs:
           mkdir -p artifact
           if [ -e results/runs/latest ]; then
             cp -RL results/runs/latest/. artifact
-            cat artifact/summary.md >>"$GITHUB_STEP_SUMMARY" || echo 'The run was cut short: it has no summary.' >>"$GITHUB_STEP_SUMMARY"
+            cat artifact/summary.md >>"$GITHUB_STEP_SUMMARY" || echo 'The run was interrupted: it has no summary.' >>"$GITHUB_STEP_SUMMARY"
           fi
       - name: report
         if: always()

@@ -1,7 +1,6 @@
 //! How to reach a node over SSH, in a form that can be stored and read again.
 //!
-//! The transport's own [`SshTarget`] is what this becomes; it is kept apart so that the stored form
-//! does not change when the transport does.
+//! Separate from [`SshTarget`], so that changes to the transport do not change the stored format.
 
 use std::path::PathBuf;
 
@@ -9,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::ssh::{Auth, HostKeyPolicy, JumpHost, SshTarget};
 
-/// How we prove who we are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Credential {
@@ -19,7 +17,7 @@ pub enum Credential {
     Agent,
 }
 
-/// How we know that a host is the one that is meant.
+/// How a host's identity is verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KnownBy {
@@ -29,18 +27,15 @@ pub enum KnownBy {
     KnownHosts(PathBuf),
 }
 
-/// A host to hop over.
+/// An SSH jump host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hop {
     /// Host name or IP address.
     pub host: String,
     /// TCP port of its sshd.
     pub port: u16,
-    /// The user there.
     pub user: String,
-    /// How we prove who we are there.
     pub credential: Credential,
-    /// How we know that host.
     pub known_by: KnownBy,
 }
 
@@ -49,25 +44,20 @@ pub struct Hop {
 pub struct Access {
     /// Host name or IP address, as the jump host sees it if there is one.
     pub host: String,
-    /// The name that `host` was looked up from; a file of known hosts may have it under that.
+    /// The name that `host` was resolved from; `known_hosts` may list the key under it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_as: Option<String>,
     /// TCP port of its sshd.
     pub port: u16,
-    /// The user to log in as.
     pub user: String,
-    /// How we prove who we are.
     pub credential: Credential,
-    /// How we know the node.
     pub known_by: KnownBy,
     /// Whether the user becomes root by `sudo -n`.
     pub sudo: bool,
-    /// A host to hop over.
     pub jump: Option<Hop>,
 }
 
 impl Access {
-    /// What the transport wants to know.
     #[must_use]
     pub fn target(&self, name: &str) -> SshTarget {
         SshTarget {

@@ -1,10 +1,9 @@
-//! What the nemesis may ask of a system, without knowing which one it is.
+//! The operations that the nemesis can perform on any system under test.
 //!
 //! Small optional capabilities instead of one fat trait: a system implements those that make
 //! sense for it, and a fault whose capability is missing is refused before the run begins.
 //!
-//! Laws: every call is idempotent, ends by itself within a bounded time, and returns only
-//! once what it says has been *seen* (a process gone, a process running), not when it was asked.
+//! Every call is idempotent, takes bounded time, and returns only once its effect has been observed.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -79,75 +78,67 @@ impl Capabilities {
     }
 }
 
-/// Why a capability could not do what it was asked.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum CapabilityError {
     /// The node could not be reached or did not answer.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// The command ran and did not do what it should.
+    /// The command ran and failed.
     #[error("{what} on {node} did not work: {detail}")]
     Failed {
-        /// What was asked, such as `start dqlite-demo`.
+        /// The action, such as `start dqlite-demo`.
         what: String,
-        /// The node's name.
         node: String,
         /// Exit status and the last lines that it wrote.
         detail: String,
     },
-    /// What was waited for did not happen in time.
-    #[error("{what} on {node} was not seen within {waited_ms} ms")]
+    /// The expected effect was not observed in time.
+    #[error("{what} on {node} was not observed within {waited_ms} ms")]
     NotSeen {
-        /// What was waited for, such as `the end of process 812`.
+        /// The effect, such as `the end of process 812`.
         what: String,
-        /// The node's name.
         node: String,
-        /// How long was waited.
         waited_ms: u64,
     },
 }
 
-/// What was seen of a process after acting on it: the evidence of a fault.
+/// The observed state of a process after an action: the evidence of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The process that was acted on; none if there was none to act on.
+    /// The process that was acted on; `None` if there was none to act on.
     pub pid: Option<u32>,
-    /// One sentence for people, such as `process 812 gone after SIGKILL, exit by signal 9`.
+    /// One sentence, such as `process 812 gone after SIGKILL, exit by signal 9`.
     pub detail: String,
 }
 
-/// Starting the system on a node.
 #[async_trait]
 pub trait Start: Send + Sync {
-    /// Starts it if it does not run, and returns once its process is seen running. On a node that stands by, where nothing
-    /// is to run until it joins, nothing is done, and no process is seen.
+    /// Starts the system unless it runs, and waits for its process. On a node that must run nothing
+    /// until it joins, does nothing and reports no process.
     async fn start(&self, node: &Node) -> Result<Seen, CapabilityError>;
 
-    /// The same as a command for the node, for a journal that must work without us: run by
-    /// `/bin/sh -c`, idempotent.
+    /// An idempotent `/bin/sh -c` script that starts the system, so the ledger works without the controller.
     fn start_script(&self, node: &Node) -> String;
 
     /// Whether its process runs now.
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError>;
 }
 
-/// Stopping it gracefully.
+/// Graceful shutdown.
 #[async_trait]
 pub trait Stop: Send + Sync {
-    /// Asks it to stop, at once or when the node's `CLOCK_MONOTONIC` comes to so many nanoseconds, and waits until its process is gone.
-    /// Where an instant is given, what was seen says how late it was asked.
+    /// Requests shutdown, now or at `at_ns` on the node's `CLOCK_MONOTONIC`, and waits for the exit.
+    /// With `at_ns`, the evidence includes how late the request was.
     async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<Seen, CapabilityError>;
 }
 
-/// Killing it.
 #[async_trait]
 pub trait Kill: Send + Sync {
     /// SIGKILL, then waits until its process is gone.
     async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError>;
 }
 
-/// Freezing it.
 #[async_trait]
 pub trait Pause: Send + Sync {
     /// SIGSTOP, then waits until the process is seen in state T.
@@ -160,66 +151,63 @@ pub trait Pause: Send + Sync {
     fn resume_script(&self, node: &Node) -> String;
 }
 
-/// Taking its data away, as a disk that is lost does.
+/// Simulates the loss of a disk.
 #[async_trait]
 pub trait Wipe: Send + Sync {
-    /// SIGKILL, then all data are removed: nothing of the node's membership is left on it, and nothing starts by itself. No
-    /// process is seen if none ran; what it had is removed all the same.
+    /// Sends SIGKILL and removes all data, including membership. Nothing restarts automatically.
+    /// If no process ran, reports none and still removes the data.
     async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError>;
 
-    /// The same as a command for the node; see [`Start::start_script`]. What it leaves is clean, and no member.
+    /// The same as a script (see [`Start::start_script`]). Leaves a clean non-member.
     fn wipe_script(&self, node: &Node) -> String;
 }
 
-/// Making another node lead.
+/// Leadership transfer.
 #[async_trait]
 pub trait Transfer: Send + Sync {
-    /// Asks the node that leads to hand leadership to `to`, and returns once `to` was heard to lead.
+    /// Requests a transfer to `to`, and waits until `to` is reported as leader.
     async fn transfer(&self, nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError>;
 }
 
-/// The program that the system is, for whoever watches its functions.
+/// The system's executable, for crash points.
 #[async_trait]
 pub trait Program: Send + Sync {
     /// Its path on the nodes, or a name that is looked for in their `PATH`.
     fn program(&self) -> PathBuf;
 
-    /// The process of the system that was started last on the node, whether it still runs or not; none if none was.
+    /// The pid most recently started on the node, even if it has exited.
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError>;
 }
 
-/// Where its data are.
 pub trait DataFolder: Send + Sync {
-    /// The folder on the node that holds what it must not lose, and nothing else: no log of its own making, no file of ours.
+    /// The folder of durable data. Contains no text logs and no files of the harness.
     fn data_folder(&self, node: &Node) -> PathBuf;
 
-    /// The folder in which names of files are looked for: where its files lie, those beside its data too.
+    /// The folder in which file names are resolved. May also contain files other than the data.
     fn files_folder(&self, node: &Node) -> PathBuf {
         self.data_folder(node)
     }
 }
 
-/// Who leads, and who votes.
+/// Finds the leader and the voters.
 #[async_trait]
 pub trait Leader: Send + Sync {
-    /// The node that most of the nodes that answer call the leader; none if there is none now.
+    /// The leader according to most of the nodes that answer, if there is one.
     async fn leader(&self, nodes: &[Node]) -> Option<Node>;
 
-    /// The nodes that have a vote, as the leader sees it; none if it could not be learnt.
+    /// The voters according to the leader; `None` if unknown.
     async fn voters(&self, nodes: &[Node]) -> Option<Vec<Node>>;
 }
 
-/// Where its logs are.
 pub trait LogFiles: Send + Sync {
     /// Paths on the node.
     fn log_files(&self, node: &Node) -> Vec<PathBuf>;
 }
 
-/// Asking it as its users do. Asking changes nothing.
+/// Read-only queries through the system's public interface.
 #[async_trait]
 pub trait Query: Send + Sync {
-    /// The first column of the first row that a reading statement gives; none if it gives no row. Answered by the leader that one of
-    /// these nodes knows.
+    /// Runs a query on the leader, found through `nodes`. Returns the first column of the first row, if any.
     async fn sql(
         &self,
         nodes: &[Node],
@@ -227,7 +215,7 @@ pub trait Query: Send + Sync {
         deadline: Duration,
     ) -> Result<Option<Value>, CapabilityError>;
 
-    /// Status and body that a node answers to a GET, on the interface that its users have.
+    /// Returns the status and body of an HTTP GET.
     async fn get(
         &self,
         node: &Node,
@@ -239,18 +227,18 @@ pub trait Query: Send + Sync {
 /// Why a change of the membership did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ChangeError {
-    /// The system said no before anything could take effect: the answer is the proof.
+    /// The answer proves a rejection before any effect.
     #[error("refused: {}", .0.message)]
     Refused(OpError),
-    /// It may have taken effect, wholly or by half, or may yet.
+    /// It may have taken effect, fully or in part, or may still do so.
     #[error("indeterminate: {}", .0.message)]
     Unclear(OpError),
 }
 
-/// What a member gave that lets one node join. A token is a secret: only its digest goes into a history.
+/// Permission for one node to join. The token is secret: histories record only its digest.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
-    /// What the system calls a token; none if it needs none.
+    /// `None` if the system uses no join tokens.
     pub token: Option<String>,
 }
 
@@ -264,12 +252,13 @@ impl std::fmt::Debug for Invitation {
 
 /// Joining and removing members.
 ///
-/// Laws beside the module's: `deadline` bounds the call, and nothing that it started on a node lives on afterwards,
-/// except the system itself; an error is [`ChangeError::Refused`] only where the answer proves that nothing took effect.
+/// `deadline` bounds each call. No process that it started on a node outlives the call,
+/// except the system itself; an error is [`ChangeError::Refused`] only where the answer proves that nothing
+/// took effect.
 #[async_trait]
 pub trait Membership: Send + Sync {
-    /// Makes a node that is no member ready to join, whatever it was before: its data are wiped, and what must run
-    /// for a join to start at once runs. Never called for a node that may be a member.
+    /// Wipes a non-member and starts any process that it needs to join immediately.
+    /// Never called for a node that may be a member.
     async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError>;
 
     /// Asks the member `via` to let `member` in. Changes nothing but tokens.
@@ -289,15 +278,14 @@ pub trait Membership: Send + Sync {
         deadline: Duration,
     ) -> Result<(), ChangeError>;
 
-    /// Whether [`Membership::join`] may be asked of a node whose join broke off, as that node is: not wiped, its program started
-    /// anew or still at it, as a user would try again. The default says no.
+    /// Whether an interrupted [`Membership::join`] can be retried without a wipe, with the node's process
+    /// restarted or still running.
     fn joins_unwiped(&self) -> bool {
         false
     }
 
-    /// `member` tries to join against an obstacle that has to do with another member: under its name, at its address, or cut off
-    /// from it, so that the system takes back what the join did. The obstacle is gone when this comes back, with the error that the
-    /// join failed with; the default says that this is not offered, and sends nothing.
+    /// Attempts a join that the system must roll back: `member` uses the name or address of `other`, or is
+    /// partitioned from it. Removes the obstacle and returns the join's error. The default sends nothing.
     async fn join_against(
         &self,
         via: &Node,
@@ -316,7 +304,7 @@ pub trait Membership: Send + Sync {
         }))
     }
 
-    /// Removes `member`, asked for on `via`. `force`: without asking the member itself.
+    /// Removes `member` through `via`. With `force`, the member itself is not contacted.
     async fn remove(
         &self,
         via: &Node,
@@ -325,14 +313,13 @@ pub trait Membership: Send + Sync {
         deadline: Duration,
     ) -> Result<(), ChangeError>;
 
-    /// The product's own list of full members, as `via` prints it: names of nodes; what is no node of the lab stays as it was printed.
+    /// The full members that `via` lists, as node names. Entries that match no lab node are kept verbatim.
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError>;
 
-    /// Whether the node can still read or write the cluster's data: asked of nodes that were removed.
+    /// Whether a removed node can still read or write the cluster's data.
     async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError>;
 }
 
-/// How much reading a place costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
     /// Read in every round.
@@ -341,37 +328,35 @@ pub enum Cost {
     High,
 }
 
-/// One place where membership is kept, on each node.
+/// One per-node store of a membership source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// The source that it belongs to.
     pub source: Source,
     /// Which one, where a node has several: see [`harness_core::view`].
     pub label: Option<&'static str>,
-    /// How much reading it costs.
     pub cost: Cost,
 }
 
-/// What a place said. A place may say several things: older configurations in a log are told under [`harness_core::view::LOG`].
+/// One reading of a store. Older configurations in a log are further readings, labelled
+/// [`harness_core::view::LOG`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlaceReading {
-    /// The label to record.
     pub label: Option<&'static str>,
     /// Members, or why it could not be read.
     pub reading: Reading,
-    /// Where in raft's log it stands, if that is known.
+    /// Position in the Raft log, if known.
     pub raft: Option<RaftPosition>,
 }
 
-/// Reading the places where membership is kept.
+/// Reads the sources of membership.
 ///
-/// Laws: reading changes nothing on the node; [`harness_core::view::UnreadKind::Stopped`] is said only if the process was
-/// looked for and is not there; what runs into `deadline` says `timeout`; one node's readings never wait for another's.
+/// Reading changes nothing, and nodes are read independently. [`harness_core::view::UnreadKind::Stopped`]
+/// requires that the process was confirmed absent. A read that exceeds `deadline` reports `timeout`.
 #[async_trait]
 pub trait Sources: Send + Sync {
-    /// The places, in the order in which they are shown. The same on every node.
+    /// The stores, in display order. The same on every node.
     fn places(&self) -> &[Place];
 
-    /// Reads one place on one node. At least one reading comes back.
+    /// Reads one store on one node. Returns at least one reading.
     async fn read(&self, node: &Node, place: &Place, deadline: Duration) -> Vec<PlaceReading>;
 }

@@ -1,11 +1,11 @@
-//! What every transport must do, whatever carries it: the laws of [`crate::transport`] as cases.
+//! Conformance suite for the contract of [`crate::transport`].
 //!
 //! The same suite runs against a loopback sshd, against containers of each provider, and against
-//! machines that somebody lent. It needs nothing on the node but `/bin/sh` and coreutils: what has to listen
-//! there is the agent itself (`selftest-echo`, reached as `/proc/self/exe`).
+//! existing machines. Nodes need only `/bin/sh` and coreutils: the agent is the echo server
+//! (`selftest-echo`, run as `/proc/self/exe`).
 //!
-//! Laws:
-//! - a case judges what it sees on the node, not what the transport says about itself;
+//! Contract:
+//! - a case checks the node's state rather than trusting the transport's result;
 //! - a case has a time limit of its own, so that a transport that hangs is a failed case, not a hung suite;
 //! - it leaves nothing: its folder under `/tmp` and its processes are gone afterwards.
 
@@ -27,16 +27,13 @@ use support::Node;
 /// Time that one case may take.
 const CASE_LIMIT: Duration = Duration::from_secs(60);
 
-/// What a case found wrong: a sentence for people.
 pub type CaseError = Box<dyn std::error::Error + Send + Sync>;
 
 #[derive(Debug)]
 pub struct CaseResult {
     /// The case's name, such as `exec_exit_codes`.
     pub name: &'static str,
-    /// Nothing, or what was wrong.
     pub outcome: Result<(), String>,
-    /// How long it took.
     pub duration: Duration,
 }
 
@@ -116,7 +113,7 @@ fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Fails a case with a sentence unless something holds.
+/// Fails the case with a message unless the condition holds.
 macro_rules! ensure {
     ($condition:expr, $($sentence:tt)+) => {
         if !$condition {
@@ -126,7 +123,7 @@ macro_rules! ensure {
 }
 use ensure;
 
-/// A script, with a time-out that no case should need.
+/// A script, with a timeout that no case should need.
 fn script(text: impl Into<String>) -> Exec {
     Exec::shell(text).timeout(Duration::from_secs(20))
 }

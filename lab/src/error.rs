@@ -12,11 +12,9 @@ use crate::{
     transport::TransportError,
 };
 
-/// Why a lab could not be brought up, looked at or taken down.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LabError {
-    /// The state folder.
     #[error(transparent)]
     State(#[from] StateError),
     #[error(transparent)]
@@ -27,33 +25,27 @@ pub enum LabError {
     /// A node could not be reached, or is not ours.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// The subnet is none.
     #[error(transparent)]
     Subnet(#[from] SubnetError),
-    /// The specification makes no sense.
     #[error("a lab cannot have {0}")]
     Spec(String),
-    /// There is no lab.
     #[error(
         "no lab is up, or only half of one (remedy: harness lab up; if one was going down, harness lab down first)"
     )]
     NoLab,
-    /// A lab is up that is not the one that was asked for.
+    /// The running lab differs from the requested one.
     #[error(
-        "another lab is up ({up}), asked for is {asked} (remedy: harness lab down, then this command again)"
+        "another lab is up ({up}), but this command needs {asked} (remedy: harness lab down, then this command again)"
     )]
     Different {
-        /// The lab that is up.
         up: String,
-        /// The lab that was asked for.
         asked: String,
     },
     /// The subnet is in use.
     #[error(
-        "subnet {subnet} collides with the route to {route}{through} (remedy: write another as `subnet` in a lab.yaml, and name that by --lab)"
+        "subnet {subnet} collides with the route to {route}{through} (remedy: set another `subnet` in a lab.yaml, and pass it with --lab)"
     )]
     Collision {
-        /// The subnet that was asked for.
         subnet: Subnet,
         /// The destination of the route that exists.
         route: String,
@@ -62,11 +54,11 @@ pub enum LabError {
     },
     /// The bridge's name is taken.
     #[error(
-        "interface {bridge} exists and is not this lab's: {owner} (remedy: if nobody uses it, {removal}; or write another `bridge` in a lab.yaml, and name that by --lab)"
+        "interface {bridge} exists and is not this lab's: {owner} (remedy: if it is unused, {removal}; or set another `bridge` in a lab.yaml, and pass it with --lab)"
     )]
     BridgeTaken {
         bridge: String,
-        /// Whose it seems to be.
+        /// The apparent owner.
         owner: String,
         /// The command that removes it.
         removal: String,
@@ -82,12 +74,12 @@ pub enum LabError {
         /// Instance, profile or network.
         what: &'static str,
         name: String,
-        /// Whose it seems to be.
+        /// The apparent owner.
         owner: String,
     },
     /// A container did not start.
     #[error(
-        "node {node} did not start: {detail} (remedy: harness doctor says what is missing here; then harness lab down, and this command again)"
+        "node {node} did not start: {detail} (remedy: harness doctor reports what is missing here; then harness lab down, and this command again)"
     )]
     Start {
         node: String,
@@ -100,39 +92,38 @@ pub enum LabError {
     )]
     Silent {
         node: String,
-        /// What was tried last, and what its console says.
+        /// The last error and the console's output.
         detail: String,
     },
     /// A container could not be ended.
     #[error(
-        "container {container} does not end: {detail} (remedy: thaw its file systems, end process {pid}, then harness lab down)"
+        "container {container} does not stop: {detail} (remedy: thaw its file systems, end process {pid}, then harness lab down)"
     )]
     Stuck {
         container: String,
         /// The process that is left.
         pid: u32,
-        /// What was tried.
+        /// The attempts to stop it.
         detail: String,
     },
-    /// A machine was never given to us.
+    /// A machine has no marker and `--adopt` was not given.
     #[error(
         "{node} at {address} was not given to the harness yet (remedy, if the harness may change it: harness lab up --lab {inventory} --adopt)"
     )]
     NotAdopted {
         node: String,
-        /// Where it is.
         address: String,
-        /// The file that lists it, as a word of a shell.
+        /// Path of lab.yaml, shell-quoted.
         inventory: String,
     },
-    /// A machine could not be asked whether it can be a node.
+    /// A machine could not be reached for its checks.
     #[error(
-        "{detail} (remedy: harness doctor --lab {inventory} says of every machine what is in the way)"
+        "{detail} (remedy: harness doctor --lab {inventory} checks every machine)"
     )]
     Away {
-        /// Which one, and why not.
+        /// The machine and the cause.
         detail: String,
-        /// The file that lists it, as a word of a shell.
+        /// Path of lab.yaml, shell-quoted.
         inventory: String,
     },
     /// A machine belongs to another lab.
@@ -146,58 +137,48 @@ pub enum LabError {
     },
     /// A machine lacks something.
     #[error(
-        "{node} lacks {missing} (remedy: harness doctor --lab {inventory} says of every machine what to install)"
+        "{node} lacks {missing} (remedy: harness doctor --lab {inventory} lists what to install on each machine)"
     )]
     Lacks {
         node: String,
-        /// What is missing.
         missing: String,
-        /// The file that lists it, as a word of a shell.
+        /// Path of lab.yaml, shell-quoted.
         inventory: String,
     },
-    /// A machine of a lab that is to go down did not let us remove what is ours.
+    /// A machine could not be reached for cleanup.
     #[error(
-        "{node} keeps what the harness put there: {detail} (remedy: if lab.yaml says by now how to reach it, harness lab up --lab lab.yaml, then harness lab down; to leave it as it is, harness lab down --forget)"
+        "{node} keeps what the harness put there: {detail} (remedy: correct lab.yaml, run harness lab up --lab lab.yaml, then harness lab down; to leave it as it is, harness lab down --forget)"
     )]
     Kept {
         node: String,
-        /// Why it could not be asked to let go.
         detail: String,
     },
-    /// What is ours could not be removed from a machine.
+    /// Cleanup failed on a machine.
     #[error(
         "what harness put on {node} could not be removed: {detail} (remedy: remove table inet harness and /etc/harness-node there, then harness lab down)"
     )]
     Restore {
         node: String,
-        /// What was said there.
         detail: String,
     },
     /// Two nodes of an inventory are one machine.
     #[error("{first} and {second} are the same machine (remedy: list each machine once)")]
     SameMachine {
-        /// A node's name.
         first: String,
-        /// Another node's name.
         second: String,
     },
-    /// A task ended in a way that it should not.
     #[error("a task of the lab panicked ({0}); this is a defect of the harness")]
     Panicked(String),
 }
 
-/// Why a server did not do what was asked.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// Nobody answers.
     #[error(
         "the server at {server} cannot be reached (remedy: start it, or name another by `remote` in lab.yaml)"
     )]
     Connect {
-        /// Where it should be.
         server: String,
-        /// The kernel's answer.
         #[source]
         source: io::Error,
     },
@@ -205,7 +186,6 @@ pub enum ServerError {
     #[error("no TLS session with {server}: {detail}")]
     Tls {
         server: String,
-        /// What OpenSSL said.
         detail: String,
     },
     /// Our certificate or its key cannot be used.
@@ -214,66 +194,54 @@ pub enum ServerError {
         .path.display()
     )]
     ClientCertificate {
-        /// Which file.
         path: PathBuf,
-        /// What OpenSSL said.
         detail: String,
     },
-    /// The server is another one.
+    /// The server's certificate is not the pinned one.
     #[error(
-        "{server} shows a certificate with fingerprint {found}, expected is {expected} (remedy: if that is the server that is meant, correct `fingerprint` in lab.yaml)"
+        "{server} shows a certificate with fingerprint {found}, expected {expected} (remedy: if it is the right server, correct `fingerprint` in lab.yaml)"
     )]
     Fingerprint {
         server: String,
-        /// What it showed.
         found: String,
-        /// What lab.yaml says.
+        /// From lab.yaml.
         expected: String,
     },
-    /// The server does not know us.
     #[error("{server} does not trust us (remedy: on the server, lxc config trust add CERTIFICATE)")]
     Untrusted { server: String },
     /// The server lacks something that the lab needs.
     #[error("{server} has no {what} (remedy: {mend})")]
     Lacks {
         server: String,
-        /// What it lacks.
         what: String,
-        /// What to do.
         mend: String,
     },
-    /// The server said no.
     #[error("{call} was refused with status {status}: {detail}")]
     Refused {
         /// Method and path.
         call: String,
         /// The status of HTTP.
         status: u16,
-        /// The server's words.
         detail: String,
     },
-    /// It began and did not succeed.
+    /// An asynchronous operation failed.
     #[error("{call} failed: {detail}")]
     Operation {
         /// Method and path.
         call: String,
-        /// The server's words.
         detail: String,
     },
-    /// The connection broke, or what came is not what the API promises.
-    #[error("{call} was not answered as it should: {detail}")]
+    /// The connection broke, or the response was malformed.
+    #[error("{call} got no valid response: {detail}")]
     Answer {
         /// Method and path.
         call: String,
-        /// What went wrong.
         detail: String,
     },
-    /// It took too long.
     #[error("{call} took longer than {} s", .timeout.as_secs())]
     TimedOut {
         /// Method and path.
         call: String,
-        /// The time that it had.
         timeout: Duration,
     },
 }

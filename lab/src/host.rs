@@ -1,10 +1,10 @@
 //! Running the controller's own tools: `ip`, `lxc-start`, `debootstrap`, `ssh-keygen`.
 //!
-//! Laws:
-//! - no shell is involved, and messages are in English (`LC_ALL=C`), for they are parsed;
-//! - a call ends by its time-out, and the tool ends with it;
-//! - output is bounded; a tool's last words are in the error;
-//! - a missing tool is an error of its own that names the mend.
+//! Contract:
+//! - no shell is involved, and `LC_ALL=C` is set because output is parsed;
+//! - a tool is killed at its timeout;
+//! - output is bounded, and errors include its last lines;
+//! - a missing tool has its own error, with a remedy.
 //!
 //! Calls block: async callers wrap them in `spawn_blocking`.
 
@@ -24,64 +24,54 @@ use thiserror::Error;
 const OUTPUT_LIMIT_BYTES: u64 = 16 * 1024 * 1024;
 /// How many of a failed tool's last lines go into the error.
 const LAST_LINES: usize = 6;
-/// Pause between two looks at whether a tool has ended.
+/// Interval of polling for a tool's exit.
 const POLL: Duration = Duration::from_millis(3);
-/// How long after a tool's end its outputs may still be held open by what it started.
+/// Time to wait for EOF after a tool exits; its children may hold the pipes open.
 const DRAIN: Duration = Duration::from_millis(500);
 /// Time that a quick tool may take.
 pub(crate) const QUICK: Duration = Duration::from_secs(20);
 /// Where tools are that an ordinary user's `PATH` may lack.
 const SYSTEM_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
-/// Why a tool of the controller did not do its work.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HostError {
-    /// It is not installed.
     #[error("{tool} is not installed (remedy: lab/install, or apt-get install {package})")]
     Missing {
-        /// The program's name.
         tool: String,
         /// Debian's package that holds it.
         package: &'static str,
     },
-    /// It could not be started.
     #[error("{command} cannot be started")]
     Start {
         /// Program and arguments.
         command: String,
-        /// The kernel's answer.
         #[source]
         source: std::io::Error,
     },
-    /// It ended with something else than 0.
     #[error("{command} ended with {status}: {detail}")]
     Failed {
         /// Program and arguments.
         command: String,
-        /// Its exit status.
         status: String,
         /// The last lines that it wrote.
         detail: String,
     },
-    /// It took too long and was killed.
     #[error("{command} took longer than {} s and was killed", .timeout.as_secs())]
     TimedOut {
         /// Program and arguments.
         command: String,
-        /// The time that it had.
         timeout: Duration,
     },
 }
 
-/// What a tool left.
 #[derive(Clone, Debug)]
 pub(crate) struct Ran {
-    /// Exit code; none if a signal ended it.
+    /// Exit code; `None` if a signal ended it.
     pub code: Option<i32>,
-    /// Standard output, lossily as text.
+    /// Stdout, lossily as text.
     pub stdout: String,
-    /// Standard error, lossily as text.
+    /// Stderr, lossily as text.
     pub stderr: String,
 }
 
@@ -103,7 +93,7 @@ pub(crate) fn run<S: AsRef<OsStr>>(
     ))
 }
 
-/// The error of a tool that ended with something else than 0.
+/// The error for a non-zero exit status.
 pub(crate) fn failed(command: &str, code: Option<i32>, stdout: &str, stderr: &str) -> HostError {
     let said = if stderr.trim().is_empty() {
         stdout
@@ -156,7 +146,7 @@ pub(crate) fn run_any<S: AsRef<OsStr>>(
     })
 }
 
-/// Waits for a child's end; none if it had to be killed. The inner value is its exit code, if it has one.
+/// Waits for a child's end; `None` if it had to be killed. The inner value is its exit code, if it has one.
 pub(crate) fn wait(
     child: &mut Child,
     timeout: Duration,
@@ -175,13 +165,13 @@ pub(crate) fn wait(
     }
 }
 
-/// Reads a pipe on a thread of its own; what it read arrives once, at the end.
+/// Reads a pipe on a new thread, and sends the contents at EOF.
 fn drain<R: Read + Send + 'static>(pipe: Option<R>) -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let mut bytes = Vec::new();
         if let Some(mut pipe) = pipe {
-            // A failing read ends the output early; the exit status tells the rest.
+            // A failing read ends the output early; the exit status shows any failure.
             let _ = pipe
                 .by_ref()
                 .take(OUTPUT_LIMIT_BYTES)
@@ -201,7 +191,7 @@ pub(crate) fn command(tool: &str) -> Result<Command, HostError> {
     })?;
     let mut command = Command::new(path);
     command.env("LC_ALL", "C").env("PATH", search_path());
-    // A harness that became root keeps its user's, where root's tools are not to leave files.
+    // After sudo, `HOME` is still the user's; tools must not leave root-owned files there.
     if rustix::process::geteuid().is_root() {
         command.env("HOME", "/root");
     }
@@ -252,7 +242,7 @@ pub(crate) fn line<S: AsRef<OsStr>>(tool: &str, args: &[S]) -> String {
     })
 }
 
-/// Does something with every item at once; none for what took longer than the limit.
+/// Runs `work` on all items in parallel; `None` for those that exceed `limit`.
 pub(crate) fn at_once<T, R>(
     items: Vec<T>,
     limit: Duration,
@@ -267,7 +257,7 @@ where
     let (done, ended) = mpsc::channel();
     for (index, item) in items.into_iter().enumerate() {
         let (work, done) = (work.clone(), done.clone());
-        // A thread that hangs in a look-up of a name cannot be ended; nobody waits for it.
+        // Never joined: a thread that hangs in name resolution cannot be cancelled.
         thread::spawn(move || done.send((index, work(item))));
     }
     drop(done);
@@ -279,7 +269,7 @@ where
     results
 }
 
-/// A word as a shell takes it, for commands that people are told to type.
+/// Quotes a word for the shell, if necessary.
 pub(crate) fn shell_word(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(plain) {

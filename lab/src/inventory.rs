@@ -1,26 +1,26 @@
-//! `lab.yaml`: which lab is wanted.
+//! Parses `lab.yaml` (the inventory) into a lab specification.
 //!
 //! ```yaml
-//! provider: ssh                 # machines that exist
-//! defaults:                     # whatever a node does not say itself
+//! provider: ssh                 # existing machines
+//! defaults:                     # for fields that a node omits
 //!   user: ops
 //!   key: /home/me/.ssh/id_ed25519
 //!   sudo: true
 //!   known_hosts: /home/me/.ssh/known_hosts
-//!   jump: ops@192.0.2.1         # a host to hop over, also as host:port or as fields
+//!   jump: ops@192.0.2.1         # a jump host, also as host:port or as fields
 //! nodes:
 //!   - name: n1
-//!     address: 192.0.2.11       # where the other nodes reach it: an IP address, or a name that is looked up here, now
+//!     address: 192.0.2.11       # where the other nodes reach it: an IP address, or a name resolved locally
 //!     host: node1.example.org   # where we reach it, if that differs
 //!   - { name: n2, address: 192.0.2.12, port: 2222, user: root, sudo: false, jump: none }
 //!   - { name: n3, address: node3.example.org, jump: { host: 192.0.2.1, user: ops } }
 //! ```
 //!
-//! or `provider: lxc` with `nodes: 5`, `suite`, `with`, `packages`, `bridge` and `subnet`, each with a default;
-//! or `provider: lxd`, which its own module shows.
+//! or `provider: lxc` with `nodes: 5`, `suite`, `with`, `packages`, `bridge` and `subnet`, each with a
+//! default; or `provider: lxd` (see `inventory/lxd.rs`).
 //!
-//! Laws: a field that is not known is an error, not a surprise; an error names the file, the line, the
-//! field and the remedy; a relative path is relative to the inventory; there is always a way to know a host.
+//! Unknown fields are errors. An error names the file, line, field and remedy. Relative paths are relative
+//! to the inventory. Every host needs a `host_key` or `known_hosts`.
 
 mod endpoint;
 mod lxd;
@@ -87,7 +87,7 @@ pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     }
 }
 
-/// Reads an inventory, for whoever says what is wrong with the files that it names: keys and known hosts.
+/// Like `read`, but ignores unusable key and known-hosts files, which `harness doctor` reports itself.
 ///
 /// # Errors
 /// If the file cannot be read, or something in it is wrong.
@@ -96,7 +96,8 @@ pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, Yaml
     Reader::new(&document, &endpoint::look_up).resolved(catalog)
 }
 
-/// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names are not looked up.
+/// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names
+/// are not looked up.
 ///
 /// # Errors
 /// If something in it is wrong.
@@ -108,7 +109,7 @@ pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
 struct Reader<'a> {
     document: &'a Document,
     lookup: &'a Lookup,
-    /// What is wrong with the files that it names.
+    /// Errors about the files that the inventory refers to.
     files: RefCell<Vec<YamlError>>,
 }
 
@@ -145,7 +146,7 @@ impl<'a> Reader<'a> {
         Ok(spec)
     }
 
-    /// What is wrong with a field of the file itself.
+    /// An error at a top-level field.
     fn at(&self, field: &str, problem: impl fmt::Display) -> YamlError {
         self.document.error(&[Step::Field(field)], problem)
     }
@@ -178,7 +179,6 @@ impl<'a> Reader<'a> {
         .transpose()
     }
 
-    /// What nodes that we make are made from.
     fn recipe(
         &self,
         suite: Option<Suite>,

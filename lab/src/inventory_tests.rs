@@ -1,4 +1,4 @@
-//! Good inventories and what they mean, bad ones and what is said about them.
+//! Tests of valid inventories, and of the errors for invalid ones.
 
 use std::net::IpAddr;
 
@@ -9,7 +9,7 @@ use crate::{
     provider::SshSpec,
 };
 
-/// The names that these tests know.
+/// A fake resolver.
 fn names(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
     let one = |name: String| match name.as_str() {
         "node1.lab" => Ok(vec![
@@ -65,7 +65,7 @@ nodes:
     assert_eq!(first.access.port, 2222);
     assert_eq!(first.access.credential, Credential::Key("/etc/id".into()));
     assert_eq!(first.access.known_by, KnownBy::KnownHosts("/k".into()));
-    assert!(first.access.sudo, "who is not root becomes it");
+    assert!(first.access.sudo, "a non-root user defaults to sudo");
     assert_eq!(second.ordinal, 1);
     assert_eq!(second.access.credential, Credential::Agent);
     assert_eq!(
@@ -78,7 +78,7 @@ nodes:
     assert_eq!(hop.known_by, KnownBy::KnownHosts("/k".into()));
 }
 
-/// What is written of one machine, and where it is then: address, host, port, user.
+/// Each case: the fields, then the expected address, host, port and user.
 #[test]
 fn a_machine_is_found_as_people_write_it() {
     for (fields, address, host, port, user) in [
@@ -253,11 +253,11 @@ fn a_bad_inventory_is_answered_with_place_field_and_remedy() {
         (node("name: n1, address: 192.0.2.1, prot: 22"), "did you mean `port`?"),
         (node("name: n1, address: 192.0.2.999, agent: true"), "nodes[0].address: `192.0.2.999` cannot be looked up here: Name or service not known; correct the name, or write an IP address"),
         (node("name: n1, address: myself"), "nodes[0].address: `myself` is 127.0.1.1 for this machine, where the other nodes cannot reach it; write its IP address"),
-        (node("name: n1, address: 127.0.0.1"), "nodes[0].address: the other nodes cannot reach 127.0.0.1: it leads every machine to itself"),
-        (node("name: n1, address: fe80::1"), "it is one of a link only"),
+        (node("name: n1, address: 127.0.0.1"), "nodes[0].address: the other nodes cannot reach 127.0.0.1: it is a loopback address"),
+        (node("name: n1, address: fe80::1"), "it is link-local"),
         (node("name: n1, address: 7"), "nodes[0].address: expected an IP address or a host's name, found 7"),
         (node("name: n1, address: [192.0.2.1, 192.0.2.2]"), "write one host"),
-        (node(&format!("name: n1, address: 192.0.2.1, {good}, jump: 'a,b'")), "nodes[0].jump: `a,b` names several hosts; one can be hopped over"),
+        (node(&format!("name: n1, address: 192.0.2.1, {good}, jump: 'a,b'")), "nodes[0].jump: `a,b` names several hosts; only one can be used"),
         (node(&format!("name: n1, address: 192.0.2.1, {good}, jump: 5")), "nodes[0].jump: expected a host such as ops@192.0.2.1:22, its fields such as { host: 192.0.2.1, user: ops }, or none, found 5"),
         (node(&format!("name: n1, address: 192.0.2.1, {good}, jump: {{hots: j}}")), "did you mean `host`?"),
         (node("name: N1, address: 192.0.2.1"), "nodes[0].name: `N1` is not a lower-case letter, then up to 31 lower-case letters, digits and dashes"),
@@ -279,7 +279,7 @@ fn a_bad_inventory_is_answered_with_place_field_and_remedy() {
     for (text, expected) in table {
         let said = read(&text).unwrap_err();
         assert!(said.contains(expected), "{text}\n{said}\nlacks {expected}");
-        // Names of types are ours.
+        // Rust type names must not leak into messages.
         for word in ["Raw", "struct", "enum", "Visitor"] {
             assert!(!said.contains(word), "{said}");
         }

@@ -1,6 +1,6 @@
-//! Key pairs: ours, and one host key a node, all made before the node starts.
+//! The controller's key pair and each node's host key, generated before the node starts.
 //!
-//! Laws: a private key is readable by its owner only; our key is made once and kept; a host
+//! Contract: a private key is readable by its owner only; our key is made once and kept; a host
 //! key belongs to one node and is known to us before the first connection, so that nothing
 //! is ever trusted on first use.
 
@@ -15,13 +15,12 @@ use crate::{
 /// An ed25519 key pair in OpenSSH's form.
 #[derive(Clone)]
 pub(crate) struct KeyPair {
-    /// The private half.
     pub private: String,
     /// The public half: `ssh-ed25519 AAAA…`, without a comment.
     pub public: String,
 }
 
-/// Our key pair; it is made at the first call. Returns the public half.
+/// Returns the controller's public key, generating the pair on first use.
 pub(crate) fn ensure(state: &State) -> Result<String, LabError> {
     let folder = state.keys();
     state::make_folder(&folder, 0o700)?;
@@ -29,7 +28,7 @@ pub(crate) fn ensure(state: &State) -> Result<String, LabError> {
     if !private.exists() {
         let pair = generate(&folder, "harness")?;
         state::write_atomic(&folder.join(PUBLIC_KEY), 0o644, pair.public.as_bytes())?;
-        // Last, because its presence says that both are there.
+        // Written last: its presence implies that both files exist.
         state::write_atomic(&private, 0o600, pair.private.as_bytes())?;
     }
     let public = folder.join(PUBLIC_KEY);

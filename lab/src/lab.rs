@@ -1,9 +1,9 @@
-//! The lab that is up: bringing it up, looking at it, taking it down, connecting to it.
+//! The lab's life cycle: up, status, connect and down.
 //!
-//! Laws:
-//! - one lab a state folder; whoever changes it holds the state's lock;
-//! - `up` with what is up already verifies and repairs; what then becomes of another lab, [`next`] decides;
-//! - a lab that never came up stands in nobody's way, and a way to reach nodes that was corrected counts at once;
+//! Contract:
+//! - there is one lab per state folder, and changing it requires the state's lock;
+//! - `up` verifies and repairs a running lab; [`next`] decides what happens to a different one;
+//! - a lab that never came up can always be replaced, and corrected access settings apply immediately;
 //! - a node is handed out only after its marker was read through its own transport.
 
 use std::path::PathBuf;
@@ -28,16 +28,16 @@ use crate::{
 /// Bytes of a lab's identity.
 const ID_BYTES: usize = 8;
 
-/// How a lab is brought up, as opposed to what it is.
+/// Options of `up` that are not part of the lab's specification.
 #[derive(Clone, Debug, Default)]
 pub struct UpOptions {
     /// Take a different lab down first instead of refusing.
     pub recreate: bool,
-    /// Make machines ours that are not yet. Their owner's consent.
+    /// The owner consents to marking unmarked machines as nodes.
     pub adopt: bool,
-    /// A command needs a lab, and makes one if need be; nobody asked for the lab itself.
+    /// The lab is created implicitly by a command such as `run`, not by `lab up`.
     pub on_demand: bool,
-    /// The file that describes the lab, for what messages tell people to type.
+    /// Path of `lab.yaml`, for the commands in remedies.
     pub inventory: Option<PathBuf>,
     /// How a missing image is built.
     pub build: BuildOptions,
@@ -57,23 +57,23 @@ impl UpOptions {
     }
 }
 
-/// What is to become of a recorded lab now that one is asked for.
+/// The action that `up` takes on an already recorded lab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// It is the one: verify and repair it.
+    /// It is the requested lab: verify and repair it.
     GoOn,
-    /// Take it down, and make the one that is asked for.
+    /// Take it down and create the requested lab.
     Replace,
     /// Keep it, and refuse.
     Refuse,
 }
 
-/// Decides about a recorded lab. Another one is replaced if that was asked for, if it never came up or was going down, or if it is a
-/// built-in lab that a command made for itself. Whoever replaces a lab first sees that no fault is left on it.
+/// A different lab is replaced with `recreate`, if it is not fully up, or if it is an on-demand built-in lab.
+/// The caller must check that no fault is active before replacing it.
 #[must_use]
 pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> Next {
     let goes_down = recorded.phase == LabPhase::GoingDown;
-    // Machines stay when a lab goes down: what was not released yet is recognized by its marker.
+    // Machines outlive their lab; their markers show which are not released yet.
     if recorded.spec.is_same_lab(wanted) && (!goes_down || matches!(wanted, LabSpec::Ssh(_))) {
         return Next::GoOn;
     }
@@ -84,28 +84,25 @@ pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> Next
     Next::Refuse
 }
 
-/// A lab and how its nodes are.
 #[derive(Clone, Debug, Serialize)]
 pub struct LabStatus {
-    /// What is recorded.
     pub record: LabRecord,
-    /// Whether all nodes are up and `up` has ended well.
+    /// Whether `up` succeeded and all nodes are up.
     pub healthy: bool,
-    /// How the nodes are, in the record's order.
+    /// In the record's order.
     pub nodes: Vec<NodeStatus>,
 }
 
 /// The lab that is up, with a transport to each node.
 #[derive(Clone, Debug)]
 pub struct Lab {
-    /// What is recorded.
     pub record: LabRecord,
     /// The nodes, by ordinal.
     pub nodes: Vec<Node>,
 }
 
 impl Lab {
-    /// The lab of a state folder. Connects to nobody yet: a node's transport does so at its first call.
+    /// Loads the recorded lab. Transports connect on their first call.
     ///
     /// # Errors
     /// [`LabError::NoLab`] if none is up, or only half of one.
@@ -124,7 +121,7 @@ impl Lab {
     /// Connects to every node at once and verifies that it is ours.
     ///
     /// # Errors
-    /// The first node's that cannot be reached or lacks our marker.
+    /// The error of the first node that is unreachable or lacks the marker.
     pub async fn connect(&self) -> Result<(), LabError> {
         let mut connecting = JoinSet::new();
         for node in self.nodes.clone() {
@@ -137,16 +134,15 @@ impl Lab {
         Ok(())
     }
 
-    /// A node by name.
     #[must_use]
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
 
-    /// Returns only if the node carries this lab's marker.
+    /// Checks that the node has this lab's marker.
     ///
     /// # Errors
-    /// [`TransportError::NotOurs`] if it does not, another one if it could not be asked.
+    /// [`TransportError::NotOurs`] if it does not, or the transport's error.
     pub async fn assert_ours(&self, node: &Node) -> Result<(), TransportError> {
         marker::assert_ours(node, &self.record.id).await
     }
@@ -170,7 +166,7 @@ fn provider(state: &State, spec: &LabSpec, options: &UpOptions) -> Box<dyn Provi
 /// Brings the lab up, or verifies and repairs it if it is up already.
 ///
 /// # Errors
-/// If it cannot be brought up; what was made stays recorded, so that `down` removes it, and another `up` goes on.
+/// If it cannot be brought up. The partial lab stays recorded, so `down` removes it and `up` resumes.
 pub fn up<'a>(
     state: &'a State,
     lock: &'a RunLock,
@@ -194,7 +190,7 @@ async fn bring_up(
     if let (Some(record), Some(Next::Refuse)) = (&recorded, next) {
         return Err(different(&record.spec, spec));
     }
-    // Before another lab goes: without an image there is none in its place.
+    // Build the image first, so that a failed build leaves the old lab intact.
     let image = make_image(state, spec, options, progress).await?;
     let mut record = match recorded.filter(|_| next == Some(Next::GoOn)) {
         Some(record) => reached_as(record, spec),
@@ -205,7 +201,7 @@ async fn bring_up(
             plan(state, spec)?
         }
     };
-    // A lab that somebody asked for stays one, whoever needs it later.
+    // An explicitly requested lab never becomes on-demand.
     record.on_demand = options.on_demand && (record.on_demand || record.phase != LabPhase::Up);
     record.image = image;
     let write = |record: &LabRecord| Ok(state.write_lab(lock, record)?);
@@ -225,8 +221,8 @@ async fn bring_up(
     Ok(lab)
 }
 
-/// Finds or builds what the nodes of a lab are made from, and says its name; none for machines that exist. The next [`up`] finds it: who
-/// replaces a lab first sees that there can be another.
+/// Finds or builds the lab's image and returns its name; `None` for existing machines. Call it before
+/// taking down a lab that is to be replaced; the next [`up`] finds the image cached.
 ///
 /// # Errors
 /// If such a lab cannot be made, or the image cannot be built.
@@ -253,7 +249,7 @@ async fn image_of(
     }
 }
 
-/// The recorded lab, reached as it is to be reached now.
+/// The recorded lab with the access settings of `spec`.
 fn reached_as(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
     match spec {
         LabSpec::Ssh(spec) => record.nodes.clone_from(&spec.nodes),
@@ -273,7 +269,7 @@ fn reached_as(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
 
 fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
     let told = |spec: &LabSpec| match spec {
-        // The same names may be those of other machines.
+        // Include addresses: different machines may have the same names.
         LabSpec::Ssh(machines) => {
             let one = |node: &NodeRecord| format!("{} at {}", node.name, node.address);
             let all: Vec<String> = machines.nodes.iter().map(one).collect();
@@ -288,7 +284,7 @@ fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
     LabError::Different { up, asked }
 }
 
-/// Keeps a lab that a command made for itself from being replaced by the next one.
+/// Clears `on_demand`, so that the next command does not replace the lab.
 ///
 /// # Errors
 /// If the record cannot be read or written.
@@ -339,10 +335,10 @@ async fn image(
     .await
 }
 
-/// Takes the lab down, whatever is left of it, and says what was removed. Nothing to remove is well.
+/// Takes the lab down, even a partial one, and lists what was removed. Succeeds if there is no lab.
 ///
 /// # Errors
-/// If something of it does not go away; then it stays recorded, and another `down` goes on.
+/// If something cannot be removed. The lab stays recorded, and another `down` resumes.
 pub fn down<'a>(
     state: &'a State,
     lock: &'a RunLock,
@@ -350,8 +346,8 @@ pub fn down<'a>(
     Box::pin(async move { Ok(let_go(state, lock, false).await?.removed) })
 }
 
-/// As [`down`]. With `forget`, the lab is forgotten though some of its nodes cannot be reached; what the harness put on those stays
-/// there, and is told. So it always is with machines of a lab that never came up.
+/// Like [`down`]. With `forget`, drops the record even if nodes are unreachable, and reports those nodes.
+/// `forget` is implied for machines of a lab that never came up.
 ///
 /// # Errors
 /// As those of [`down`].
@@ -375,7 +371,7 @@ async fn let_go(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Lab
             gone = provider.down(&record, forget).await?;
         }
         Ok(None) => {}
-        // Containers are found without it; of machines it may be the only trace.
+        // Keep a damaged record: containers are found without it, but machines are not.
         Err(StateError::Damaged { .. }) => {
             let aside = state.set_lab_aside(lock)?;
             gone.left.push(format!(
@@ -385,7 +381,7 @@ async fn let_go(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Lab
         }
         Err(error) => return Err(error.into()),
     }
-    // Also what is not recorded: containers and a bridge whose record was lost.
+    // Also remove containers and bridges whose record was lost.
     if rustix::process::geteuid().is_root() {
         let swept = LxcProvider::new(state.clone()).sweep(None).await?;
         gone.removed.extend(swept);
@@ -394,7 +390,7 @@ async fn let_go(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Lab
     Ok(gone)
 }
 
-/// How the lab is; none if none is recorded. Changes nothing.
+/// Returns `None` if no lab is recorded. Changes nothing.
 ///
 /// # Errors
 /// If the record or a tool of the controller fails; a node that cannot be reached is a status, not an error.

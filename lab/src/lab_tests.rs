@@ -1,4 +1,4 @@
-//! What becomes of a recorded lab when one is asked for, and records that an earlier release wrote.
+//! Tests of reusing or replacing a recorded lab, including records of an earlier release.
 
 use std::path::Path;
 
@@ -55,13 +55,13 @@ fn a_lab_gives_way_only_if_nobody_asked_for_it_or_it_never_came_up() {
         (containers(5), ComingUp, false, containers(5), GoOn),
         (containers(5), ComingUp, false, containers(6), Replace),
         (containers(5), GoingDown, false, containers(5), Replace),
-        // A key that was corrected is no other lab, and an address that was is one that may replace what never came up.
+        // A changed key is the same lab. A changed address replaces only a lab that never came up.
         (key.clone(), Up, false, other_key.clone(), GoOn),
         (key.clone(), ComingUp, false, other_key.clone(), GoOn),
         (key.clone(), GoingDown, false, other_key, GoOn),
         (key.clone(), ComingUp, false, moved.clone(), Replace),
         (key.clone(), Up, false, moved.clone(), Refuse),
-        // Machines are never made for a command.
+        // `on_demand` does not make a lab of machines replaceable.
         (key.clone(), Up, true, moved, Refuse),
         (key, Up, false, containers(5), Refuse),
         (instances("a"), Up, false, instances("b"), GoOn),
@@ -102,7 +102,7 @@ fn a_way_to_the_machines_that_was_corrected_counts_and_their_lab_stays_the_same(
     assert_eq!(now.nodes, spec.nodes);
 }
 
-/// Refused with what differs, even where the lab's few words are the same.
+/// The error shows a difference even if both summaries are equal.
 #[test]
 fn what_differs_is_told() {
     let said = different(&containers(5), &containers(6)).to_string();
@@ -148,7 +148,7 @@ fn state_of_8534c11(phase: &str) -> (tempfile::TempDir, State) {
     (folder, state)
 }
 
-/// Nobody is locked in: neither by a file that was wrong from the first, nor by what an earlier release left of it.
+/// A record left by a wrong `lab.yaml`, even from an earlier release, must not block the user.
 #[tokio::test]
 async fn a_lab_of_machines_that_never_came_up_is_forgotten() {
     let (_folder, state) = state_of_8534c11("coming-up");
@@ -179,7 +179,7 @@ async fn machines_that_were_ours_are_forgotten_only_if_asked() {
     assert_eq!(state.read_lab().unwrap(), None);
 }
 
-/// `lab up` refuses to replace it as long as a fault is left, and there is nothing up that could be healed.
+/// The remedy must name `lab down`: with a fault left, `lab up` refuses and there is no lab to heal.
 #[test]
 fn a_lab_that_is_going_down_can_go_on_with_that() {
     let (_folder, state) = state_of_8534c11("going-down");

@@ -2,13 +2,12 @@
 //!
 //! Everything that touches a node goes through [`Transport`], and the one transport that
 //! product runs use is SSH to `harness-agent` on the node. Providers differ only in how
-//! a node comes to exist; once it exists, a container that we made and a machine that
-//! somebody lent us are the same thing: a [`Node`].
+//! they obtain nodes; after that, a container and an existing machine are both a [`Node`].
 //!
-//! Laws:
+//! Contract:
 //! - a node without our marker file is never changed;
-//! - what a node sends is input: it is bounded, and it can be wrong;
-//! - a call ends: each has a deadline, and what it started on the node ends with it.
+//! - data from a node is untrusted and bounded;
+//! - every call has a deadline, and the processes that it started on the node end with it.
 
 pub mod access;
 pub mod agent;
@@ -36,8 +35,8 @@ pub mod yaml;
 
 use std::pin::Pin;
 
-/// What the entry points of a crate return instead of being `async`: such a function is compiled once, in its own crate, and not
-/// again in each program and test that awaits it.
+/// Returned by a crate's entry points instead of using `async fn`, so that each is compiled once, in its own
+/// crate, and not in every program and test that awaits it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub use capability::{Kill, Leader, LogFiles, Pause, Start, Stop};

@@ -1,7 +1,7 @@
-//! The marker file that makes a node ours.
+//! The marker file that assigns a node to a lab.
 //!
-//! Law: a node without it, or with another lab's, is never changed. It is written into a
-//! container before that starts, and onto a machine only when its owner said `--adopt`.
+//! Contract: a node without it, or with another lab's, is never changed. It is written into a
+//! container before it starts, and onto a machine only with `--adopt`.
 //!
 //! ```json
 //! {"format_version":1,"lab":"b8f0a4c2d1e39677","node":"n1","provider":"lxc"}
@@ -19,26 +19,21 @@ use crate::{
 
 /// Where the marker is on a node.
 pub const MARKER: &str = "/etc/harness-node";
-/// Version of the marker's form.
 pub const MARKER_FORMAT_VERSION: u32 = 1;
 /// Longest marker that is read, in bytes.
 const MARKER_LIMIT_BYTES: usize = 4096;
 
-/// What the marker says.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marker {
-    /// Version of its form.
     pub format_version: u32,
     /// The lab that the node belongs to.
     pub lab: String,
     /// The node's name in it.
     pub node: String,
-    /// How the node came to be.
     pub provider: ProviderKind,
 }
 
 impl Marker {
-    /// The marker of a node of a lab.
     #[must_use]
     pub fn new(lab: &str, node: &str, provider: ProviderKind) -> Self {
         Self {
@@ -58,10 +53,10 @@ impl Marker {
     }
 }
 
-/// Reads a node's marker; none if it has none, or none that can be understood.
+/// Reads a node's marker; `None` if it is missing or malformed.
 ///
 /// # Errors
-/// If the node could not be asked.
+/// If the read fails for another reason.
 pub async fn read(transport: &dyn Transport) -> Result<Option<Marker>, TransportError> {
     match transport
         .read_file(Path::new(MARKER), 0, MARKER_LIMIT_BYTES)
@@ -77,10 +72,10 @@ pub async fn read(transport: &dyn Transport) -> Result<Option<Marker>, Transport
     }
 }
 
-/// Returns only if the node carries the marker of this lab.
+/// Checks that the node has this lab's marker.
 ///
 /// # Errors
-/// [`TransportError::NotOurs`] if it does not, another one if it could not be asked.
+/// [`TransportError::NotOurs`] if it does not, or the transport's error.
 pub async fn assert_ours(node: &Node, lab: &str) -> Result<(), TransportError> {
     let not_ours = |marker: String| TransportError::NotOurs {
         node: node.name.to_string(),

@@ -17,7 +17,6 @@ impl NodeName {
         Self(Arc::from(name.as_ref()))
     }
 
-    /// The name as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -33,13 +32,11 @@ impl fmt::Display for NodeName {
 /// One machine or container that we reach over SSH.
 #[derive(Clone)]
 pub struct Node {
-    /// Its name in the lab.
     pub name: NodeName,
-    /// Its place in the lab, from 0. Stable for the life of the lab.
+    /// Its index in the lab, from 0. Stable for the life of the lab.
     pub ordinal: usize,
     /// The address that the *other nodes* reach it at; systems under test bind here.
     pub address: IpAddr,
-    /// How we reach it.
     pub transport: Arc<dyn Transport>,
 }
 

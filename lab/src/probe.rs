@@ -5,15 +5,16 @@
 //!             └────────────── disarm ───────────────────┴──► ended: what was counted
 //! ```
 //!
-//! Laws:
+//! Contract:
 //! - a probe is armed when [`Probes::arm`] returns, and not before;
 //! - it counts and fires in its node only, also where other nodes run the very same file;
 //! - it fires once: at the n-th hit of a site, counted over all processes of the node, also restarted ones;
-//! - one that was armed and never hit says so ([`ProbeEnd::hits`]); one whose connection was lost says that, and is gone, unless it is kept
-//!   ([`Keep`]): then arming it again on a new connection goes on with it ([`ProbeArmed::kept`]);
-//! - dropping it, disarming it, and the agent's or our own death all take it away, a kept one when its time is over.
+//! - a probe that was never hit reports that ([`ProbeEnd::hits`]);
+//! - a lost connection is reported and removes the probe, unless it is kept ([`Keep`]): then arming it on a
+//!   new connection resumes it ([`ProbeArmed::kept`]);
+//! - drop, disarm and the death of the agent or controller all remove it; a kept one is removed on expiry.
 //!
-//! What to probe is found by `harness_nemesis::symbols`, which proves addresses; this module takes offsets in files.
+//! This module takes file offsets; `harness_nemesis::symbols` finds and verifies them.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -27,45 +28,46 @@ use tokio::sync::{Notify, watch};
 
 use crate::transport::TransportError;
 
-/// How long attaching or taking away may take; thousands of probes take a second or two.
+/// Timeout for attaching or detaching; thousands of probes take a second or two.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Reported hits that are kept, at most; more are counted only.
 pub const MAX_KEPT_HITS: usize = 200_000;
 
-/// What to probe on a node.
+/// A request to probe one file on a node.
 #[derive(Clone, Debug)]
 pub struct ProbeOrder {
     /// The program or library, as the node's own path.
     pub path: PathBuf,
-    /// Where in it, and what stands there; 1 to [`MAX_SITES`].
+    /// Offsets in the file, with the code expected there; 1 to [`MAX_SITES`].
     pub sites: Vec<Site>,
     /// How many hits of each site are reported, from its first on.
     pub report_hits: u64,
-    /// What happens at a certain hit; none to count only.
+    /// The action at a given hit; `None` only counts.
     pub fire: Option<Fire>,
     /// Whether it outlives the connection for a while.
     pub keep: Option<Keep>,
 }
 
-/// Arming probes on a node. A transport that can do it gives this by [`crate::Transport::probes`].
+/// Arming probes on a node. A transport that can do it provides it through [`crate::Transport::probes`].
 #[async_trait]
 pub trait Probes: Send + Sync {
     /// Arms probes.
     ///
     /// # Errors
-    /// [`TransportError::Refused`] with the mend where the node's kernel or file says no; those of connecting.
+    /// [`TransportError::Refused`], with a remedy, if the kernel or file is unsuitable; or a connection
+    /// error.
     async fn arm(&self, order: ProbeOrder) -> Result<Probe, TransportError>;
 }
 
-/// How a probe ended before it said what was waited for.
+/// The probe ended before the awaited event.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ProbeError {
-    /// The connection to the agent, or the agent itself, is gone, and the probe with it; it may or may not have fired.
+    /// The connection to the agent, or the agent itself, is gone, and the probe with it; it may or may not
+    /// have fired.
     #[error("the probe on {node} was lost ({detail})")]
     Lost {
         node: String,
-        /// What was noticed.
         detail: String,
     },
     /// It was disarmed first: it did not fire.
@@ -77,10 +79,9 @@ pub enum ProbeError {
     },
 }
 
-/// What is known of a probe so far.
 #[derive(Clone, Debug, Default)]
 pub struct ProbeProgress {
-    /// The reported hits, as they came: in order of time for each processor, not strictly overall.
+    /// Reported hits in arrival order: sorted by time per CPU, but not overall.
     pub hits: Vec<ProbeHit>,
     /// Reports beyond [`MAX_KEPT_HITS`].
     pub dropped: u64,
@@ -91,7 +92,6 @@ pub struct ProbeProgress {
 }
 
 impl ProbeProgress {
-    /// Takes a hit.
     pub fn note(&mut self, hit: ProbeHit) {
         if hit.fired {
             self.fired.get_or_insert(hit);
@@ -104,16 +104,16 @@ impl ProbeProgress {
     }
 }
 
-/// What whoever carries out a probe holds: it tells the progress and hears when to end. Also for tests.
+/// The transport's (or a test's) end of a probe: publishes progress and receives the stop request.
 #[derive(Debug)]
 pub struct ProbeDriver {
-    /// Where progress goes. Set `end` last, and always.
+    /// The driver must always set `end`, as its last update.
     pub progress: watch::Sender<ProbeProgress>,
-    /// Told when the probe is to be taken away.
+    /// Notified to disarm the probe.
     pub stop: Arc<Notify>,
 }
 
-/// A probe that is armed. Dropping it takes it away.
+/// An armed probe. Dropping it disarms it.
 #[derive(Debug)]
 pub struct Probe {
     node: String,
@@ -153,13 +153,12 @@ impl Probe {
         self.progress.borrow().fired
     }
 
-    /// What is known so far.
     #[must_use]
     pub fn progress(&self) -> ProbeProgress {
         self.progress.borrow().clone()
     }
 
-    /// Waits until it fires. Has no time-out of its own: a function may never be entered.
+    /// Waits until it fires. Has no timeout of its own: a function may never be entered.
     ///
     /// # Errors
     /// [`ProbeError::NotFired`] once it was disarmed, [`ProbeError::Lost`] if it was lost.
@@ -176,7 +175,7 @@ impl Probe {
         }
     }
 
-    /// Takes it away and says what was counted. Idempotent: a second call says the same.
+    /// Removes the probe and returns its counts. Idempotent.
     ///
     /// # Errors
     /// [`ProbeError::Lost`] if it was lost; then it is gone too, and what was counted is not known.
@@ -200,7 +199,7 @@ impl Probe {
     fn lost(&self) -> ProbeError {
         ProbeError::Lost {
             node: self.node.clone(),
-            detail: "nobody drives it any more".into(),
+            detail: "its driver has stopped".into(),
         }
     }
 }

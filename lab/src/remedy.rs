@@ -1,13 +1,13 @@
-//! Errors as people read them: what was seen with all its causes, and at the end what to do about it.
+//! Formats an error with all its causes, followed by its remedy.
 //!
-//! A message that knows a remedy ends with ` (remedy: …)`. Its cause comes from `source`, so the remedy would stand in the middle of
-//! the whole text; here it is told apart.
+//! A message with a remedy ends in ` (remedy: …)`. Appending its `source` would leave the remedy in the
+//! middle, so this module splits it off.
 
 use std::error::Error;
 
 const BEGIN: &str = " (remedy: ";
 
-/// What an error says with all its causes, each once, and its first remedy.
+/// Returns the message with all distinct causes, and the first remedy.
 #[must_use]
 pub fn split(error: &dyn Error) -> (String, Option<String>) {
     let (mut text, mut remedy) = split_text(&error.to_string());
@@ -33,7 +33,7 @@ pub fn chain(error: &dyn Error) -> String {
     }
 }
 
-/// One message without its remedy, and that. Brackets within a remedy are its own.
+/// Splits one message into text and remedy. The remedy may contain balanced parentheses.
 pub(crate) fn split_text(text: &str) -> (String, Option<String>) {
     let Some((before, rest)) = text.split_once(BEGIN) else {
         return (text.to_owned(), None);

@@ -1,21 +1,21 @@
-//! The state folder: what outlives one call of `harness` on the controller.
+//! The state folder: the controller's data that persists between commands.
 //!
 //! ```text
 //! HARNESS_STATE (default /var/lib/harness)
-//!   lock                 who runs now: an flock, and {"pid":812,"purpose":"run","since_unix_ms":…}
+//!   lock                 the current command: an flock, and {"pid":812,"purpose":"run","since_unix_ms":…}
 //!   lab.json             the lab that is up, coming up or going down
-//!   active-ledger.json   the ledger of the run whose faults may still be in force
+//!   active-ledger.json   the ledger of the run whose faults may still be active
 //!   keys/                our key pair (0700)
 //!   images/              cached images, shared by all labs; HARNESS_IMAGES moves them
-//!   nodes/               one folder a container: configuration, overlay, logs
-//!   lxd/                 the LXD that `lab/lxd` starts, if it was asked to
-//!   ssh_config           so that `ssh -F …/ssh_config n1` works for people
+//!   nodes/               one folder per container: configuration, overlay, logs
+//!   lxd/                 the LXD that `lab/lxd` starts
+//!   ssh_config           for manual logins: `ssh -F …/ssh_config n1`
 //! ```
 //!
-//! Laws:
-//! - a file here is whole or absent: it is written under another name and renamed;
+//! Contract:
+//! - a file here is complete or absent: it is written under another name and renamed;
 //! - the lock is the kernel's, so it ends with the process that holds it, however that ends;
-//! - what is about to be made is recorded before it is made, so that `down` always finds it.
+//! - resources are recorded before they are created, so that `down` always finds them.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -31,75 +31,63 @@ use thiserror::Error;
 
 use crate::host::shell_word;
 
-/// Where the state is unless `HARNESS_STATE` says otherwise.
+/// Used unless `HARNESS_STATE` is set.
 pub const DEFAULT_STATE: &str = "/var/lib/harness";
 /// The environment variable that moves the state folder.
 pub const STATE_VARIABLE: &str = "HARNESS_STATE";
 /// The environment variable that moves the images out of the state folder.
 pub const IMAGES_VARIABLE: &str = "HARNESS_IMAGES";
-/// The lab's record.
 const LAB_FILE: &str = "lab.json";
-/// Which ledger is active.
 const LEDGER_FILE: &str = "active-ledger.json";
 /// Version of the files in the state folder.
 pub const STATE_FORMAT_VERSION: u32 = 1;
 /// Times that the lock is tried.
 const LOCK_ATTEMPTS: usize = 5;
-/// Pause between two of them.
+/// Pause between attempts.
 const LOCK_POLL: Duration = Duration::from_millis(10);
 /// Longest file of the state folder that is read, in bytes.
 const FILE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
 
-/// Why the state could not be read, written or locked.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StateError {
-    /// The file system said no.
     #[error("{what} {}{}", .path.display(), remedy_of(.source))]
     Io {
-        /// What was tried, such as `cannot write`.
+        /// Such as `cannot write`.
         what: &'static str,
-        /// On which path.
         path: PathBuf,
-        /// The kernel's answer.
         #[source]
         source: io::Error,
     },
-    /// A file is not what it should be.
+    /// A file cannot be parsed.
     #[error("{} is damaged (remedy: {})", .path.display(), remedy_of_damage(.path))]
     Damaged {
-        /// Which file.
         path: PathBuf,
-        /// What the parser said.
         #[source]
         source: serde_json::Error,
     },
     /// A newer harness wrote it.
     #[error("{} has format version {found}, this harness knows {STATE_FORMAT_VERSION}; use the harness that wrote it", .path.display())]
     Version {
-        /// Which file.
         path: PathBuf,
-        /// Its version.
         found: u32,
     },
-    /// Somebody else holds the lock.
-    #[error("the lab is in use by {holder}, which holds {}; wait for its end or stop it", .path.display())]
+    /// Another process holds the lock.
+    #[error("the lab is in use by {holder}, which holds {}; wait for it or stop it", .path.display())]
     Locked {
         /// The lock file.
         path: PathBuf,
-        /// Who holds it.
         holder: Holder,
     },
     /// The folder cannot be used.
     #[error("state folder {} cannot be used: {reason}; set {STATE_VARIABLE} to another one", .path.display())]
     Unusable {
-        /// Which folder.
         path: PathBuf,
         reason: &'static str,
     },
 }
 
-/// A state folder that is somebody else's is most often root's.
+/// An inaccessible state folder usually belongs to root.
 fn remedy_of(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!(
@@ -109,7 +97,7 @@ fn remedy_of(error: &io::Error) -> String {
     }
 }
 
-/// Of a lab and of faults more may be left than the file; an image without its description is built anew.
+/// A lab or ledger may have left resources, so removing its file is not enough. An image is simply rebuilt.
 fn remedy_of_damage(path: &Path) -> String {
     if path.ends_with(LAB_FILE) {
         "harness lab down, which puts it aside and removes what it finds without it".to_owned()
@@ -132,14 +120,13 @@ impl StateError {
     }
 }
 
-/// Who holds the lock.
+/// The process that holds the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// Its process.
     pub pid: u32,
-    /// What it does, such as `run`.
+    /// Its command, such as `run`.
     pub purpose: String,
-    /// Since when, in milliseconds of the Unix epoch.
+    /// Since when, in milliseconds since the Unix epoch.
     pub since_unix_ms: u64,
 }
 
@@ -157,10 +144,9 @@ impl std::fmt::Display for Holder {
     }
 }
 
-/// Which ledger may still have faults in force.
+/// Points to the ledger whose faults may still be active.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveLedger {
-    /// Version of this file's form.
     pub format_version: u32,
     /// The ledger, as an absolute path.
     pub ledger: PathBuf,
@@ -173,7 +159,7 @@ pub struct State {
     images: PathBuf,
 }
 
-/// Proof that no other run, `up` or `down` is under way. Ends when dropped.
+/// Proof that no other run, `up` or `down` is in progress. Ends when dropped.
 #[derive(Debug)]
 pub struct RunLock {
     file: File,
@@ -181,13 +167,13 @@ pub struct RunLock {
 
 impl Drop for RunLock {
     fn drop(&mut self) {
-        // Whoever looks next sees an empty file rather than a name that is gone.
+        // Do not leave a stale holder in the file.
         let _ = self.file.set_len(0);
     }
 }
 
 impl State {
-    /// The folder that `HARNESS_STATE` names, or the default one; images where `HARNESS_IMAGES` says.
+    /// Opens the state folder, honouring `HARNESS_STATE` and `HARNESS_IMAGES`.
     ///
     /// # Errors
     /// If the folder cannot be made or used.
@@ -207,7 +193,7 @@ impl State {
         Ok(state)
     }
 
-    /// As [`State::from_environment`], for somebody who only looks: nothing is made.
+    /// Like [`State::from_environment`], but does not create the folder.
     ///
     /// # Errors
     /// If the folder's name cannot be used.
@@ -220,7 +206,7 @@ impl State {
         })
     }
 
-    /// This folder, for somebody who only looks: it need not exist, and is not made.
+    /// Refers to a state folder without creating it.
     ///
     /// # Errors
     /// If the folder's name cannot be used.
@@ -252,7 +238,6 @@ impl State {
         self
     }
 
-    /// The folder itself.
     #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
@@ -264,7 +249,6 @@ impl State {
         &self.images
     }
 
-    /// Where our key pair is.
     #[must_use]
     pub fn keys(&self) -> PathBuf {
         self.root.join("keys")
@@ -297,13 +281,13 @@ impl State {
     /// Takes the lock, without waiting.
     ///
     /// # Errors
-    /// [`StateError::Locked`] says who holds it.
+    /// [`StateError::Locked`] names the holder.
     pub fn lock(&self, purpose: &str) -> Result<RunLock, StateError> {
         let path = self.lock_file();
         let mut file = open_lock(&path)?;
         let mut attempts = 0;
         while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
-            // Somebody who only asks who holds it has it for a moment.
+            // `holder` takes the lock briefly, so retry.
             attempts += 1;
             if attempts == LOCK_ATTEMPTS {
                 return Err(StateError::Locked {
@@ -328,7 +312,7 @@ impl State {
         Ok(RunLock { file })
     }
 
-    /// Who holds the lock now, if anybody does.
+    /// The current holder of the lock, if any.
     ///
     /// # Errors
     /// If the lock file cannot be opened.
@@ -342,7 +326,7 @@ impl State {
         Ok((!free).then(|| read_holder(&mut file)))
     }
 
-    /// Puts a record that cannot be understood where nobody reads it, and says where that is.
+    /// Renames a damaged lab record, and returns the new path.
     pub(crate) fn set_lab_aside(&self, _lock: &RunLock) -> Result<PathBuf, StateError> {
         let (path, aside) = (self.lab_file(), self.root.join("lab.json.damaged"));
         fs::rename(&path, &aside).map_err(StateError::io("cannot rename", &path))?;
@@ -358,16 +342,16 @@ impl State {
         remove_file(&self.ssh_config())
     }
 
-    /// The ledger whose faults may still be in force.
+    /// The ledger whose faults may still be active.
     ///
     /// # Errors
-    /// If its file is there and cannot be understood.
+    /// If its file is there and cannot be parsed.
     pub fn active_ledger(&self) -> Result<Option<PathBuf>, StateError> {
         let active: Option<ActiveLedger> = read_json(&self.ledger_file())?;
         Ok(active.map(|active| active.ledger))
     }
 
-    /// Records which ledger may have faults in force from now on; none once all is healed.
+    /// Records the ledger that may have active faults; `None` once all are healed.
     ///
     /// # Errors
     /// If it cannot be written or removed.
@@ -399,7 +383,7 @@ fn open_lock(path: &Path) -> Result<File, StateError> {
         .map_err(StateError::io("cannot open", path))
 }
 
-/// Reads who holds the lock; it may be about to write that, then nobody is named.
+/// Returns pid 0 if the holder has not written the file yet.
 fn read_holder(file: &mut File) -> Holder {
     let mut text = String::new();
     let read = file
@@ -448,7 +432,7 @@ pub(crate) fn write_atomic(path: &Path, mode: u32, bytes: &[u8]) -> Result<(), S
     written.map_err(StateError::io("cannot write", path))
 }
 
-/// Removes a file; one that is not there is removed already.
+/// A missing file is not an error.
 pub(crate) fn remove_file(path: &Path) -> Result<(), StateError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -458,7 +442,7 @@ pub(crate) fn remove_file(path: &Path) -> Result<(), StateError> {
     }
 }
 
-/// Removes a folder with all that is in it; one that is not there is removed already.
+/// Removes a folder recursively. A missing folder is not an error.
 pub(crate) fn remove_folder(path: &Path) -> Result<(), StateError> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {

@@ -1,6 +1,6 @@
 //! The lab's own IPv4 subnet: its arithmetic, and whether it collides with a route that exists.
 //!
-//! Laws: a subnet is private, so that nothing routable is ever shadowed; the controller is
+//! Contract: a subnet is private, so that nothing routable is ever shadowed; the controller is
 //! its first address; nodes begin at [`FIRST_NODE`], so that there is room for other things.
 
 use std::{fmt, net::Ipv4Addr, str::FromStr};
@@ -10,12 +10,11 @@ use thiserror::Error;
 
 /// Offset of the first node's address in the subnet.
 pub const FIRST_NODE: u32 = 11;
-/// Widest subnet that is taken, in bits of prefix.
+/// Shortest allowed prefix.
 pub const MIN_PREFIX_BITS: u8 = 16;
-/// Narrowest subnet that is taken, in bits of prefix.
+/// Longest allowed prefix.
 pub const MAX_PREFIX_BITS: u8 = 27;
 
-/// Why a text is not a subnet for a lab.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SubnetError {
@@ -28,9 +27,8 @@ pub enum SubnetError {
     /// Bits below the prefix are set.
     #[error("subnet `{given}` has bits below its prefix; write {network}")]
     HostBits {
-        /// What was given.
         given: String,
-        /// What was probably meant.
+        /// The same subnet with the host bits cleared.
         network: String,
     },
     /// It holds public addresses.
@@ -55,14 +53,13 @@ impl Subnet {
         self.at(1)
     }
 
-    /// The address of the node with this ordinal (from 0); none beyond the end of the subnet.
+    /// The address of the node with this ordinal (from 0); `None` beyond the end of the subnet.
     #[must_use]
     pub fn node(self, ordinal: usize) -> Option<Ipv4Addr> {
         let offset = u32::try_from(ordinal).ok()?.checked_add(FIRST_NODE)?;
         (offset < self.size() - 1).then(|| self.at(offset))
     }
 
-    /// Bits of the prefix.
     #[must_use]
     pub fn prefix_bits(self) -> u8 {
         self.prefix_bits
@@ -155,15 +152,15 @@ impl fmt::Display for Subnet {
     }
 }
 
-/// One line of `ip -j -4 route show table all`; only what is needed of it.
+/// One line of `ip -j -4 route show table all` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Route {
-    /// Where it leads, such as `10.0.0.0/8` or `default`.
+    /// Such as `10.0.0.0/8` or `default`.
     pub dst: String,
     /// The interface, if it has one.
     #[serde(default)]
     pub dev: Option<String>,
-    /// Who made it.
+    /// The routing protocol, which identifies the route's owner.
     #[serde(default)]
     pub protocol: Option<String>,
     /// `blackhole`, `local`, …; nothing for an ordinary one.

@@ -1,12 +1,12 @@
-//! What can be done on a node, whatever carries it there.
+//! The interface for all operations on a node.
 //!
-//! Laws that every implementation keeps (the conformance suite asserts them):
-//! - a call returns by its time-out (plus [`TIMEOUT_GRACE`]); a command that ran out of time is
+//! Contract of every implementation (the conformance suite checks it):
+//! - a call returns by its timeout (plus [`TIMEOUT_GRACE`]); a command that ran out of time is
 //!   killed with its whole process group before the call returns [`ExitStatus::TimedOut`];
 //! - a command that a signal ended is [`ExitStatus::Signal`], never a code of 0;
-//! - standard output and standard error are drained together, whatever is written to which;
+//! - stdout and stderr are drained concurrently;
 //! - output beyond the limit is counted and dropped, never buffered;
-//! - a lost connection is [`TransportError::Lost`], and the next call connects anew.
+//! - a lost connection is [`TransportError::Lost`], and the next call reconnects.
 
 use std::{
     net::SocketAddr,
@@ -21,9 +21,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::{agent::Agent, probe::Probes, watch::Watches};
 
-/// How long after its time-out a call may still take to clean up, at most.
+/// How long after its timeout a call may still take to clean up, at most.
 pub const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
-/// The time-out of a command that names none.
 pub const DEFAULT_EXEC_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much of each output stream a command keeps unless it asks for more.
 pub const DEFAULT_OUTPUT_LIMIT_BYTES: usize = 4 * 1024 * 1024;
@@ -35,11 +34,10 @@ pub struct Exec {
     pub argv: Vec<String>,
     /// Variables set in addition to the agent's own environment.
     pub env: Vec<(String, String)>,
-    /// Bytes for standard input, which is closed after them.
+    /// Bytes for stdin, which is closed after them.
     pub stdin: Vec<u8>,
-    /// Time that it may take.
     pub timeout: Duration,
-    /// Bytes kept of each of standard output and standard error.
+    /// Bytes kept of each of stdout and stderr.
     pub output_limit_bytes: usize,
 }
 
@@ -64,14 +62,12 @@ impl Exec {
         Self::new(["/bin/sh".into(), "-c".into(), script.into()])
     }
 
-    /// Sets the bytes for standard input.
     #[must_use]
     pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {
         self.stdin = bytes.into();
         self
     }
 
-    /// Sets the time that it may take.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -99,42 +95,41 @@ impl ExitStatus {
     }
 }
 
-/// What a command left.
 #[derive(Clone, Debug)]
 pub struct Output {
-    /// How it ended.
     pub status: ExitStatus,
-    /// The first bytes of standard output, up to the limit.
+    /// The first bytes of stdout, up to the limit.
     pub stdout: Vec<u8>,
-    /// The first bytes of standard error, up to the limit.
+    /// The first bytes of stderr, up to the limit.
     pub stderr: Vec<u8>,
-    /// Bytes of standard output beyond the limit, which were dropped.
+    /// Bytes of stdout beyond the limit, which were dropped.
     pub stdout_dropped_bytes: u64,
-    /// Bytes of standard error beyond the limit, which were dropped.
+    /// Bytes of stderr beyond the limit, which were dropped.
     pub stderr_dropped_bytes: u64,
     /// Time from its start to its end, on the node's monotonic clock.
     pub duration: Duration,
 }
 
 impl Output {
-    /// Standard output as text, with what is not UTF-8 replaced.
+    /// Stdout as text, with what is not UTF-8 replaced.
     #[must_use]
     pub fn stdout_text(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
-    /// Standard error as text, with what is not UTF-8 replaced.
+    /// Stderr as text, with what is not UTF-8 replaced.
     #[must_use]
     pub fn stderr_text(&self) -> String {
         String::from_utf8_lossy(&self.stderr).into_owned()
     }
 }
 
-/// A process that is to live on without us, in a session of its own.
+/// A process that outlives the connection, in its own session.
 ///
 /// The agent's supervisor starts it, writes `pid_file` (`PID STARTTIME`, the start time as
 /// in field 22 of `/proc/PID/stat`) before the program runs, appends both outputs to `log_file`, and writes
-/// `exit_file` when it ends (one JSON object: `{"pid":7,"code":0}` or `{"pid":7,"signal":9,"core":false}`, with `wall_ns`).
+/// `exit_file` when it ends (one JSON object: `{"pid":7,"code":0}` or `{"pid":7,"signal":9,"core":false}`,
+/// with `wall_ns`).
 #[derive(Clone, Debug)]
 pub struct Daemon {
     /// Program and arguments.
@@ -143,7 +138,7 @@ pub struct Daemon {
     pub env: Vec<(String, String)>,
     /// Where its process id goes.
     pub pid_file: PathBuf,
-    /// Where its standard output and standard error are appended.
+    /// Where its stdout and stderr are appended.
     pub log_file: PathBuf,
     /// Where its end is recorded.
     pub exit_file: PathBuf,
@@ -166,8 +161,7 @@ pub enum Address {
 pub struct ClockOffset {
     /// Node's wall clock minus controller's, in nanoseconds.
     pub wall_offset_ns: i64,
-    /// Node's `CLOCK_MONOTONIC` minus the controller's own run clock origin is not known to the transport; this
-    /// is the node's monotonic clock minus the controller's `CLOCK_MONOTONIC`, in nanoseconds.
+    /// The node's `CLOCK_MONOTONIC` minus the controller's (not the run's clock), in nanoseconds.
     pub monotonic_offset_ns: i64,
     /// The true offsets lie within this many nanoseconds of the ones given (half the best round trip).
     pub bound_ns: u64,
@@ -177,17 +171,15 @@ pub struct ClockOffset {
 pub trait NodeStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> NodeStream for T {}
 
-/// Why something could not be done on a node. None of these says anything about the system under test.
+/// A failure of the transport. It is not evidence about the system under test.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TransportError {
-    /// No session could be had.
+    /// No session could be opened.
     #[error("{node} cannot be reached at {address}")]
     Unreachable {
         node: String,
-        /// Where it was looked for.
         address: String,
-        /// What stood in the way.
         #[source]
         source: std::io::Error,
     },
@@ -195,7 +187,7 @@ pub enum TransportError {
     #[error("{node} shows a host key that is not the known one ({detail})")]
     HostKey {
         node: String,
-        /// Expected and shown fingerprints, and the mend.
+        /// Expected and shown fingerprints, and the remedy.
         detail: String,
     },
     /// We have no key that can be used, or the node refused it.
@@ -204,47 +196,42 @@ pub enum TransportError {
         node: String,
         /// The user that was tried.
         user: String,
-        /// What was tried, and the mend.
+        /// The attempt and the remedy.
         detail: String,
     },
-    /// The connection went away while something was under way; it may or may not have happened.
+    /// The connection broke during a request, which may or may not have taken effect.
     #[error("the connection to {node} was lost ({detail})")]
     Lost {
         node: String,
-        /// What was noticed.
         detail: String,
     },
-    /// The node did as told, and its kernel answered with an error, such as `ENOENT` or `ECONNREFUSED`.
+    /// A system call on the node failed, for example with `ENOENT` or `ECONNREFUSED`.
     #[error("{node}: {what}")]
     Refused {
         node: String,
-        /// What was asked, such as `read /etc/marker`.
+        /// The request, such as `read /etc/marker`.
         what: String,
-        /// The kernel's answer.
         #[source]
         source: std::io::Error,
     },
-    /// A file on our own side could not be read or written.
+    /// A file on the controller could not be read or written.
     #[error("{what}")]
     Local {
-        /// What was tried, such as `write /tmp/n1.log`.
+        /// Such as `write /tmp/n1.log`.
         what: String,
-        /// Our kernel's answer.
         #[source]
         source: std::io::Error,
     },
-    /// No answer within the time-out.
+    /// No answer within the timeout.
     #[error("{node} did not answer within {} ms", .timeout.as_millis())]
     TimedOut {
         node: String,
-        /// How long was waited.
         timeout: Duration,
     },
-    /// The agent said something that makes no sense.
+    /// The agent violated the protocol.
     #[error("{node}'s agent broke the protocol ({detail})")]
     Protocol {
         node: String,
-        /// What was wrong.
         detail: String,
     },
     /// The node lacks our marker file.
@@ -258,14 +245,13 @@ pub enum TransportError {
     },
 }
 
-/// Everything that can be done on a node. See the module's laws.
+/// Everything that can be done on a node. See the module's contract.
 #[async_trait]
 pub trait Transport: Send + Sync {
     /// The node's name, for messages.
     fn node(&self) -> &str;
 
-    /// Runs a command to its end. Whatever it leaves in its process group is killed then; what is to live
-    /// on is started with [`Transport::spawn`].
+    /// Runs a command, then kills any processes left in its group. Start daemons with [`Transport::spawn`].
     async fn exec(&self, exec: Exec) -> Result<Output, TransportError>;
 
     /// Starts a process that outlives us, and returns its process id. See [`Daemon`].
@@ -304,21 +290,21 @@ pub trait Transport: Send + Sync {
     /// Measures how far the node's clocks are from ours: the best of several round trips.
     async fn clock_offset(&self) -> Result<ClockOffset, TransportError>;
 
-    /// Probing functions of programs on the node; none if this transport cannot.
+    /// Probing functions of programs on the node; `None` if this transport cannot.
     fn probes(&self) -> Option<&dyn Probes> {
         None
     }
 
-    /// Guarding, signalling at an instant and booting anew; none if this transport cannot.
+    /// The guard, timed signals and reboots; `None` if unsupported.
     fn agent(&self) -> Option<&dyn Agent> {
         None
     }
 
-    /// Watching logs and files on the node; none if this transport cannot.
+    /// Watching logs and files on the node; `None` if this transport cannot.
     fn watches(&self) -> Option<&dyn Watches> {
         None
     }
 
-    /// Drops the sessions; the agent ends, daemons live on. The next call connects anew.
+    /// Drops the sessions; the agent ends, daemons live on. The next call reconnects.
     async fn close(&self);
 }

@@ -1,9 +1,9 @@
 //! Watching logs and files on a node: the `log` and `file` triggers.
 //!
-//! Laws:
+//! Contract:
 //! - nothing is missed from when [`Watches::watch`] returns;
-//! - logs are followed across renaming, cutting and making anew, and may not be there yet;
-//! - it ends with the time that was asked for, or by being dropped, which takes it away; if its connection is lost, it says so.
+//! - logs are followed across renaming, truncation and recreation, and need not exist yet;
+//! - a watch ends at the requested occurrence or when dropped; a lost connection is reported.
 
 use async_trait::async_trait;
 pub use harness_core::frame::watch::{WatchEnd, WatchHit, WatchRequest, WatchTarget};
@@ -12,26 +12,26 @@ use tokio::sync::oneshot;
 
 use crate::transport::TransportError;
 
-/// Watching on a node. A transport that can do it gives this by [`crate::Transport::watches`].
+/// Watching on a node. A transport that can do it provides it through [`crate::Transport::watches`].
 #[async_trait]
 pub trait Watches: Send + Sync {
-    /// Begins to watch.
+    /// Starts a watch.
     ///
     /// # Errors
-    /// [`TransportError::Refused`] with the mend where the node's kernel says no, or the request makes no sense; those of connecting.
+    /// [`TransportError::Refused`], with a remedy, for a kernel error or an invalid request; or a connection
+    /// error.
     async fn watch(&self, request: WatchRequest) -> Result<Watching, TransportError>;
 }
 
-/// How watching ended without having seen what was asked for.
+/// The watch ended before the requested event.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("watching {node} ended ({detail})")]
 pub struct WatchLost {
     pub node: String,
-    /// What was noticed.
     pub detail: String,
 }
 
-/// What watches. Dropping it takes it away.
+/// An active watch. Dropping it cancels it.
 #[derive(Debug)]
 pub struct Watching {
     node: String,
@@ -39,7 +39,7 @@ pub struct Watching {
 }
 
 impl Watching {
-    /// What watches, and where its end goes; whoever drives it stops when that is closed.
+    /// A watch and the sender of its result. The driver stops when the channel closes.
     #[must_use]
     pub fn new(node: &str) -> (Self, oneshot::Sender<Result<WatchHit, String>>) {
         let (sender, ended) = oneshot::channel();
@@ -47,13 +47,13 @@ impl Watching {
         (Self { node, ended }, sender)
     }
 
-    /// Waits until the time that was asked for. Has no time-out of its own: it may never come.
+    /// Waits for the requested occurrence, which may never come. Has no timeout.
     ///
     /// # Errors
     /// If the connection or the agent was lost, and the watch with it.
     pub async fn seen(self) -> Result<WatchHit, WatchLost> {
         let ended = self.ended.await;
-        let ended = ended.unwrap_or_else(|_| Err("nobody drives it any more".to_owned()));
+        let ended = ended.unwrap_or_else(|_| Err("its driver has stopped".to_owned()));
         ended.map_err(|detail| WatchLost {
             node: self.node,
             detail,

@@ -1,14 +1,14 @@
-//! YAML files that people write: `harness.yaml`, `lab.yaml`, lanes, options of a system.
+//! Reads user-written YAML files: `harness.yaml`, `lab.yaml`, lanes, options of a system.
 //!
 //! ```text
-//! let lab = Document::read(Path::new("lab.yaml"))?;      // bounded, decoded, sound YAML
+//! let lab = Document::read(Path::new("lab.yaml"))?;      // bounded, decoded, valid YAML
 //! let raw: RawLab = lab.parse()?;                        // lab.yaml:7:12: nodes[0].port: expected a whole number, found "x"
 //! return Err(lab.error(&["nodes".into(), 0.into(), "address".into()], "nothing is reached there"));
 //! ```
 //!
-//! Contract: reading ends soon and within [`LIMIT_BYTES`] whatever the file is; a key that stands twice is an error; an error names
-//! file, line, column and field, and no type of ours. A type whose fields have several forms should have a [`serde::de::Visitor`]
-//! instead of `#[serde(untagged)]`, which loses the place.
+//! Reading is bounded in time and by [`LIMIT_BYTES`] for any file. A duplicate key is an error. An error
+//! names file, line, column and field, but no Rust type. For a field with several forms, write a
+//! [`serde::de::Visitor`]: `#[serde(untagged)]` loses the position.
 
 mod explain;
 mod relax;
@@ -27,27 +27,26 @@ use thiserror::Error;
 
 /// The longest file that is read.
 pub const LIMIT_BYTES: u64 = 1024 * 1024;
-/// Values that are read in another form than they were written, at most.
+/// Limit on the values that are coerced in one file (see `relax`).
 const RELAXED_MAX: usize = 500;
-/// Brackets within brackets, at most. The parser takes as many levels of any kind.
+/// Maximum bracket depth; equal to the parser's recursion limit.
 pub const NESTING_MAX: usize = 128;
 
-/// A sound YAML text with the name of its file.
+/// A valid YAML text with the name of its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Document {
     file: PathBuf,
     text: String,
 }
 
-/// What is wrong with a YAML file, and where.
+/// An error in a YAML file, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct YamlError {
     pub file: PathBuf,
-    /// The place, if one is at fault.
     pub position: Option<Position>,
     /// The field, such as `nodes[0].port`; empty for the whole file.
     pub field: String,
-    /// What is wrong, with the remedy.
+    /// The problem and its remedy.
     pub message: String,
 }
 
@@ -64,7 +63,7 @@ impl fmt::Display for YamlError {
     }
 }
 
-/// A step from a value to one within it.
+/// One component of the path to a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step<'a> {
     /// To the value of this key.
@@ -89,12 +88,12 @@ impl Document {
     /// Reads a file.
     ///
     /// # Errors
-    /// If it cannot be read, is too long, or is no sound YAML.
+    /// If it cannot be read, is too long, or is not valid YAML.
     pub fn read(file: &Path) -> Result<Self, YamlError> {
         Self::read_if_there(file)?.ok_or_else(|| missing(file))
     }
 
-    /// Reads a file; none if there is none.
+    /// Reads a file; `None` if there is none.
     ///
     /// # Errors
     /// As for [`Document::read`].
@@ -108,7 +107,7 @@ impl Document {
     /// Takes the bytes of a file.
     ///
     /// # Errors
-    /// If they are too many, or no sound YAML.
+    /// If they are too many, or not valid YAML.
     pub fn from_bytes(file: &Path, bytes: &[u8]) -> Result<Self, YamlError> {
         if bytes.len() as u64 > LIMIT_BYTES {
             return Err(too_long(file, LIMIT_BYTES));
@@ -129,10 +128,10 @@ impl Document {
         Ok(document)
     }
 
-    /// Takes a text that stands in another file or came from a node; `name` is what errors call it.
+    /// For text that is embedded in another file or came from a node. Errors use `name` as the file name.
     ///
     /// # Errors
-    /// If it is too long, or no sound YAML.
+    /// If it is too long, or not valid YAML.
     pub fn from_text(name: &str, text: &str) -> Result<Self, YamlError> {
         Self::from_bytes(Path::new(name), text.as_bytes())
     }
@@ -168,7 +167,7 @@ impl Document {
         }
     }
 
-    /// Where a value stands: the key of a field, the beginning of an item. If it is not there, the nearest value around it.
+    /// The position of a field's key or a list item. For a missing value, that of its nearest ancestor.
     #[must_use]
     pub fn position(&self, path: &[Step<'_>]) -> Option<Position> {
         (1..=path.len())
@@ -206,16 +205,16 @@ impl Document {
     }
 }
 
-/// Reads a text that people write, in whatever encoding they saved it, up to a limit.
+/// Reads a user-written text file up to a limit, detecting its encoding.
 ///
 /// # Errors
-/// If it cannot be read, is too long, or is no text.
+/// If it cannot be read, is too long, or is not text.
 pub fn read_text(file: &Path, limit_bytes: u64) -> Result<String, YamlError> {
     let bytes = read_bytes(file, limit_bytes)?.ok_or_else(|| missing(file))?;
     decode(file, &bytes)
 }
 
-/// The bytes of a file; none if there is none. A device or a pipe ends at the limit.
+/// The bytes of a file; `None` if there is none. A device or a pipe ends at the limit.
 fn read_bytes(file: &Path, limit_bytes: u64) -> Result<Option<Vec<u8>>, YamlError> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file)
@@ -244,7 +243,7 @@ fn missing(file: &Path) -> YamlError {
 
 fn too_long(file: &Path, limit_bytes: u64) -> YamlError {
     let limit = format!(
-        "is longer than {} MiB; is this the file that is meant?",
+        "is longer than {} MiB; is this the right file?",
         limit_bytes >> 20
     );
     whole(file, &limit)

@@ -1,12 +1,12 @@
-//! The providers on real containers: they come up, answer as the conformance suite demands, survive what
-//! happens to them, and leave nothing.
+//! Providers `lxc` and `ssh` on real containers: startup, conformance, recovery and cleanup.
 //!
-//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live` only. State
-//! is a folder of its own; images are those of the machine (`HARNESS_IMAGES`, or the state folder's), and built if missing.
+//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live`
+//! only. State is a folder of its own; images are those of the machine (`HARNESS_IMAGES`, or the state
+//! folder's), and built if missing.
 
 #![expect(
     clippy::unwrap_used,
-    reason = "helpers of tests, which clippy does not take for tests"
+    reason = "clippy does not treat test helpers as tests"
 )]
 
 mod software;
@@ -113,7 +113,7 @@ impl Fixture {
 }
 
 impl Drop for Fixture {
-    /// A failed test must not leave what the next one trips over.
+    /// Cleans up after a failed test, so that the next one can run.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -191,11 +191,11 @@ async fn containers_come_up_conform_and_leave_nothing() {
     assert_eq!(
         shell(&lab, "n1", "ip -4 route").await.lines().count(),
         1,
-        "a node has no way out"
+        "a node has no default route"
     );
     assert_conforms(&lab).await;
 
-    // The same again changes nothing; something else is refused.
+    // `up` is idempotent, and refuses a different lab.
     let again = fixture.up().await.unwrap();
     assert_eq!(again.record, lab.record);
     let other = LabSpec::Lxc(LxcSpec {
@@ -207,7 +207,7 @@ async fn containers_come_up_conform_and_leave_nothing() {
         matches!(refused, Err(LabError::Different { .. })),
         "{refused:?}"
     );
-    // So is the same bridge or subnet for another state folder.
+    // Another state folder cannot use the same bridge or subnet.
     let rival = Fixture::new("hltlxc", "10.188.0.0/24", 1);
     assert!(matches!(
         rival.up().await,
@@ -237,7 +237,7 @@ async fn a_lab_whose_machine_was_restarted_is_noticed_and_repaired() {
         .unwrap();
     assert!(run("cat", &[&format!("/proc/{pid}/cmdline")]).contains("sshd"));
     lab.close().await;
-    // What a restart does: no process, no interface, no route; the files stay.
+    // Simulate a host reboot: processes, interfaces and routes vanish, files stay.
     for name in ["hltboot-n1", "hltboot-n2"] {
         run(
             "lxc-stop",
@@ -267,7 +267,7 @@ async fn a_lab_whose_machine_was_restarted_is_noticed_and_repaired() {
     assert_eq!(shell(&repaired, "n1", "cat /root/kept").await, "kept");
     assert!(lab::status(&fixture.state).await.unwrap().unwrap().healthy);
 
-    // A node that lost its marker is not ours, and says so.
+    // A node without its marker is reported as `NotOurs`.
     shell(&repaired, "n2", &format!("rm {MARKER}")).await;
     let status = lab::status(&fixture.state).await.unwrap().unwrap();
     assert_eq!(status.nodes[1].state, NodeState::NotOurs, "{status:?}");
@@ -277,7 +277,7 @@ async fn a_lab_whose_machine_was_restarted_is_noticed_and_repaired() {
         Err(TransportError::NotOurs { .. })
     ));
 
-    // A record that is lost does not keep `down` from finding what is ours.
+    // `down` works without the record.
     fs::remove_file(fixture.state.root().join("lab.json")).unwrap();
     assert_eq!(fixture.down().await.len(), 4);
     fixture.assert_nothing_left();
@@ -325,7 +325,7 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
             .unwrap()
             .healthy
     );
-    // Once it is ours, consent is not needed again; but it is not another lab's.
+    // An adopted machine needs no new consent, and another lab cannot adopt it.
     strangers
         .up_with(&spec, &software::up_options())
         .await
@@ -351,7 +351,7 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
         );
         assert!(
             ssh(&fixture, node, "nft list table inet other"),
-            "somebody else's table is gone"
+            "an unrelated table is gone"
         );
     }
     fixture.down().await;

@@ -1,11 +1,11 @@
-//! Provider `lxd` on a real LXD: nodes come up, answer as the conformance suite demands, and leave nothing; what is not ours stays.
+//! Provider `lxd` on a real LXD: startup, conformance, and cleanup that spares unrelated resources.
 //!
-//! Needs root and what `lab/install lxd` installs, and fails without; it is compiled with the feature `live` only. The server is one of
-//! its own, which `lab/lxd` starts in a folder of the test: an LXD that the machine has is not looked at. Images are those of the machine.
+//! Needs the feature `live`, root and `lab/install lxd`. Each test starts a private server with `lab/lxd`;
+//! an installed LXD is not touched. Images come from the machine's cache.
 
 #![expect(
     clippy::unwrap_used,
-    reason = "helpers of tests, which clippy does not take for tests"
+    reason = "clippy does not treat test helpers as tests"
 )]
 
 mod software;
@@ -32,7 +32,7 @@ const CHILD_STATE: &str = "HARNESS_TEST_CHILD_STATE";
 const KILL_SUBNET: &str = "10.151.0.0/24";
 const KILL_NETWORK: &str = "hltlxdkill";
 
-/// An LXD of our own, and a state folder beside it. Both end with it.
+/// A private LXD and a state folder, both removed on drop.
 struct Fixture {
     state: State,
     spec: LxdSpec,
@@ -97,7 +97,8 @@ impl Fixture {
         removed
     }
 
-    /// No instance, profile, network, interface or route of the lab is left; instances and networks of others are.
+    /// No instance, profile, network, interface or route of the lab is left; instances and networks of others
+    /// are.
     fn assert_nothing_left(&self, others: &[&str]) {
         assert!(self.state.read_lab().unwrap().is_none(), "the record");
         let names = |what: &str| {
@@ -208,7 +209,7 @@ async fn instances_come_up_conform_and_leave_nothing() {
         assert_eq!(result.outcome, Ok(()), "{}", result.name);
     }
 
-    // The same again changes nothing; something else is refused.
+    // `up` is idempotent, and refuses a different lab.
     let again = fixture.up(&fixture.spec).await.unwrap();
     assert_eq!(again.record, lab.record);
     let other = LxdSpec {

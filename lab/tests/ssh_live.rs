@@ -1,7 +1,8 @@
 //! The SSH transport against a real sshd on this machine: the conformance suite, and what only SSH has
 //! (host keys, logins, jump hosts).
 //!
-//! It needs `/usr/sbin/sshd`, `ssh-keygen`, `ssh-agent` and `ssh-add`, and fails without them: `./lab/test` installs openssh.
+//! It needs `/usr/sbin/sshd`, `ssh-keygen`, `ssh-agent` and `ssh-add`, and fails without them: `./lab/test`
+//! installs openssh.
 
 #![expect(
     clippy::unwrap_used,
@@ -42,13 +43,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use leftovers::Mark;
 
 const SSHD: &str = "/usr/sbin/sshd";
-/// Bytes that the kernel keeps of what was sent, where a test makes the way narrow.
+/// Socket send buffer in the throttled test.
 const SEND_BUFFER_BYTES: usize = 16 * 1024;
 /// Time for a session's agent, and what it runs, to be gone after the session.
 const SESSION_END_LIMIT: Duration = Duration::from_secs(6);
 const START_LIMIT: Duration = Duration::from_secs(10);
 
-/// An sshd of our own, on a port of the loopback; ended by its process id, and what its sessions left by their mark.
+/// A private sshd on loopback. Drop kills it by pid, and its sessions' leftovers by their mark.
 struct Sshd {
     mark: Mark,
     folder: TempDir,
@@ -67,7 +68,7 @@ impl Sshd {
             Path::new(SSHD).exists(),
             "{SSHD} is missing: install openssh-server"
         );
-        // Where sshd wants an empty folder; only root can make it, and only root's sshd asks for it.
+        // sshd's privilege separation folder. Only root can create it, and only root's sshd needs it.
         let _ = fs::create_dir_all("/run/sshd");
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
@@ -88,7 +89,7 @@ impl Sshd {
             keys = at("authorized_keys").display(),
         );
         let mark = Mark::new(&port.to_string());
-        // sshd heeds only the first line of this name.
+        // sshd uses only the first `SetEnv` line.
         let variables = format!(
             "SetEnv {} {}\n",
             mark.assignment(),
@@ -141,7 +142,7 @@ impl Sshd {
         SshTransport::new(self.target())
     }
 
-    /// Waits until nobody is left of what sessions started, and gives who is left all the same.
+    /// Waits for the sessions' processes to exit, and returns those that remain.
     async fn sessions_end(&self) -> Vec<String> {
         let begun = Instant::now();
         loop {
@@ -276,7 +277,7 @@ async fn a_known_host_is_let_through_and_a_new_one_only_if_asked() {
         .unwrap();
     assert_eq!(fs::read_to_string(&file).unwrap(), learnt);
 
-    // Under its name, as `HashKnownHosts` writes it; and a name that has another key counts before the address.
+    // A hashed name is found, and a name with a different key takes precedence over the address.
     target.host_key = HostKeyPolicy::KnownHosts(file.clone());
     target.known_as = Some("node1.example.org".into());
     says_hello(&SshTransport::new(target.clone()))
@@ -357,7 +358,7 @@ async fn a_node_that_is_not_there_is_said_so_in_time() {
 
 #[tokio::test]
 async fn a_node_that_answers_nothing_is_given_up_in_time() {
-    // It accepts connections and never says a word.
+    // Accepts connections but sends nothing.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let sshd = Sshd::start();
     let mut target = sshd.target();
@@ -436,7 +437,7 @@ async fn the_way_over_a_jump_host_works_and_is_checked() {
             assert!(result.outcome.is_ok(), "{result:?}");
         }
     }
-    // The node's key in the jump host's place, and the other way round.
+    // Swap the keys of the node and the jump host.
     let mut wrong = target.clone();
     wrong.jump.as_mut().unwrap().host_key = target.host_key.clone();
     let result = says_hello(&SshTransport::new(wrong)).await;
@@ -455,7 +456,7 @@ async fn the_way_over_a_jump_host_works_and_is_checked() {
 
 #[tokio::test]
 async fn an_ordinary_user_may_go_through_sudo() {
-    // Not the real one: a stand-in that notes that it was asked, so that no rights are needed here.
+    // A fake sudo that records its call, so the test needs no privileges.
     let sshd = Sshd::start_with(|folder| {
         let stand_in = folder.join("bin/sudo");
         fs::create_dir(folder.join("bin")).unwrap();
@@ -504,8 +505,7 @@ async fn a_sudo_that_wants_a_password_is_named_as_the_reason() {
     }
 }
 
-/// One test, since the address of the ssh-agent is a variable of this whole process: cargo's
-/// harness runs it in a process of its own.
+/// `SSH_AUTH_SOCK` is process-wide, so this test runs itself again as a child of `ssh-agent`.
 #[test]
 fn keys_of_an_ssh_agent_log_in() {
     const INSIDE: &str = "HARNESS_TEST_INSIDE_SSH_AGENT";
@@ -542,7 +542,7 @@ fn keys_of_an_ssh_agent_log_in() {
             .await
             .unwrap();
 
-        // A key file with a passphrase logs in once the agent has that key, and no other key does in its place.
+        // An encrypted key file works once the agent has that key; other keys of the agent do not count.
         let locked = sshd.at("locked");
         keygen_with(&locked, "ed25519", "secret");
         sshd.authorize(&locked.with_extension("pub"));
@@ -564,19 +564,19 @@ fn keys_of_an_ssh_agent_log_in() {
     });
 }
 
-/// A way to an sshd that is narrow towards it and comes back in bursts, so that sending often has to wait, and
-/// much is there to read when it may go on.
+/// A proxy that throttles traffic to sshd and returns its responses in bursts, so that sends often block
+/// while much data waits to be read.
 struct NarrowWay {
     port: u16,
 }
 
 impl NarrowWay {
-    /// Bytes that go to the sshd in one go, and the pause after them.
+    /// Bytes that go to the sshd at a time, and the pause after them.
     const UP_BYTES: usize = 32 * 1024;
     const UP_PAUSE: Duration = Duration::from_micros(500);
-    /// Time for which what comes back is collected.
+    /// Time for which responses are collected into a burst.
     const DOWN_PAUSE: Duration = Duration::from_millis(15);
-    /// Bytes that the kernel keeps for us of what goes up.
+    /// The proxy's receive buffer.
     const KERNEL_BYTES: usize = 8 * 1024;
 
     /// For one connection; its threads end with it.
@@ -632,8 +632,8 @@ impl NarrowWay {
     }
 }
 
-/// Makes the send buffers of our own sockets to that port small: the kernel's own for the loopback hold all
-/// that sshd's window lets out, and then sending never has to wait.
+/// Shrinks the send buffers of this process's sockets to that port. The default loopback buffer holds
+/// sshd's whole window, so sends would never block.
 fn narrow_sockets_to(port: u16) {
     let this = pidfd_open(getpid(), PidfdFlags::empty()).unwrap();
     let mut narrowed = 0;
@@ -658,7 +658,7 @@ fn narrow_sockets_to(port: u16) {
     assert!(narrowed > 0, "no socket to port {port}");
 }
 
-/// Numbers that look random, and are the same for the same seed.
+/// A seeded pseudo-random generator.
 struct Draw(u64);
 
 impl Draw {
@@ -722,13 +722,13 @@ async fn everything_at_once(transport: &Arc<SshTransport>, address: &Address, se
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_that_falls_silent_is_given_up_and_replaced() {
-    // That of the actor is 30 s, judged when it pings, each 5 s.
+    // The actor's limit is 30 s, checked at each ping, every 5 s.
     const LOST_BY: Duration = Duration::from_secs(40);
     let sshd = Sshd::start();
     let transport = sshd.transport();
     let first = transport.hello().await.unwrap().pid;
     let pid = Pid::from_raw(first as i32).unwrap();
-    // Longer than the silence that is allowed, if the agent is only idle.
+    // An idle agent outlasts the silence limit.
     let idle = Exec::new(["sleep", "32"]).timeout(Duration::from_secs(60));
     assert!(transport.exec(idle).await.unwrap().status.success());
     kill_process(pid, Signal::STOP).unwrap();
@@ -767,7 +767,7 @@ async fn no_byte_is_lost_on_a_narrow_way() {
         .unwrap();
 }
 
-/// Starts an echo server on the node; gives where it listens, and its process id.
+/// Starts an echo server on the node; returns where it listens, and its process id.
 async fn echo(transport: &SshTransport, sshd: &Sshd) -> (Address, u32) {
     let daemon = Daemon {
         argv: ["/proc/self/exe", "selftest-echo", "tcp:127.0.0.1:0"]
@@ -787,7 +787,8 @@ async fn echo(transport: &SshTransport, sshd: &Sshd) -> (Address, u32) {
     (Address::Tcp(address), pid)
 }
 
-/// Prints what the transport costs: `cargo test --release -p harness-lab --test ssh_live -- --ignored --nocapture measure`.
+/// Prints what the transport costs:
+/// `cargo test --release -p harness-lab --test ssh_live -- --ignored --nocapture measure`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement, not a test"]
 async fn measure() {

@@ -18,13 +18,13 @@ const ENOENT: i32 = 2;
 const ECONNREFUSED: i32 = 111;
 /// Time for a connection on the node itself.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time without progress after which a stream is taken for stopped.
+/// Time without progress after which a stream counts as blocked.
 const STOPPED: Duration = Duration::from_millis(700);
-/// Small messages in the case for them; a lost wake-up was once seen every few thousand.
+/// Enough round trips to expose a wake-up that is lost once in a few thousand.
 const PING_PONGS: u32 = 10_000;
-/// Time that no small message may take on a link that is otherwise idle.
+/// Maximum round trip on an idle link.
 const STALL: Duration = Duration::from_secs(1);
-/// Streams that are used at the same time in the case for that.
+/// Number of concurrent streams.
 const MANY: u64 = 10;
 
 /// Sends bytes, closes that direction, and expects the same bytes and then the end.
@@ -116,14 +116,14 @@ pub(super) async fn connect_slow_stream_blocks_nobody(node: &Node) -> Result<(),
     let slow = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
     let mut quick = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
     let (mut from, mut to) = tokio::io::split(slow);
-    // Nobody reads what comes back, until everything on the way is full and writing stops.
+    // Write without reading until all buffers are full.
     let piece = noise(8, 64 * 1024);
     let mut written = 0_usize;
     while let Ok(count) = tokio::time::timeout(STOPPED, to.write(&piece)).await {
         written += count?;
         ensure!(
             written < 256 * 1024 * 1024,
-            "{written} bytes found room somewhere"
+            "{written} bytes were buffered without backpressure"
         );
     }
     let begun = Instant::now();
@@ -134,7 +134,7 @@ pub(super) async fn connect_slow_stream_blocks_nobody(node: &Node) -> Result<(),
     ensure!(output.stdout == b"quick\n", "a command gave {output:?}");
     let took = begun.elapsed();
     ensure!(took < Duration::from_secs(3), "the others took {took:?}");
-    // And what was held back is all still there.
+    // No buffered byte is lost.
     to.shutdown().await?;
     let mut rest = 0_usize;
     let mut buffer = vec![0; 256 * 1024];
@@ -156,7 +156,7 @@ pub(super) async fn connect_small_messages_never_wait(node: &Node) -> Result<(),
         let begun = Instant::now();
         ping(&mut stream, &[7; 100]).await?;
         let took = begun.elapsed();
-        // A wake-up that got lost is found by the next ping of the link, seconds later.
+        // A lost wake-up stalls the stream for seconds, until the link's next ping.
         ensure!(took < STALL, "message {number} took {took:?}");
     }
     node.kill(pid).await
@@ -166,7 +166,7 @@ pub(super) async fn connect_many_at_once(node: &Node) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     let all = (0..MANY).map(|seed| echoes(node, &address, 100 + seed));
     let mut running: Vec<_> = all.map(Box::pin).collect();
-    // All of them make progress together; a join of a list without another dependency.
+    // `try_join_all`, without the dependency.
     std::future::poll_fn(|context| {
         let mut failed = None;
         running.retain_mut(|one| match one.as_mut().poll(context) {

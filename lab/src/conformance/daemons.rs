@@ -1,4 +1,4 @@
-//! Processes that outlive us, and sessions that do not.
+//! Daemons, and lost or closed sessions.
 
 use std::time::Duration;
 
@@ -119,7 +119,7 @@ pub(super) async fn daemon_survives_a_lost_session(node: &Node) -> Result<(), Ca
         alive.starts_with(before.trim_end()) && !alive.ends_with('Z'),
         "the daemon was {before}, and is {alive}"
     );
-    // The agent of the lost session has ended, and what it ran with it.
+    // The lost session's agent has exited and killed its commands.
     node.none_left_with(&token).await?;
     node.kill(pid).await?;
     let exit = node.content_of(&daemon.exit_file).await?;

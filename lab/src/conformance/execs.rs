@@ -1,4 +1,4 @@
-//! Commands: how they end, what they print, and what they leave (nothing).
+//! Commands: exit status, output and cleanup.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ use crate::transport::{Exec, ExitStatus, TIMEOUT_GRACE, TransportError};
 /// From errno(3).
 const ENOENT: i32 = 2;
 const EACCES: i32 = 13;
-/// Commands that run at the same time in the case for that.
+/// Number of concurrent commands.
 const MANY: u32 = 200;
 
-/// A process that no polite signal ends; its first argument is the token.
+/// A command that ignores TERM, HUP and INT; its first argument is the token.
 fn stubborn(token: &str) -> String {
     format!(r#"sh -c 'trap "" TERM HUP INT; while :; do sleep 1; done' {token}"#)
 }
@@ -117,7 +117,7 @@ pub(super) async fn exec_mixed_output(node: &Node) -> Result<(), CaseError> {
         output.stdout_dropped_bytes + output.stderr_dropped_bytes == 0,
         "bytes were dropped"
     );
-    // Much to one of them only, which hangs whoever drains just the other.
+    // Flood stderr: a transport that drains only stdout hangs here.
     let only_stderr = node
         .exec(script("head -c 3000000 /dev/zero >&2; echo done"))
         .await?;
@@ -162,11 +162,11 @@ pub(super) async fn exec_stdin(node: &Node) -> Result<(), CaseError> {
     let output = node.exec(Exec::new(["cat"]).stdin(bytes.clone())).await?;
     ensure!(output.stdout == bytes, "cat changed {} bytes", bytes.len());
     let output = node.exec(Exec::new(["cat"])).await?;
-    ensure!(output.stdout.is_empty(), "nothing became something");
+    ensure!(output.stdout.is_empty(), "empty stdin gave output");
     let output = node.exec(Exec::new(["true"]).stdin(bytes.clone())).await?;
     ensure!(
         output.status.success(),
-        "input that nobody reads gave {:?}",
+        "unread stdin gave {:?}",
         output.status
     );
     let closed = script("exec <&-; sleep 0.2; echo end").stdin(bytes);
@@ -221,7 +221,7 @@ pub(super) async fn exec_time_out_leaves_nothing(node: &Node) -> Result<(), Case
         .filter(|line| line.contains("/proc") && !line.contains("wait"))
         .count();
     ensure!(stubborn_ones >= 3, "only these ran: {running:?}");
-    // Not "soon": by the time that the call returns they are gone.
+    // They must be gone by the time the call returns.
     let left = node.processes_with(&token).await?;
     ensure!(left.is_empty(), "still running: {left:?}");
     Ok(())
@@ -256,7 +256,7 @@ pub(super) async fn exec_given_up_leaves_nothing(node: &Node) -> Result<(), Case
         output = node.exec(script(stubborn(&token))) => {
             return Err(format!("it ended by itself: {output:?}").into());
         }
-        // Only once it is seen to run, and then the call's future is dropped.
+        // Drop the call's future once the command runs.
         seen = node.some_run_with(&token) => seen?,
     }
     node.none_left_with(&token).await

@@ -42,7 +42,7 @@ pub(super) async fn file_write_and_read(node: &Node) -> Result<(), CaseError> {
     }
     let bytes = noise(3, 2_500_000);
     let part = node.transport.read_file(&path, 1_000_000, 1000).await?;
-    ensure!(part == bytes[1_000_000..1_001_000], "a part is another one");
+    ensure!(part == bytes[1_000_000..1_001_000], "the ranges differ");
     let tail = node.transport.read_file(&path, 2_499_990, 1000).await?;
     ensure!(
         tail == bytes[2_499_990..],
@@ -82,7 +82,7 @@ pub(super) async fn file_refusals(node: &Node) -> Result<(), CaseError> {
         .await?;
     node.says(format!("mkfifo {}", pipe.display())).await?;
     let read = transport.read_file(&pipe, 0, 10).await;
-    refused("a pipe that nobody writes", EINVAL, read)
+    refused("a pipe without a writer", EINVAL, read)
 }
 
 pub(super) async fn file_of_proc(node: &Node) -> Result<(), CaseError> {
@@ -145,7 +145,7 @@ pub(super) async fn file_download_limit(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-/// A folder of our own side that goes away with the case.
+/// A temporary folder on the controller.
 struct Scratch(PathBuf);
 
 impl Scratch {

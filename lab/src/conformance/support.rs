@@ -1,4 +1,4 @@
-//! What the cases share: a folder and a token of their own, looks at processes, echo servers.
+//! Helpers for the cases: unique paths and tokens, process lookup, echo servers.
 
 use std::{
     path::PathBuf,
@@ -12,13 +12,11 @@ use std::{
 use super::{CaseError, script};
 use crate::transport::{Address, Daemon, Exec, Output, Transport};
 
-/// Time between two looks at something that is to happen.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// Time for something that is to happen soon.
 const SOON: Duration = Duration::from_secs(10);
 /// Bytes of small files that are read whole.
 const SMALL_FILE_BYTES: usize = 64 * 1024;
-/// The agent's binary, for what the agent starts.
+/// The agent's binary, as a path that the agent can execute.
 const AGENT: &str = "/proc/self/exe";
 
 /// The node under test, and what the suite made there.
@@ -46,7 +44,7 @@ impl Node {
         format!("harness-token-{}-{number}", self.run)
     }
 
-    /// A path in the suite's folder that nobody used yet; the folder itself may be missing.
+    /// An unused path in the suite's folder, which may not exist yet.
     pub(super) fn path(&self, name: &str) -> PathBuf {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         PathBuf::from(format!("{}/{number}-{name}", self.folder()))
@@ -60,7 +58,7 @@ impl Node {
         Ok(self.transport.exec(exec).await?)
     }
 
-    /// What a script that must succeed prints, without the last line's end.
+    /// Runs a script that must succeed, and returns its trimmed stdout.
     pub(super) async fn says(&self, text: impl Into<String>) -> Result<String, CaseError> {
         let text = text.into();
         let output = self.exec(script(text.clone())).await?;
@@ -118,7 +116,7 @@ done"#
         }
     }
 
-    /// Waits until a small file has at least one line, and gives its content.
+    /// Waits until a small file has at least one line, and returns its content.
     pub(super) async fn content_of(&self, path: &std::path::Path) -> Result<String, CaseError> {
         let begun = Instant::now();
         loop {
@@ -172,7 +170,7 @@ done"#
     }
 
     pub(super) async fn clean_up(&self) {
-        // What failed cases left: daemons whose start time is still the one in their pid file; then commands with one
+        // Kill leftovers: daemons whose start time matches their pid file, commands with one
         // of our tokens, and supervisors, which have our folder in their arguments.
         let (folder, run) = (self.folder(), &self.run);
         let script = format!(
@@ -188,7 +186,7 @@ for round in 1 2 3; do
 done 2>/dev/null
 rm -rf {folder}"#
         );
-        // By standard input, so that it does not find itself.
+        // By stdin, so that it does not find itself.
         let exec = Exec::new(["/bin/sh", "-s"]).stdin(script).timeout(SOON);
         // It is a temporary folder: what cannot be removed is not a failure of the transport.
         let _ = self.exec(exec).await;

@@ -1,4 +1,4 @@
-//! The controller itself: who we are, tools, space, memory, clock, keys, network.
+//! Checks of the controller: user, tools, disk space, memory, clock, keys, network.
 
 use std::{
     fs,
@@ -28,7 +28,7 @@ const MEMORY_WARN_KIB: u64 = 1 << 20;
 const CLOCK_SAMPLE: Duration = Duration::from_millis(100);
 /// How far they may drift apart in that time: a step, not a slew.
 const CLOCK_STEP: Duration = Duration::from_millis(20);
-/// A wall clock before this is not set: 2025-01-01, in seconds of the Unix epoch.
+/// A wall clock before this is not set: 2025-01-01, in seconds since the Unix epoch.
 const CLOCK_EARLIEST_S: u64 = 1_735_689_600;
 
 pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
@@ -53,7 +53,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     checks
 }
 
-/// What a controller needs of itself where the nodes are machines that exist.
+/// The controller's checks for provider `ssh`.
 pub(super) fn of_controller(subject: &Subject<'_>) -> Vec<Check> {
     vec![
         state_folder(subject.state.root()),
@@ -62,7 +62,7 @@ pub(super) fn of_controller(subject: &Subject<'_>) -> Vec<Check> {
     ]
 }
 
-/// Whoever needs no root for the nodes may still need it for the usual state folder.
+/// Provider `ssh` needs no root, but the default state folder may.
 fn state_folder(root: &Path) -> Check {
     const NAME: &str = "state folder";
     let existing = root.ancestors().find(|ancestor| ancestor.exists());
@@ -84,13 +84,13 @@ const TOOLS: [(&str, &str, bool); 7] = [
     ("debootstrap", "makes images", true),
     ("ip", "makes the bridge", true),
     ("ssh-keygen", "makes keys", true),
-    ("unshare", "keeps builds in namespaces of their own", true),
+    ("unshare", "isolates image builds", true),
     (
         "nft",
         "lets doctor try partitions; nodes bring their own",
         false,
     ),
-    ("ssh", "lets people into nodes", false),
+    ("ssh", "is needed for manual logins", false),
 ];
 
 fn check_tool(tool: &str, why: &str, needed: bool) -> Check {
@@ -155,13 +155,13 @@ fn keyring() -> Check {
 }
 
 fn space(name: &str, path: &Path) -> Check {
-    // What is not there yet is made where its nearest parent is; a name alone has the current folder above it.
+    // A missing folder will be on the disk of its nearest existing ancestor.
     let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let existing = whole.ancestors().find(|ancestor| ancestor.exists());
     let Some(free) = existing.and_then(free_bytes) else {
         return Check::warn(
             name,
-            format!("{} cannot be looked at", path.display()),
+            format!("{} cannot be inspected", path.display()),
             "name a folder that exists",
         );
     };
@@ -184,11 +184,11 @@ fn memory() -> Check {
         .find_map(|line| line.strip_prefix("MemAvailable:"));
     let Some(kib) = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok())
     else {
-        return Check::warn(NAME, "/proc/meminfo says nothing", "mount /proc");
+        return Check::warn(NAME, "/proc/meminfo has no MemAvailable", "mount /proc");
     };
     let detail = format!("{} MiB available", kib >> 10);
     if kib < MEMORY_WARN_KIB {
-        return Check::warn(NAME, detail, "end something else, or take fewer nodes");
+        return Check::warn(NAME, detail, "free memory, or use fewer nodes");
     }
     Check::pass(NAME, detail)
 }
@@ -202,7 +202,7 @@ fn clock() -> Check {
         return Check::warn(
             NAME,
             "the wall clock went backwards",
-            "let the clock settle, then look again",
+            "let the clock settle, then try again",
         );
     };
     let apart = by_monotonic.abs_diff(by_wall);
@@ -218,7 +218,7 @@ fn clock() -> Check {
             apart.as_millis(),
             CLOCK_SAMPLE.as_millis()
         );
-        return Check::warn(NAME, detail, "let the clock settle, then look again");
+        return Check::warn(NAME, detail, "let the clock settle, then try again");
     }
     Check::pass(
         NAME,
@@ -270,12 +270,12 @@ fn subnet(subject: &Subject<'_>) -> Check {
         Err(error) => Check::fail(
             NAME,
             error.to_string(),
-            "write another `subnet` in a lab.yaml, and name that by --lab",
+            "set another `subnet` in a lab.yaml, and pass it with --lab",
         ),
     }
 }
 
-/// With the bridge filter on, the machine's own firewall sees what nodes say to each other.
+/// With the bridge filter on, traffic between nodes passes the host's firewall.
 fn bridge_filter() -> Check {
     const NAME: &str = "bridge filter";
     const SWITCH: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
@@ -300,7 +300,7 @@ fn bridge_filter() -> Check {
     )
 }
 
-/// Whether `nft -j list chains` shows a chain that drops what is forwarded unless a rule allows it.
+/// Whether `nft -j list chains` shows a forward chain with policy `drop`.
 fn drops_forwarded(chains: &str) -> bool {
     let chains: serde_json::Value = serde_json::from_str(chains).unwrap_or_default();
     let all = chains["nftables"].as_array().into_iter().flatten();

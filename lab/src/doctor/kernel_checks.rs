@@ -1,4 +1,4 @@
-//! The kernel: what nodes need of it, and which faults it offers.
+//! Checks of the kernel features that nodes and faults need.
 
 use std::{
     fs::{self, File},
@@ -15,7 +15,7 @@ use crate::{
     host::{self, QUICK},
 };
 
-/// Something that only some faults need of a kernel. Each fault lists its own.
+/// An optional kernel feature. Each fault lists those that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KernelFeature {
     Netem,
@@ -83,7 +83,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
             script: "ip link add name hd0 type bridge && ip link add name hd1 type veth peer name hd2 && ip link set dev hd1 master hd0",
             without: Status::Fail,
             detail: "nodes can be joined by a bridge",
-            mend: "take a kernel with bridge and veth",
+            mend: "use a kernel with bridge and veth",
         }),
         in_namespace(&NFTABLES),
         netem(),
@@ -100,7 +100,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     ]
 }
 
-/// Packets that come late, twice, in another order or damaged: by the kernel, or by the agent's relay.
+/// Packet delay, duplication, reordering and corruption, by the kernel or the agent's relay.
 fn netem() -> Check {
     let kernel = kernel_netem();
     if kernel.status == Status::Pass {
@@ -114,12 +114,12 @@ fn netem() -> Check {
                 NETEM.detail
             ),
         ),
-        // Who may not try the one may not try the other.
+        // Both checks need root.
         Err(_) if !rustix::process::geteuid().is_root() => kernel,
         Err(why) => Check::warn(
             &kernel.name,
             format!("{}; nor can the agent relay packets: {why}", kernel.detail),
-            "take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat",
+            "use a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat",
         ),
     }
 }
@@ -128,7 +128,7 @@ fn kernel_netem() -> Check {
     in_namespace(&NETEM)
 }
 
-/// Whether the agent can do it in the kernel's place.
+/// Checks that the agent's relay can replace netem.
 fn relay() -> Result<(), String> {
     let agent = agent_in_memory()?;
     let script = format!(
@@ -147,7 +147,7 @@ pub(super) const NFTABLES: Trial = Trial {
     script: "printf 'table inet harness {\\n chain in {\\n type filter hook input priority 0;\\n ip saddr { 192.0.2.1, 192.0.2.2 } counter drop\\n }\\n}\\n' | nft -f -",
     without: Status::Fail,
     detail: "partitions work: sets, counters and drops in the inet family",
-    mend: "take a kernel with nftables; is nft installed?",
+    mend: "use a kernel with nftables; is nft installed?",
 };
 
 pub(super) const NETEM: Trial = Trial {
@@ -159,27 +159,27 @@ pub(super) const NETEM: Trial = Trial {
     mend: "sudo harness doctor",
 };
 
-/// Bandwidth that is limited.
+/// Bandwidth limits.
 pub(super) const HTB: Trial = Trial {
     name: "htb",
     module: Some("sch_htb"),
     script: "ip link set dev lo up && tc qdisc add dev lo root htb",
     without: Status::Warn,
     detail: "limiting bandwidth",
-    mend: "take a kernel with sch_htb",
+    mend: "use a kernel with sch_htb",
 };
 
-/// Packets that are lost by chance.
+/// Random packet loss.
 pub(super) const NUMGEN: Trial = Trial {
     name: "nft numgen",
     module: Some("nft_numgen"),
     script: "printf 'table inet harness {\n chain out {\n type filter hook output priority 0;\n ip daddr 192.0.2.1 numgen random mod 100 < 30 counter drop\n }\n}\n' | nft -f -",
     without: Status::Warn,
     detail: "dropping packets at random",
-    mend: "take a kernel with nft_numgen",
+    mend: "use a kernel with nft_numgen",
 };
 
-/// Data folders of limited size are files that are mounted.
+/// Size-limited data folders are loop mounts.
 fn loop_devices() -> Check {
     const NAME: &str = KernelFeature::LoopDevices.name();
     let devices = fs::read_to_string("/proc/devices").unwrap_or_default();
@@ -192,11 +192,11 @@ fn loop_devices() -> Check {
     Check::warn(
         NAME,
         "this kernel has none",
-        "run --data-size does not work; mount a small file system on the data folder, or take a kernel with loop devices",
+        "run --data-size does not work; mount a small file system on the data folder, or use a kernel with loop devices",
     )
 }
 
-/// A layer over a data folder is a file system of ours.
+/// The data layer is a FUSE file system.
 fn fuse() -> Check {
     const NAME: &str = KernelFeature::Fuse.name();
     let known = fs::read_to_string("/proc/filesystems").unwrap_or_default();
@@ -209,17 +209,16 @@ fn fuse() -> Check {
     Check::warn(
         NAME,
         "this kernel has none",
-        "run --data-layer does not work; take a kernel with FUSE",
+        "run --data-layer does not work; use a kernel with FUSE",
     )
 }
 
-/// Something that is tried in a network namespace of its own.
 pub(super) struct Trial {
     pub(super) name: &'static str,
     /// The module that would be loaded for it, if it is one.
     pub(super) module: Option<&'static str>,
     pub(super) script: &'static str,
-    /// What it means if it does not work.
+    /// The status if the script fails.
     pub(super) without: Status,
     pub(super) detail: &'static str,
     pub(super) mend: &'static str,
@@ -248,7 +247,7 @@ fn in_namespace(trial: &Trial) -> Check {
     }
 }
 
-/// Whether it is a module that this kernel has and that is not loaded: trying would load it.
+/// Whether the module is available but not loaded. Testing its feature would load it.
 fn is_loadable(module: &str) -> bool {
     let loaded = fs::read_to_string("/proc/modules").unwrap_or_default();
     if loaded
@@ -281,7 +280,7 @@ fn overlay(state: &Path) -> Check {
         if is_loadable("overlay") {
             return Check::pass(NAME, "as a module that is not loaded yet");
         }
-        return Check::fail(NAME, "the kernel has none", "take a kernel with overlayfs");
+        return Check::fail(NAME, "the kernel has none", "use a kernel with overlayfs");
     }
     if !rustix::process::geteuid().is_root() {
         return Check::warn(NAME, "only root can try", "sudo harness doctor");
@@ -354,7 +353,7 @@ fn cgroup() -> Check {
     }
 }
 
-/// The agent tries it here as it does on a node, on a child of its own; it is run from memory.
+/// Runs the agent's `clock-check`, which shifts the clock of a child process.
 fn process_clock() -> Check {
     const NAME: &str = KernelFeature::ProcessClock.name();
     let tried = agent_in_memory().and_then(|agent| {
@@ -366,18 +365,18 @@ fn process_clock() -> Check {
         Err(why) => Check::warn(
             NAME,
             why,
-            "only a node that owns its clock can have it shifted; take x86-64, and a kernel whose root may write the memory of processes (proc_mem.force_override=ptrace)",
+            "only a node that owns its clock can have it shifted; use x86-64, and a kernel whose root may write the memory of processes (proc_mem.force_override=ptrace)",
         ),
     }
 }
 
-/// Handed on to whoever is started: it has no other name.
+/// The agent's binary as a memfd that child processes inherit.
 fn agent_in_memory() -> Result<OwnedFd, String> {
     let agent = memfd_create("harness-agent", MemfdFlags::empty())
-        .map_err(|error| format!("no file in memory: {error}"))?;
+        .map_err(|error| format!("cannot create a memfd: {error}"))?;
     let mut file = File::from(agent);
     file.write_all(agent_image())
-        .map_err(|error| format!("no file in memory: {error}"))?;
+        .map_err(|error| format!("cannot write the memfd: {error}"))?;
     Ok(file.into())
 }
 
@@ -391,7 +390,7 @@ fn uprobe() -> Check {
         Err(_) => Check::warn(
             NAME,
             "the kernel offers none, so crash points at a function's entry are not possible",
-            "take a kernel with CONFIG_UPROBE_EVENTS, and mount /sys",
+            "use a kernel with CONFIG_UPROBE_EVENTS, and mount /sys",
         ),
     }
 }
@@ -413,7 +412,7 @@ fn bpf() -> Check {
     Check::warn(
         NAME,
         "the kernel has none, so crash points are not possible",
-        "take a kernel with CONFIG_BPF_SYSCALL",
+        "use a kernel with CONFIG_BPF_SYSCALL",
     )
 }
 
@@ -422,7 +421,7 @@ fn core_pattern() -> Check {
     judge_core_pattern(pattern.trim())
 }
 
-/// The pattern is the machine's, and we never set it: only say where cores go.
+/// Reports where core dumps go. The pattern is machine-wide, so the harness never sets it.
 fn judge_core_pattern(pattern: &str) -> Check {
     const NAME: &str = "core dumps";
     const MEND: &str = "if you may change it: sysctl kernel.core_pattern=core (harness never does)";
@@ -453,7 +452,7 @@ fn core_limit() -> Check {
         None => Check::pass(NAME, "unlimited"),
         Some(0) => Check::warn(
             NAME,
-            "cores are forbidden to us and so to nodes",
+            "the hard limit is 0, and nodes inherit it",
             "ulimit -Hc unlimited, in whatever starts harness",
         ),
         Some(limit) => Check::pass(NAME, format!("{} MiB", limit >> 20)),

@@ -1,4 +1,4 @@
-//! What earlier runs left, and what is up now.
+//! Checks for the current lab and for leftovers of earlier runs.
 
 use std::fs;
 
@@ -52,7 +52,6 @@ fn lab(state: &State) -> Check {
     }
 }
 
-/// What a file of the state folder says about itself, and what to do.
 fn of_error(name: &str, error: &StateError) -> Check {
     let (detail, remedy) = remedy::split(error);
     Check::warn(name, detail, remedy.unwrap_or_else(|| DOWN.to_owned()))
@@ -61,14 +60,14 @@ fn of_error(name: &str, error: &StateError) -> Check {
 fn ledger(state: &State) -> Check {
     const NAME: &str = "faults";
     match state.active_ledger() {
-        Ok(None) => Check::pass(NAME, "none in force"),
+        Ok(None) => Check::pass(NAME, "none active"),
         Ok(Some(ledger)) if state.holder().is_ok_and(|holder| holder.is_some()) => Check::pass(
             NAME,
             format!("a run is under way, with {}", ledger.display()),
         ),
         Ok(Some(ledger)) => {
             let detail = format!(
-                "{} may have faults in force, and nobody works on it",
+                "{} may have active faults, and no run is using it",
                 ledger.display()
             );
             Check::warn(NAME, detail, "harness lab heal")
@@ -95,7 +94,7 @@ fn network(state: &State) -> Check {
     let (Ok(links), Ok(routes)) = (links(), routes()) else {
         return Check::warn(
             NAME,
-            "cannot be looked at",
+            "cannot be listed",
             "lab/install, or apt-get install iproute2",
         );
     };
@@ -119,15 +118,15 @@ fn network(state: &State) -> Check {
         return Check::pass(NAME, "none");
     }
     commands.dedup();
-    let remedy = format!("if nobody uses them: {}", commands.join("; "));
+    let remedy = format!("if unused: {}", commands.join("; "));
     Check::warn(NAME, left.join(", "), remedy)
 }
 
-/// Our table belongs on nodes; here it would cut the controller.
+/// The `harness` nftables table belongs on nodes; here it would partition the controller.
 fn table() -> Check {
     const NAME: &str = "left partitions";
     if !rustix::process::geteuid().is_root() {
-        return Check::pass(NAME, "only root can look");
+        return Check::pass(NAME, "only root can check");
     }
     match host::run_any("nft", &["list", "table", "inet", "harness"], QUICK) {
         Ok(ran) if ran.code == Some(0) => Check::warn(
@@ -144,7 +143,7 @@ fn mounts(state: &State) -> Check {
     let prefix = format!("{}/", state.root().display());
     let text = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let points = text.lines().filter_map(|line| line.split(' ').nth(1));
-    // The daemon that `lab/lxd` starts mounts what it needs, and takes it away when it ends.
+    // The daemon of `lab/lxd` manages its own mounts.
     let of_lxd = format!("{prefix}lxd/");
     let left: Vec<&str> = points
         .filter(|point| point.starts_with(&prefix) && !point.starts_with(&of_lxd))

@@ -9,7 +9,7 @@ use crate::{
     remedy,
 };
 
-/// Nothing unless such a lab was asked for.
+/// Empty unless the provider is `lxd`.
 pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     match subject.lab {
         Some(LabSpec::Lxd(spec)) => server(spec),
@@ -46,7 +46,6 @@ fn server(spec: &LxdSpec) -> Vec<Check> {
     }
 }
 
-/// An error as a check: what it says of its remedy goes where remedies go.
 fn failed(name: &str, error: &ServerError) -> Check {
     let (detail, remedy) = remedy::split(error);
     let remedy = remedy.unwrap_or_else(|| "look at the server's own log".to_owned());

@@ -1,13 +1,12 @@
-//! Whether this machine can hold a lab, and what to do if it cannot.
+//! `harness doctor`: checks whether this machine can host a lab.
 //!
-//! Of machines that exist, each is asked itself.
+//! With provider `ssh`, it checks each listed machine.
 //!
-//! Laws:
-//! - nothing is changed: what must be tried is tried in namespaces that end with the trial, and a kernel
-//!   module that is not loaded is not loaded for it;
-//! - a check that warns or fails names the mend;
-//! - `fail` means that the lab that was asked for cannot come up, or the built-in one if none was; `warn` that something
-//!   else will not work, or that something lies around.
+//! Contract:
+//! - nothing is changed: checks run in temporary namespaces and load no kernel modules;
+//! - a check that warns or fails has a remedy;
+//! - `fail` means that the requested lab (by default the built-in one) cannot start; `warn` means that
+//!   an optional feature is missing or that there are leftovers.
 
 mod host_checks;
 mod kernel_checks;
@@ -28,30 +27,26 @@ use crate::{
     subnet::Subnet,
 };
 
-/// How a check ended, the worst last.
+/// Ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Status {
-    /// As it should be.
     Pass,
-    /// Something will not work, the lab will.
+    /// The lab works, with limits.
     Warn,
     /// The lab will not come up.
     Fail,
 }
 
-/// One thing that was looked at.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
-    /// What was looked at, such as `overlayfs`.
+    /// Such as `overlayfs`.
     pub name: String,
-    /// How it is.
     pub status: Status,
-    /// What was seen.
     pub detail: String,
-    /// What to do about it, unless all is well.
+    /// The remedy; `None` if the check passed.
     pub mend: Option<String>,
-    /// The machines that it is about; none if it is about this one.
+    /// The affected machines; empty for the controller.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
 }
@@ -96,7 +91,7 @@ pub fn worst(checks: &[Check]) -> Status {
         .unwrap_or(Status::Pass)
 }
 
-/// What the checks are about.
+/// The configuration to check.
 #[derive(Clone, Debug)]
 pub struct Subject<'a> {
     /// The state folder; it need not exist. See [`State::look_at`].
@@ -107,9 +102,9 @@ pub struct Subject<'a> {
     pub subnet: Subnet,
     /// The bridge that a lab would use.
     pub bridge: &'a str,
-    /// The lab that was asked for; none is the built-in one.
+    /// The requested lab; `None` for the built-in one.
     pub lab: Option<&'a LabSpec>,
-    /// What the system needs of machines that exist; none if it is not installed on them.
+    /// Requirements on the machines of provider `ssh`; `None` if the system is not installed on machines.
     pub system: Option<&'a SystemNeeds>,
 }
 
@@ -120,7 +115,7 @@ impl Subject<'_> {
     }
 }
 
-/// Looks at everything. Blocks, for a second or so.
+/// Runs all checks. Blocks for a second or so.
 #[must_use]
 pub fn examine(subject: &Subject<'_>) -> Vec<Check> {
     if let (Some(LabSpec::Ssh(spec)), Some(system)) = (subject.lab, subject.system) {
@@ -195,6 +190,6 @@ mod tests {
             );
             assert!(!check.detail.is_empty(), "{check:?}");
         }
-        assert!(!state.root().exists(), "looking makes nothing");
+        assert!(!state.root().exists(), "doctor creates nothing");
     }
 }

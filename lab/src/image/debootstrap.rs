@@ -1,12 +1,12 @@
 //! Makes a root file system with debootstrap.
 //!
-//! Laws:
+//! Contract:
 //! - all packages come in one pass on the controller's own network, so that an image needs
 //!   neither a resolver nor certificates nor a proxy of the machine that builds it;
 //! - signatures are checked: without Debian's keyring there is no build (debootstrap itself
 //!   would go on unsigned);
 //! - it runs in a mount and process namespace of its own that dies with us: a killed build
-//!   leaves no process and no mount, only a folder that nobody takes for an image.
+//!   leaves no process and no mount, only a temporary folder.
 //!
 //! Source: debootstrap(8); the lines that it prints are read for progress.
 
@@ -31,7 +31,7 @@ pub(crate) const KEYRINGS: [&str; 2] = [
     "/usr/share/keyrings/debian-archive-keyring.gpg",
     "/usr/share/keyrings/debian-archive-keyring.pgp",
 ];
-/// Where debootstrap keeps one script a suite.
+/// Contains one script per suite.
 pub(crate) const SCRIPTS: &str = "/usr/share/debootstrap/scripts";
 
 /// Debian's keyring, if it is installed.
@@ -90,7 +90,8 @@ pub(super) fn run(
     }
 }
 
-/// debootstrap in namespaces of its own. `setpriv` ties it to the thread that starts it, which therefore waits for it.
+/// debootstrap in namespaces of its own. `setpriv` ties it to the thread that starts it, which therefore
+/// waits for it.
 fn command(
     contents: &Contents,
     options: &BuildOptions,
@@ -199,7 +200,7 @@ impl Reader {
         })
     }
 
-    /// The last words: errors and warnings if there are any, else whatever came last.
+    /// Recent errors and warnings (or else the last lines), followed by the end of the log.
     fn said(&self, rootfs: &Path) -> String {
         let loud = |line: &&String| line.starts_with("E:") || line.starts_with("W:");
         let mut said: Vec<String> = self.last.iter().filter(loud).cloned().collect();

@@ -1,5 +1,5 @@
-//! Turns what debootstrap left into a node's root: our SSH server as process 1, nothing of the
-//! machine that built it, nothing that two nodes must not share.
+//! Turns debootstrap's output into a node's root: installs an SSH server as process 1, and removes traces
+//! of the build machine and files that nodes must not share.
 
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, path::Path};
 
@@ -15,10 +15,10 @@ const SSHD_CONFIG: &str = include_str!("sshd_config");
 const SSHD_CONFIG_LATER: &str = "PerSourcePenalties no\n";
 /// Packages installed later must not start their services.
 const POLICY: &str = "#!/bin/sh\nexit 101\n";
-/// The index of a suite that moves can be past its date.
+/// The package index of a rolling suite can be expired.
 const APT: &str = "Acquire::Check-Valid-Until \"false\";\nAPT::Install-Recommends \"false\";\n";
 
-/// What a node does without: documentation, and what was only needed to install.
+/// Documentation and installation leftovers.
 const EMPTIED: [&str; 8] = [
     "usr/share/doc",
     "usr/share/man",
@@ -29,7 +29,7 @@ const EMPTIED: [&str; 8] = [
     "var/lib/apt/lists",
     "var/log",
 ];
-/// What must be a node's own, or names the machine that built the image.
+/// Files that are per node, or that come from the build machine.
 const REMOVED: [&str; 4] = [
     "etc/machine-id",
     "var/lib/dbus/machine-id",
@@ -37,7 +37,6 @@ const REMOVED: [&str; 4] = [
     "etc/resolv.conf",
 ];
 
-/// Does all that; the file system stays as it is otherwise.
 pub(super) fn run(rootfs: &Path, suite: Suite) -> Result<(), ImageError> {
     for folder in EMPTIED {
         empty(&rootfs.join(folder))?;
@@ -69,7 +68,7 @@ fn write(rootfs: &Path, path: &str, mode: u32, text: &str) -> Result<(), ImageEr
         make_folder(folder, 0o755)?;
     }
     write_atomic(&path, mode, text.as_bytes())?;
-    // The mode of a new file is subject to the umask of whoever builds.
+    // Override the umask.
     fs::set_permissions(&path, fs::Permissions::from_mode(mode))
         .map_err(StateError::io("cannot set the mode of", &path))?;
     Ok(())

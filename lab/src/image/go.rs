@@ -1,7 +1,8 @@
 //! Builds a Go program into an image.
 //!
-//! The build runs on the controller, which has the network and Go's caches, and links against the image's C libraries.
-//! The installed Go only downloads the pinned toolchain: crash points are function names, which depend on the compiler.
+//! The build runs on the controller, which has the network and Go's caches, and links against the image's C
+//! libraries. The installed Go only downloads the pinned toolchain: crash points are function names, which
+//! depend on the compiler.
 
 use std::{
     path::{Path, PathBuf},
@@ -49,7 +50,7 @@ pub(super) fn installed() -> Result<PathBuf, HostError> {
     go.ok_or_else(|| missing("go", "golang-go"))
 }
 
-/// Runs `go` in a folder, and returns its standard output.
+/// Runs `go` in a folder, and returns its stdout.
 fn run(
     go: &Path,
     folder: &Path,

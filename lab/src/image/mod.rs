@@ -3,12 +3,12 @@
 //! ```text
 //! images/bookworm-0f3a5c7d9e1b/rootfs       the lower layer of every node's overlay: never written to
 //! images/bookworm-0f3a5c7d9e1b/image.json   recipe, full hash, versions of all packages
-//! images/.building-…                        a build under way, or one that was killed
+//! images/.building-…                        a build in progress, or one that was killed
 //! images/.lock-…                            held by the build of that name
 //! ```
 //!
-//! Laws:
-//! - an image is whole or absent: it is built under another name and renamed at the end;
+//! Contract:
+//! - an image is complete or absent: it is built under another name and renamed at the end;
 //! - two builds of one recipe do not happen at once: the second waits, then finds the image;
 //! - an image that a node uses is not removed.
 
@@ -43,18 +43,15 @@ use crate::{
 
 /// How long a build waits for another one of the same recipe.
 const WAIT_FOR_OTHER: Duration = Duration::from_secs(60 * 60);
-/// Pause between two looks at whether it has ended.
 const WAIT_POLL: Duration = Duration::from_millis(200);
 /// Free space that a build needs, in bytes.
 pub const BUILD_SPACE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-/// Name of the description in an image's folder.
+/// The metadata file in an image's folder.
 const META: &str = "image.json";
 
-/// Why an image could not be made, found or removed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ImageError {
-    /// The recipe makes no sense.
     #[error(transparent)]
     Recipe(#[from] RecipeError),
     /// The cache could not be read or written.
@@ -63,7 +60,7 @@ pub enum ImageError {
     /// A tool is missing or did not work.
     #[error(transparent)]
     Tool(#[from] HostError),
-    /// Packages could not be checked.
+    /// Package signatures cannot be verified.
     #[error(
         "debian's keyring is not installed (remedy: lab/install, or apt-get install debian-archive-keyring)"
     )]
@@ -73,49 +70,38 @@ pub enum ImageError {
         "debootstrap knows neither {suite} nor sid (remedy: apt-get install debootstrap, a newer one)"
     )]
     Script {
-        /// The suite that was asked for.
         suite: Suite,
     },
-    /// The build failed.
     #[error(
         "the {suite} image could not be built; is the mirror reachable, and are all packages in {suite}?"
     )]
     Build {
-        /// The suite that was asked for.
         suite: Suite,
-        /// What debootstrap said.
         #[source]
         source: HostError,
     },
-    /// Another build of the same recipe did not end.
-    #[error("another process builds {name} for more than {} minutes; end it and try again", WAIT_FOR_OTHER.as_secs() / 60)]
+    /// Timed out waiting for another build of the same recipe.
+    #[error("another process has been building {name} for more than {} minutes; stop it and try again", WAIT_FOR_OTHER.as_secs() / 60)]
     Waited {
-        /// The image's name.
         name: String,
     },
-    /// No such image.
-    #[error("there is no image {name}; `harness lab image list` shows those that there are")]
+    #[error("there is no image {name}; `harness lab image list` shows the cached images")]
     NotFound {
-        /// The name that was asked for.
         name: String,
     },
-    /// A node is made from it.
+    /// A node uses the image.
     #[error("image {name} is in use by a lab; take that down first: harness lab down")]
     InUse {
-        /// The image's name.
         name: String,
     },
-    /// Not enough space.
     #[error("{} has {free_mib} MiB free and an image needs {}; free some, or set {} to another disk", .folder.display(), BUILD_SPACE_BYTES >> 20, state::IMAGES_VARIABLE)]
     Space {
-        /// Where images are.
         folder: PathBuf,
-        /// What is free there, in MiB.
         free_mib: u64,
     },
 }
 
-/// How an image is built, as opposed to what goes into it.
+/// Build settings that are not part of the recipe.
 #[derive(Clone, Debug, Default)]
 pub struct BuildOptions {
     /// Mirror to take packages from; debootstrap's own default if there is none.
@@ -124,7 +110,6 @@ pub struct BuildOptions {
     pub catalog: Catalog,
 }
 
-/// Where a build is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
@@ -133,9 +118,9 @@ pub enum Phase {
     /// Packages are found and downloaded.
     #[default]
     Download,
-    /// The first packages are laid out.
+    /// Extracting the essential packages.
     Extract,
-    /// All packages are laid out.
+    /// Unpacking all packages.
     Unpack,
     /// All packages are set up.
     Configure,
@@ -148,13 +133,12 @@ pub enum Phase {
 /// One step of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Where the build is.
     pub phase: Phase,
     /// Steps of the phase that are done.
     pub done: usize,
     /// Steps of the phase, where they are known.
     pub total: Option<usize>,
-    /// What is under way, such as the name of a package.
+    /// The current item, such as a package name.
     pub detail: String,
 }
 
@@ -169,16 +153,14 @@ impl Progress {
     }
 }
 
-/// What is known about an image.
+/// The contents of `image.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageMeta {
-    /// Version of this file's form.
     pub format_version: u32,
-    /// What went in.
     pub recipe: Recipe,
     /// The recipe's hash in full.
     pub hash: String,
-    /// When it was built, in milliseconds of the Unix epoch.
+    /// When it was built, in milliseconds since the Unix epoch.
     pub built_unix_ms: u64,
     /// How long that took, in milliseconds.
     pub build_ms: u64,
@@ -188,14 +170,11 @@ pub struct ImageMeta {
     pub packages: BTreeMap<String, String>,
 }
 
-/// An image in the cache.
 #[derive(Clone, Debug)]
 pub struct Image {
     /// Its name, such as `bookworm-0f3a5c7d9e1b`.
     pub name: String,
-    /// Its root file system.
     pub rootfs: PathBuf,
-    /// What is known about it.
     pub meta: ImageMeta,
 }
 
@@ -206,7 +185,6 @@ pub struct ImageStore {
 }
 
 impl ImageStore {
-    /// The cache of a state folder.
     #[must_use]
     pub fn new(state: &State) -> Self {
         Self {
@@ -214,7 +192,7 @@ impl ImageStore {
         }
     }
 
-    /// All whole images, by name.
+    /// All complete images, sorted by name.
     ///
     /// # Errors
     /// If the cache cannot be read.
@@ -286,7 +264,7 @@ impl ImageStore {
         let begun = Instant::now();
         let (recipe, name) = (&contents.recipe, contents.name());
         let building = self.folder.join(format!(".building-{name}"));
-        // What a killed build left: its processes and mounts went with it.
+        // Remove the folder of a killed build; its processes and mounts died with it.
         state::remove_folder(&building)?;
         state::make_folder(&building, 0o755)?;
         let rootfs = building.join("rootfs");
@@ -307,7 +285,7 @@ impl ImageStore {
         };
         state::write_json(&building.join(META), &meta)?;
         let folder = self.folder.join(&name);
-        // A folder of this name without a description is none of ours to keep.
+        // An existing folder has no metadata, so it is not a valid image.
         state::remove_folder(&folder)?;
         fs::rename(&building, &folder).map_err(StateError::io("cannot rename", &building))?;
         Ok(Image {
@@ -335,7 +313,7 @@ impl ImageStore {
                 name: name.to_owned(),
             });
         }
-        // Renamed first: a removal that is cut short must not leave half an image.
+        // Renamed first: a removal that is interrupted must not leave half an image.
         let removing = self.folder.join(format!(".removing-{name}"));
         state::remove_folder(&removing)?;
         fs::rename(&folder, &removing).map_err(StateError::io("cannot rename", &folder))?;
@@ -381,7 +359,7 @@ fn fill(
     rootfs: &Path,
     progress: &mut dyn FnMut(&Progress),
 ) -> Result<(), ImageError> {
-    // Report a missing compiler before the packages take their minute.
+    // Report a missing compiler before the slow package installation.
     if contents.programs().next().is_some() {
         go::installed()?;
     }
@@ -394,7 +372,7 @@ fn fill(
     Ok(())
 }
 
-/// Space that is free at a path for us, in bytes; none if nobody knows.
+/// Available space at a path, if known.
 pub(crate) fn free_bytes(path: &Path) -> Option<u64> {
     let stat = rustix::fs::statvfs(path).ok()?;
     Some(stat.f_bavail.saturating_mul(stat.f_frsize))

@@ -1,24 +1,20 @@
-//! What is asked of an image: a suite, systems and further packages, all by name. `lab.yaml` and the state folder store it.
+//! The specification of an image: a suite, systems and extra packages. Stored in `lab.yaml` and the state.
 //!
-//! Names of packages are checked here, because they become arguments of a program run by root. Names of systems are checked
-//! against a catalog by [`Recipe::resolve`].
+//! Names of packages are checked here, because they become arguments of a program run by root. Names of
+//! systems are checked against a catalog by [`Recipe::resolve`].
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Most extra packages of a recipe.
 pub const MAX_EXTRA_PACKAGES: usize = 200;
 
-/// Why a recipe cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RecipeError {
-    /// No such suite.
     #[error("unknown suite `{0}`; there are {known}", known = names(&Suite::ALL))]
     Suite(String),
-    /// No such system.
     #[error("unknown system `{name}` for an image; there are {known}")]
     System { name: String, known: String },
     #[error("an image holds one version of a system; take {0} or {1}")]
@@ -26,17 +22,13 @@ pub enum RecipeError {
     /// The suite lacks the system.
     #[error("{suite} has no package of {system}; take {others}")]
     NotInSuite {
-        /// The suite that was asked for.
         suite: Suite,
-        /// The system that it lacks.
         system: &'static str,
         /// Suites that have it.
         others: String,
     },
-    /// Not the name of a package.
     #[error("`{0}` is not the name of a Debian package")]
     Package(String),
-    /// Too many extra packages.
     #[error("{0} extra packages are more than {MAX_EXTRA_PACKAGES}")]
     TooMany(usize),
 }
@@ -59,12 +51,11 @@ pub enum Suite {
     Bookworm,
     /// Debian 13.
     Trixie,
-    /// Debian 14, still moving.
+    /// Debian 14 (testing).
     Forky,
 }
 
 impl Suite {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Bookworm, Self::Trixie, Self::Forky];
 
     /// Its name in the archive.
@@ -98,7 +89,6 @@ pub(super) fn without_version(name: &str) -> &str {
     name.split_once('@').map_or(name, |(system, _)| system)
 }
 
-/// What is asked of an image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "RawRecipe", into = "RawRecipe")]
 pub struct Recipe {
@@ -225,7 +215,7 @@ impl fmt::Display for Recipe {
     }
 }
 
-/// As Debian's policy has it: two characters or more, lower case, digits, `+`, `-` and `.`, not a sign first.
+/// Debian policy: two or more lower-case letters, digits, `+`, `-` and `.`, starting with a letter or digit.
 fn is_package_name(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     name.len() >= 2

@@ -1,7 +1,8 @@
-//! What a recipe's systems consist of, and the hash that names an image. The caller supplies the catalog: this crate knows no product.
+//! The packages and programs of a recipe's systems, and the hash that names an image. The caller supplies
+//! the catalog, so this crate stays independent of products.
 //!
-//! - Two recipes with the same hash make interchangeable images. A change of what this crate puts into an image changes every hash
-//!   ([`RECIPE_VERSION`]).
+//! - Two recipes with the same hash make interchangeable images. A change of what this crate puts into an
+//!   image changes every hash ([`RECIPE_VERSION`]).
 //! - The mirror is not part of the hash: it says where packages come from, not which.
 
 use std::collections::BTreeSet;
@@ -13,11 +14,11 @@ use super::{
     recipe::{Recipe, RecipeError, Suite, without_version},
 };
 
-/// Raised whenever an image of the same recipe is made differently.
+/// Increment when the build procedure changes.
 pub const RECIPE_VERSION: u32 = 1;
 /// Characters of the hash that go into an image's name.
 const NAME_HASH_CHARS: usize = 12;
-/// What every node needs: the way in, the partition tool, and what observes.
+/// Every node needs these, for login, partitions and inspection.
 const BASE_PACKAGES: [&str; 4] = ["openssh-server", "nftables", "iproute2", "procps"];
 
 /// A system, or one version of it, that an image can hold.

@@ -1,4 +1,4 @@
-//! Where a host is, as people write it: `node1`, `ops@192.0.2.1`, `node1:2222`, `[fd00::1]:22`, `ssh://ops@node1`.
+//! Parses SSH endpoints: `node1`, `ops@192.0.2.1`, `node1:2222`, `[fd00::1]:22`, `ssh://ops@node1`.
 
 use std::{
     fmt,
@@ -13,13 +13,13 @@ use serde::{
 
 use crate::host::at_once;
 
-/// Time that names may take to be looked up, all together.
+/// Timeout for resolving all names.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
 
 /// Looks names up: the addresses of each, or why there are none.
 pub(super) type Lookup = dyn Fn(Vec<String>) -> Vec<Result<Vec<IpAddr>, String>>;
 
-/// A host with what stands beside it.
+/// A host with an optional user and port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Endpoint {
     pub user: Option<String>,
@@ -43,7 +43,7 @@ impl Endpoint {
             match bracketed.split_once(']') {
                 Some((host, "")) => (host, None),
                 Some((host, port)) if port.starts_with(':') => (host, Some(&port[1..])),
-                _ => return refused("has a bracket too few; write [fd00::1] or [fd00::1]:22"),
+                _ => return refused("has unbalanced brackets; write [fd00::1] or [fd00::1]:22"),
             }
         } else if colons == 1 {
             let (host, port) = rest.split_once(':').unwrap_or((rest, ""));
@@ -52,9 +52,9 @@ impl Endpoint {
             (rest, None)
         };
         if rest.contains(',') {
-            return refused("names several hosts; one can be hopped over");
+            return refused("names several hosts; only one can be used");
         }
-        // A user of a directory service has an @ of its own.
+        // A directory-service user name may contain `@`.
         let is_plain =
             |it: &str| !it.is_empty() && !it.contains(|c: char| c.is_whitespace() || c == '/');
         if !is_plain(host) || user.as_deref().is_some_and(|user| !is_plain(user)) {
@@ -77,7 +77,7 @@ impl Endpoint {
     }
 }
 
-/// The text of a host. `[fd00::1]` without quotes is a list in YAML, and means what it looks like.
+/// A host string. Also accepts an unquoted `[fd00::1]`, which YAML parses as a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HostText(pub String);
 
@@ -104,7 +104,7 @@ impl<'de> Visitor<'de> for HostTextVisitor {
         let first: Option<String> = items.next_element()?;
         match (first, items.next_element::<String>()?) {
             (Some(host), None) => Ok(HostText(format!("[{host}]"))),
-            _ => Err(A::Error::custom("a list cannot stand here; write one host")),
+            _ => Err(A::Error::custom("a list is not allowed here; write one host")),
         }
     }
 }
@@ -119,7 +119,7 @@ pub(super) fn look_up(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
     });
     let late = || {
         Err(format!(
-            "nobody answered within {} s",
+            "no answer within {} s",
             LOOKUP_LIMIT.as_secs()
         ))
     };
@@ -129,8 +129,8 @@ pub(super) fn look_up(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
         .collect()
 }
 
-/// The address of a machine for the others. The same set of addresses gives the same one, in whatever order they come; IPv4 first,
-/// because every fault is offered there, and one of a link only last.
+/// Picks the address that other nodes use, regardless of the order of `found`. Prefers IPv4, which every
+/// fault supports; link-local addresses come last.
 pub(super) fn chosen(mut found: Vec<IpAddr>) -> Option<IpAddr> {
     found.retain(|address| unreachable(*address).is_none());
     let of_link = |address: &IpAddr| matches!(address, IpAddr::V4(it) if it.is_link_local());
@@ -139,15 +139,15 @@ pub(super) fn chosen(mut found: Vec<IpAddr>) -> Option<IpAddr> {
         .min_by_key(|address| (of_link(address), *address))
 }
 
-/// Why other machines cannot reach an address. Those on one link reach each other at 169.254.0.0/16, which needs no interface.
+/// Why other machines cannot reach an address. IPv4 link-local addresses are fine: they need no scope.
 pub(super) fn unreachable(address: IpAddr) -> Option<&'static str> {
     let link_local = matches!(address, IpAddr::V6(it) if it.is_unicast_link_local());
     if address.is_loopback() {
-        Some("it leads every machine to itself")
+        Some("it is a loopback address")
     } else if address.is_unspecified() || address.is_multicast() {
-        Some("it is no machine's")
+        Some("it is not a unicast address")
     } else if link_local {
-        Some("it is one of a link only, and means nothing without an interface")
+        Some("it is link-local and needs an interface")
     } else {
         None
     }

@@ -1,4 +1,5 @@
-//! `provider: lxd` in `lab.yaml`: nodes as instances of a server of LXD or Incus. Each field but `provider` has a default.
+//! `provider: lxd` in `lab.yaml`: nodes as instances of a server of LXD or Incus. Each field but `provider`
+//! has a default.
 //!
 //! ```yaml
 //! provider: lxd
@@ -80,7 +81,7 @@ impl Reader<'_> {
                 if given {
                     return Err(self.at(
                         field,
-                        "the image of the server has what it has; leave it out, or `image`",
+                        "cannot be combined with `image`; remove one of them",
                     ));
                 }
             }
@@ -157,7 +158,7 @@ impl Reader<'_> {
         let fingerprint = raw.fingerprint.take().ok_or_else(|| {
             missing(
                 "fingerprint",
-                "`lxc info` on the server says it, as certificate_fingerprint",
+                "`lxc info` on the server shows it as certificate_fingerprint",
             )
         })?;
         let digits = fingerprint.to_ascii_lowercase().replace(':', "");
@@ -193,7 +194,7 @@ impl Reader<'_> {
     }
 }
 
-/// The field that a problem names first.
+/// Guesses the field that an error message is about.
 fn field_of(problem: &str) -> &'static str {
     let fields = [
         "network_config",
@@ -326,7 +327,7 @@ mod tests {
             ),
             (
                 "provider: lxd\nconfig:\n  raw.lxc: x".into(),
-                "2:1: config: a lab cannot have the key `raw.lxc` in config: it is the harness's own",
+                "2:1: config: a lab cannot have the key `raw.lxc` in config: it is reserved for the harness",
             ),
             (
                 "provider: lxd\nattach: ovn0\nnetwork_config: {a: b}".into(),
@@ -346,7 +347,7 @@ mod tests {
             ),
             (
                 "provider: lxd\nimage: x\nsuite: trixie".into(),
-                "3:1: suite: the image of the server has what it has; leave it out, or `image`",
+                "3:1: suite: cannot be combined with `image`; remove one of them",
             ),
             (
                 "provider: lxd\nremote: ssh://h".into(),
@@ -362,7 +363,7 @@ mod tests {
             ),
             (
                 https(""),
-                "fingerprint: is missing; `lxc info` on the server says it, as certificate_fingerprint",
+                "fingerprint: is missing; `lxc info` on the server shows it as certificate_fingerprint",
             ),
             (
                 https("fingerprint: abc"),

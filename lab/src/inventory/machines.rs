@@ -1,4 +1,4 @@
-//! `provider: ssh` in `lab.yaml`: machines that exist.
+//! `provider: ssh` in `lab.yaml`: existing machines.
 
 use std::{
     fmt,
@@ -71,7 +71,7 @@ struct RawNode {
     known_hosts: Option<PathBuf>,
 }
 
-/// Over which host to go: none, or one that is written as a word or as fields.
+/// The `jump` field: `none`, an endpoint string or a mapping.
 #[derive(Clone)]
 pub(super) enum RawJump {
     None,
@@ -132,7 +132,7 @@ impl<'de> Visitor<'de> for JumpVisitor {
     }
 }
 
-/// How one mapping says who we are and how a host is known; `at` leads to the mapping.
+/// The credential and host-key fields of one mapping; `at` is the mapping's path.
 #[derive(Clone)]
 pub(super) struct Proofs<'a> {
     at: Vec<Step<'a>>,
@@ -149,7 +149,7 @@ impl<'a> Proofs<'a> {
         path
     }
 
-    /// The same with nothing but the file of known hosts, which holds for any host.
+    /// Keeps only `known_hosts`, which applies to any host.
     fn only_file(&self) -> Self {
         Self {
             at: self.at.clone(),
@@ -199,7 +199,7 @@ impl Reader<'_> {
         Ok(SshSpec { nodes })
     }
 
-    /// Where each machine is for the others: names are looked up, once, here.
+    /// Resolves each machine's address, once, on the controller.
     fn addresses(&self, nodes: &[RawNode]) -> Result<Vec<(Endpoint, IpAddr)>, YamlError> {
         let wrong = |ordinal: usize, problem: String| {
             self.document
@@ -253,7 +253,7 @@ impl Reader<'_> {
         let at: Vec<Step<'_>> = vec!["nodes".into(), ordinal.into()];
         let here = |field| [&at[..], &[Step::Field(field)]].concat();
         check_name(&raw.name).map_err(|problem| self.document.error(&here("name"), problem))?;
-        // What stands beside the host counts before what stands beside the address. A name that was looked up is not looked up again.
+        // A user or port in `host` overrides one in `address`. A resolved name is not resolved again.
         let known_as = (raw.host.is_none() && address.host.parse::<IpAddr>().is_err())
             .then(|| address.host.clone());
         let host = match &raw.host {
@@ -327,7 +327,7 @@ impl Reader<'_> {
         })
     }
 
-    /// A jump host, whose mapping is at `at`. User and credential are those of the node, unless it says otherwise.
+    /// Parses the jump host at `at`. User and credential default to the node's.
     pub(super) fn hop<'a>(
         &self,
         raw: RawHop,
@@ -363,7 +363,7 @@ impl Reader<'_> {
         })
     }
 
-    /// What the first of these says that says anything: a mapping replaces both alternatives of the defaults.
+    /// Uses the first mapping that sets `key` or `agent`: setting either overrides both defaults.
     fn credential(&self, who: &str, said: &[&Proofs<'_>]) -> Result<Credential, YamlError> {
         let own = said
             .iter()
@@ -383,7 +383,7 @@ impl Reader<'_> {
             )),
             (Some(key), false) => {
                 let file = self.path(key);
-                // What a file of another form holds, a login will tell.
+                // A key in an unknown format may still work; the login decides.
                 if let Err(error) = keyfile::look(&file)
                     && !matches!(error, KeyFileError::Other { .. })
                 {
@@ -396,7 +396,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The same for how a host is known.
+    /// Uses the first mapping that sets `host_key` or `known_hosts`.
     fn known_by(&self, who: &str, said: &[&Proofs<'_>]) -> Result<KnownBy, YamlError> {
         let own = said
             .iter()
@@ -425,7 +425,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Notes that a file cannot be used, once a field.
+    /// Records an unusable file, once per field.
     fn note_file(&self, field: &[Step<'_>], problem: String) {
         let error = self.document.error(field, problem);
         let mut files = self.files.borrow_mut();

@@ -1,4 +1,4 @@
-//! A lab as the `lab.yaml` that asks for it: every field is said, paths are absolute, and what they lead to is left where it is.
+//! Writes a lab specification as `lab.yaml`, with all fields and absolute paths. Key files are not copied.
 
 use serde::Serialize;
 use serde_yaml::{Mapping, Value};
@@ -69,9 +69,9 @@ pub fn write(spec: &LabSpec) -> String {
 struct Fields(Mapping);
 
 impl Fields {
-    /// Adds a field; none is left out.
+    /// Adds a field unless its value is `None`.
     fn add(&mut self, name: &str, value: impl Serialize) {
-        // Only what has no form in YAML fails, and nothing here has none.
+        // All values here are representable in YAML.
         let value = serde_yaml::to_value(value).unwrap_or_default();
         if value != Value::Null {
             self.0.insert(name.into(), value);
@@ -137,7 +137,7 @@ mod tests {
         assert!(!written.contains("host: "), "{written}");
     }
 
-    /// Each field of each provider: what is not written back reads as its default, and differs.
+    /// Sets every field to a non-default value, so a field that is not written fails the comparison.
     #[test]
     fn what_is_written_is_read_as_the_same_lab() {
         let key = "ssh-ed25519 AAAA";

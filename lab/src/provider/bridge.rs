@@ -1,10 +1,10 @@
-//! The bridge between the nodes, and the blackhole beneath it.
+//! The nodes' bridge, and the blackhole route for its subnet.
 //!
-//! Laws:
+//! Contract:
 //! - a bridge is ours if its alias says so (`harness STATE-FOLDER LAB`), a route if its protocol
 //!   number is [`PROTOCOL`]; nothing else is changed or removed;
-//! - the blackhole is there before the bridge and goes after it: when the bridge is down, traffic for
-//!   nodes dies here instead of following the default route out of the machine.
+//! - the blackhole is added before the bridge and removed after it, so traffic for nodes never follows
+//!   the default route out of the machine.
 
 use std::path::Path;
 
@@ -19,17 +19,15 @@ use crate::{
 
 /// The route protocol number that marks our routes; not in /etc/iproute2/rt_protos.
 const PROTOCOL: &str = "183";
-/// Metric of the blackhole: anything else wins against it.
+/// High, so that any other route wins.
 const BLACKHOLE_METRIC: &str = "1000000";
 /// First word of the alias of our bridges.
 const ALIAS: &str = "harness";
 
-/// One interface of `ip -j -d link show`; only what is needed of it.
+/// One interface of `ip -j -d link show` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Link {
-    /// Its name.
     pub ifname: String,
-    /// What somebody noted about it.
     #[serde(default)]
     pub ifalias: Option<String>,
     /// The bridge that it is attached to.
@@ -126,7 +124,7 @@ pub(super) fn up(spec: &LxcSpec, state: &Path, lab: &str) -> Result<(), LabError
     Ok(())
 }
 
-/// Whether the bridge exists as ours; an error if it exists as somebody else's.
+/// Whether this lab's bridge exists. Fails if the name belongs to another interface.
 fn check_owner(bridge: &str, state: &Path, lab: &str) -> Result<bool, LabError> {
     let links = links()?;
     let Some(link) = links.iter().find(|link| link.ifname == bridge) else {
@@ -148,7 +146,7 @@ fn check_owner(bridge: &str, state: &Path, lab: &str) -> Result<bool, LabError> 
             format!("lab {its_lab} of {folder} has it"),
             down_of(folder),
         )),
-        // No word about whose it is, no address and nothing on it: `up` was killed right there.
+        // No alias, address or ports: `up` was killed right after creating it.
         None if is_bare(link, has_ports)? => Ok(true),
         None => Err(taken(
             "it was not made by harness".into(),
@@ -157,17 +155,17 @@ fn check_owner(bridge: &str, state: &Path, lab: &str) -> Result<bool, LabError> 
     }
 }
 
-/// Whether a bridge is as it is in the moment between being made and being marked.
+/// Whether a bridge looks created but not yet marked.
 fn is_bare(link: &Link, has_ports: bool) -> Result<bool, HostError> {
     Ok(link.ifalias.is_none() && !has_ports && controller_subnet(&link.ifname)?.is_none())
 }
 
-/// Attaches a node's interface to the bridge again, after the bridge was made anew beneath it.
+/// Reattaches a node's interface, in case the bridge was recreated.
 pub(super) fn attach(bridge: &str, veth: &str) -> Result<(), HostError> {
     ip(&["link", "set", "dev", veth, "master", bridge, "up"])
 }
 
-/// Removes the bridges of a state folder, and those of our routes that lead to `subnet`. Says what was removed.
+/// Removes a state folder's bridges and blackhole routes, and lists them.
 pub(super) fn down(state: &Path, spec: Option<&LxcSpec>) -> Result<Vec<String>, LabError> {
     let mut removed = Vec::new();
     let links = links()?;
@@ -214,7 +212,7 @@ pub(super) fn add_blackhole(subnet: Subnet, routes: &[Route]) -> Result<(), Host
     ])
 }
 
-/// Removes our blackhole of a subnet, unless another lab's bridge lies on it.
+/// Removes the subnet's blackhole, unless another lab's bridge uses the subnet.
 pub(super) fn remove_blackhole(subnet: Subnet) -> Result<Option<String>, LabError> {
     let subnet = subnet.to_string();
     if !stray_blackholes(&routes()?).contains(&subnet) {
@@ -242,7 +240,7 @@ fn controller_subnet(bridge: &str) -> Result<Option<Subnet>, HostError> {
         .find_map(|route| route.dst.parse().ok()))
 }
 
-/// Our blackholes that no bridge lies on.
+/// The harness's blackhole routes whose subnet has no bridge.
 pub(crate) fn stray_blackholes(routes: &[Route]) -> Vec<String> {
     let covered = |dst: &str| {
         routes

@@ -1,8 +1,8 @@
-//! One container: whether it runs, starting it, ending all of it.
+//! Starts, inspects and destroys one LXC container.
 //!
-//! Laws:
-//! - its end is seen, not assumed: LXC's monitor and whatever starts it are gone, and so is its interface;
-//! - what LXC does not end is ended by process id, found by folder and name.
+//! Contract:
+//! - a stop is verified: LXC's monitor, any `lxc-start` and the interface are gone;
+//! - processes that LXC fails to stop are found by folder and name, and killed by pid.
 
 use std::{
     fs,
@@ -29,7 +29,7 @@ use crate::{
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long one attempt to connect may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Pause between two attempts, and between two looks at whether a container has ended.
+/// Interval of polling for the SSH server and for a container's exit.
 const POLL: Duration = Duration::from_millis(10);
 /// How long a killed container may take to be gone.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
@@ -47,7 +47,7 @@ pub(super) fn ssh_banner(address: SocketAddr) -> std::io::Result<()> {
     }
     Err(std::io::Error::new(
         std::io::ErrorKind::InvalidData,
-        "what answers is no SSH server",
+        "the peer is not an SSH server",
     ))
 }
 
@@ -140,7 +140,7 @@ impl Container {
             self.end_processes()?;
             self.remove_interface()?;
             match state::remove_folder(&self.folder) {
-                // Something wrote into it while it was removed: whatever that is has to be found and ended too.
+                // A process wrote to the folder during removal; kill it and retry.
                 Err(error) if error.is_not_empty() && Instant::now() < deadline => {
                     std::thread::sleep(POLL);
                 }
@@ -149,7 +149,7 @@ impl Container {
         }
     }
 
-    /// Kills whatever runs of it: first by LXC, then what LXC did not end.
+    /// Runs `lxc-stop`, and kills by pid if that fails.
     pub(super) fn end_processes(&self) -> Result<(), LabError> {
         if self.nobody_holds() {
             return Ok(());
@@ -183,7 +183,7 @@ impl Container {
         }
     }
 
-    /// Nobody in two looks one after the other: a process that forks and ends while `/proc` is listed is in neither place of one.
+    /// Scans `/proc` twice: a single scan can miss a process that forks and exits meanwhile.
     fn nobody_holds(&self) -> bool {
         self.keepers().is_empty() && self.keepers().is_empty()
     }
@@ -228,7 +228,7 @@ fn processes() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// Kills it and returns what its end can be seen by; none if it is gone already, which is what is wanted.
+/// Sends SIGKILL and returns a pidfd to wait on; `None` if the process is already gone.
 fn kill(pid: u32) -> Option<OwnedFd> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw)?;
     let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
@@ -236,7 +236,6 @@ fn kill(pid: u32) -> Option<OwnedFd> {
     Some(process)
 }
 
-/// Whether a process has not ended yet.
 fn still_there(process: &OwnedFd) -> bool {
     let mut ended = [PollFd::new(process, PollFlags::IN)];
     !matches!(poll(&mut ended, Some(&Timespec::default())), Ok(1))

@@ -1,7 +1,7 @@
-//! What makes a node this node: its name, its address, the files that are in it before it starts, and the files
-//! by which people reach it. Shared by the providers that make nodes.
+//! A node's name, address and initial files, and the SSH configuration for manual logins. Shared by the
+//! providers that create nodes.
 //!
-//! Law: host key, authorized key and marker are in a node before it runs: there is no moment in which it runs and is not known.
+//! Host key, authorized key and marker are installed before a node starts.
 
 use std::{
     fs,
@@ -55,19 +55,16 @@ pub(crate) fn plan_nodes(
         .collect()
 }
 
-/// What goes into a node.
+/// The inputs of a node's initial files.
 #[derive(Clone, Copy)]
 pub(super) struct Identity<'a> {
     pub lab: &'a str,
-    /// Who makes the node.
     pub provider: ProviderKind,
-    /// The node's name.
     pub node: &'a str,
     /// Our public key.
     pub authorized: &'a str,
     /// The text of its `/etc/hosts`.
     pub hosts: &'a str,
-    /// Its own key pair.
     pub host_key: &'a KeyPair,
 }
 
@@ -77,7 +74,6 @@ pub(super) struct NodeFile {
     /// Where, as an absolute path.
     pub path: &'static str,
     pub mode: u32,
-    /// What it holds.
     pub text: String,
 }
 
@@ -85,7 +81,7 @@ pub(super) struct NodeFile {
 pub(super) const SSH_FOLDER: (&str, u32) = ("/root/.ssh", 0o700);
 
 impl Identity<'_> {
-    /// The files that make a node this node.
+    /// The files that differ between nodes or labs.
     pub(super) fn files(&self) -> Result<Vec<NodeFile>, StateError> {
         let file = |path, mode, text| NodeFile { path, mode, text };
         let line = |text: &str| format!("{text}\n");
@@ -120,14 +116,14 @@ pub(super) fn hosts_file(nodes: &[NodeRecord]) -> String {
     text
 }
 
-/// Derived from the address, so that a node made anew is not shadowed by a neighbour's old entry.
+/// Derived from the IP address, so that ARP entries stay valid when a node is recreated.
 pub(super) fn hardware_address(address: Ipv4Addr) -> String {
     let [a, b, c, d] = address.octets();
     // 02: locally administered, unicast.
     format!("02:68:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
 }
 
-/// Our own hard limits, to be the nodes' soft ones: not every root may raise a limit.
+/// The controller's hard limits, used as the nodes' limits: root cannot always raise them.
 pub(super) fn limits() -> Vec<(&'static str, String)> {
     [
         ("core", Resource::Core),
@@ -145,7 +141,7 @@ pub(super) fn limits() -> Vec<(&'static str, String)> {
     .collect()
 }
 
-/// Writes `ssh_config` and `known_hosts`, so that `ssh -F` works for people.
+/// Writes `ssh_config` and `known_hosts` for manual logins with `ssh -F`.
 pub(super) fn write_for_people(state: &State, nodes: &[NodeRecord]) -> Result<(), StateError> {
     state::write_atomic(
         &state.ssh_config(),
@@ -159,7 +155,6 @@ pub(super) fn write_for_people(state: &State, nodes: &[NodeRecord]) -> Result<()
     )
 }
 
-/// Where the nodes' host keys are, for people.
 pub(super) fn known_hosts_path(state: &State) -> PathBuf {
     state.keys().join("known_hosts")
 }
@@ -186,7 +181,7 @@ fn ssh_config(state: &State, nodes: &[NodeRecord]) -> String {
             ));
         }
     }
-    // By name and by address, so that nothing here holds for a jump host.
+    // List names and addresses, so that these settings do not apply to a jump host.
     let ours: Vec<String> = nodes
         .iter()
         .flat_map(|node| [node.name.to_string(), node.address.to_string()])

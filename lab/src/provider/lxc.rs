@@ -1,17 +1,16 @@
 //! Nodes as containers: `lxc-start` without a daemon, an overlay on the image, sshd as process 1.
 //!
 //! ```text
-//! STATE/nodes/harness0-n1/config         written anew at every start
-//! STATE/nodes/harness0-n1/delta          upper layer: what makes this node this node, and all that it writes
+//! STATE/nodes/harness0-n1/config         rewritten at every start
+//! STATE/nodes/harness0-n1/delta          upper layer: the node's initial files and all that it writes
 //! STATE/nodes/harness0-n1/prepared       written last: without it, the folder is made again
 //! STATE/nodes/harness0-n1/{lxc,console}.log
 //! ```
 //!
-//! Laws:
+//! Contract:
 //! - only containers of our own folder are touched, found by folder, not by name;
-//! - host key, authorized key and marker are in the delta before the container starts: there is
-//!   no moment in which a node runs and is not known;
-//! - what is not in the record does not survive `down`: it removes whatever the folder holds.
+//! - host key, authorized key and marker are in the delta before the container starts;
+//! - `down` removes every container in the folder, recorded or not.
 
 use std::{
     fs,
@@ -38,19 +37,18 @@ use crate::{
     state::{self, State, StateError},
 };
 
-/// Name of the file that says that a node's folder is complete.
+/// This file marks a node's folder as complete.
 const PREPARED: &str = "prepared";
 
-/// The provider of containers.
 #[derive(Clone, Debug)]
 pub struct LxcProvider {
     state: State,
 }
 
-/// The process that is process 1 of a node, as the controller sees it; none if the node does not run.
+/// The host pid of a node's init process; `None` if the node is stopped.
 ///
 /// # Errors
-/// If LXC could not be asked.
+/// If `lxc-info` cannot be run.
 pub fn init_pid(state: &State, lab: &LabRecord, node: &NodeName) -> Result<Option<u32>, LabError> {
     let LabSpec::Lxc(spec) = &lab.spec else {
         return Ok(None);
@@ -59,13 +57,12 @@ pub fn init_pid(state: &State, lab: &LabRecord, node: &NodeName) -> Result<Optio
 }
 
 impl LxcProvider {
-    /// The provider whose containers are in this state folder.
     #[must_use]
     pub fn new(state: State) -> Self {
         Self { state }
     }
 
-    /// Starts those that do not run, all at once; each ends with its host key known and its SSH server answering.
+    /// Starts stopped nodes in parallel, waits for their SSH servers, and records their host keys.
     async fn start_all(
         &self,
         spec: &LxcSpec,
@@ -236,7 +233,7 @@ fn status_of(state: &State, spec: &LxcSpec, node: &NodeRecord) -> Result<NodeSta
     })
 }
 
-/// What all nodes of an `up` share.
+/// Settings shared by all nodes during `up`.
 struct Plan {
     state: State,
     spec: LxcSpec,
@@ -247,7 +244,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// Makes a node run and answer; returns its host key.
+    /// Starts a node, waits for its SSH server, and returns its host key.
     fn start(&self, node: &NodeRecord, progress: &ProgressFn) -> Result<String, LabError> {
         let step = |step| {
             progress(&LabProgress::Node {
@@ -258,7 +255,7 @@ impl Plan {
         let container = Container::new(&self.state, &self.spec, &node.name);
         let running = container.init_pid()?.is_some();
         if !running {
-            // A start that was cut short may still hold the name.
+            // A start that was interrupted may still hold the name.
             container.end_processes()?;
             if !container.folder.join(PREPARED).exists() {
                 self.prepare(&container, node)?;
@@ -277,7 +274,7 @@ impl Plan {
         Ok(key.trim().to_owned())
     }
 
-    /// Writes the delta: all that makes this node this node.
+    /// Writes the node's initial files into the overlay's upper layer.
     fn prepare(&self, container: &Container, node: &NodeRecord) -> Result<(), LabError> {
         let name = node.name.as_str();
         state::remove_folder(&container.folder)?;

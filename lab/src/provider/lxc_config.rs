@@ -1,8 +1,7 @@
 //! The text of a container's configuration. Pure.
 //!
-//! The container is privileged and generous: LXD must run inside it, faults need the kernel, and it
-//! holds nothing but what we test. Two capabilities are kept from it, because the
-//! controller shares them: setting the clock and loading modules.
+//! The container is privileged: LXD must run inside it, faults need the kernel, and it holds only the
+//! system under test. It cannot set the clock or load modules, because both would affect the controller.
 //!
 //! Source: lxc.container.conf(5).
 
@@ -11,7 +10,6 @@ use std::{fmt::Write as _, net::Ipv4Addr, path::Path};
 use super::identity::hardware_address;
 use crate::subnet::Subnet;
 
-/// What a container's configuration depends on.
 #[derive(Clone, Debug)]
 pub(super) struct Config<'a> {
     /// Host name inside.
@@ -20,7 +18,7 @@ pub(super) struct Config<'a> {
     pub rootfs: &'a Path,
     /// Upper layer of its overlay.
     pub delta: &'a Path,
-    /// What runs as process 1.
+    /// The program that runs as process 1.
     pub init: &'a str,
     /// The bridge that it is attached to.
     pub bridge: &'a str,
@@ -30,7 +28,7 @@ pub(super) struct Config<'a> {
     pub subnet: Subnet,
     /// Whether the controller's kernel has AppArmor.
     pub apparmor: bool,
-    /// Hard limits that we have ourselves, to be given as soft ones: name and value.
+    /// Resource limits, as name and value.
     pub limits: &'a [(&'static str, String)],
 }
 

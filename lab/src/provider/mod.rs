@@ -1,10 +1,9 @@
-//! How nodes come to exist: the providers.
+//! Providers create or adopt nodes.
 //!
-//! A provider makes what a [`LabRecord`] names, so the record is written *before* anything is
-//! made, and a harness that was killed in between leaves nothing that `down` cannot find. It is written *after* the provider
-//! has seen that the lab is possible, so that a mistake in `lab.yaml` is corrected there and nowhere else.
+//! The [`LabRecord`] is written *before* anything is created, so `down` can clean up after a killed harness.
+//! It is written *after* the provider's checks, so a mistake in `lab.yaml` leaves no record behind.
 //!
-//! Laws:
+//! Contract:
 //! - `up` makes what is missing and leaves alone what is healthy, so that calling it again repairs;
 //! - `down` is idempotent, works on a half-made lab, and removes only what is recorded or marked as ours;
 //! - `status` changes nothing.
@@ -36,7 +35,6 @@ pub use crate::{
 };
 use crate::{image, node::NodeName};
 
-/// How a node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeState {
@@ -50,14 +48,12 @@ pub enum NodeState {
     NotOurs,
 }
 
-/// How a node is, with details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
     pub name: NodeName,
     pub address: IpAddr,
-    /// How it is.
     pub state: NodeState,
-    /// What was noticed; empty if all is well.
+    /// Empty if the node is up.
     pub detail: String,
 }
 
@@ -66,37 +62,35 @@ pub struct NodeStatus {
 pub enum LabProgress {
     /// The image is being built.
     Image(image::Progress),
-    /// A node has come this far.
+    /// A node completed a step.
     Node {
         node: NodeName,
-        /// What has been done, such as `started`.
+        /// Such as `started`.
         step: &'static str,
     },
 }
 
-/// Who is told about progress.
 pub type ProgressFn = Arc<dyn Fn(&LabProgress) + Send + Sync>;
 
 /// Writes a lab's record into the state folder.
 pub type Record<'a> = dyn Fn(&LabRecord) -> Result<(), LabError> + Send + Sync + 'a;
 
-/// What became of a lab that was taken down.
+/// The result of taking a lab down.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gone {
-    /// What was removed, such as `container harness0-n1`.
+    /// Such as `container harness0-n1`.
     pub removed: Vec<String>,
-    /// What could not be asked and keeps what the harness put there, with the reason.
+    /// Anything that could not be cleaned up, with the reason.
     pub left: Vec<String>,
 }
 
-/// One way for nodes to come to exist. See the module's laws.
+/// A way to obtain nodes. See the module's contract.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    /// Which one it is.
     fn kind(&self) -> ProviderKind;
 
-    /// Makes what the record names and does not exist yet; fills in what is only known then. Calls `record` once it has seen that
-    /// the lab is possible, and before it makes or changes anything: a wrong key or address leaves no record behind.
+    /// Creates the missing parts of the lab and completes `lab` (host keys). Calls `record` after its checks
+    /// and before any change, so a wrong key or address leaves no record.
     async fn up(
         &self,
         lab: &mut LabRecord,
@@ -104,14 +98,14 @@ pub trait Provider: Send + Sync {
         progress: &ProgressFn,
     ) -> Result<(), LabError>;
 
-    /// Removes what the record names. Its phase is the one that it was found in. With `forget`, what cannot be reached is left as it is.
+    /// Removes the lab. `lab.phase` is the phase before `down`. With `forget`, skips unreachable nodes.
     async fn down(&self, lab: &LabRecord, forget: bool) -> Result<Gone, LabError>;
 
-    /// How the nodes are, in the record's order.
+    /// In the record's order.
     async fn status(&self, lab: &LabRecord) -> Result<Vec<NodeStatus>, LabError>;
 }
 
-/// Runs something that blocks where it may.
+/// Runs `work` on the blocking thread pool.
 pub(crate) async fn blocking<T, F>(work: F) -> Result<T, LabError>
 where
     T: Send + 'static,

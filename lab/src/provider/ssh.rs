@@ -1,13 +1,13 @@
-//! Machines that exist, reached over SSH.
+//! Provider for existing machines, reached over SSH.
 //!
-//! Laws:
+//! Contract:
 //! - a machine is changed only after its owner's explicit consent, and only by adding what is ours:
 //!   the marker, the agent's folder, the table `inet harness`;
 //! - `down` removes exactly that, and never the machine or what was on it before;
 //! - a machine that belongs to another lab is refused, consent or not;
-//! - a lab that never came up can always be forgotten: it takes no machine that answers.
+//! - a lab that never came up can be forgotten even if no machine answers.
 //!
-//! What a machine must have is in `NEEDS`; it is asked before anything is written, and `harness doctor` says what to do about it.
+//! `NEEDS` lists the requirements. `up` checks them before any change; `harness doctor` prints the remedies.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -26,26 +26,24 @@ use crate::{
     transport::{Exec, TransportError},
 };
 
-/// Time that a machine has to let go if its lab is forgotten in any case.
+/// Timeout for releasing a machine with `forget`.
 const FORGET_LIMIT: Duration = Duration::from_secs(10);
 
-/// Something that a machine must have to be a node.
+/// A requirement on a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Need {
-    /// What it is, for people.
+    /// Its name in messages.
     pub what: &'static str,
     /// A shell command that succeeds if the machine has it; run as root.
     pub check: &'static str,
-    /// How it comes to have it.
     pub remedy: &'static str,
 }
 
-/// What a machine must have to be a node.
 pub(crate) const NEEDS: [Need; 5] = [
     Need {
         what: "Linux on x86-64 or arm64",
         check: "uname -sm; test \"$(uname -s)\" = Linux && case \"$(uname -m)\" in x86_64|aarch64) ;; *) exit 1 ;; esac",
-        remedy: "take another machine: the agent is built for these only",
+        remedy: "use another machine: the agent is built for these only",
     },
     Need {
         what: "root",
@@ -65,13 +63,13 @@ pub(crate) const NEEDS: [Need; 5] = [
     Need {
         what: "nftables in the kernel",
         check: "nft list tables >/dev/null && echo partitions are possible",
-        remedy: "take a kernel with nf_tables; if it has it as a module, modprobe nf_tables",
+        remedy: "use a kernel with nf_tables; if it has it as a module, modprobe nf_tables",
     },
 ];
 
-/// Removes the folders that the transport puts the agent into, with what its guard keeps there; idempotent. An agent that runs
-/// goes on until its channel is closed, a guard ends by itself. A layer over a data folder ends with its mount, and its system goes on with
-/// the folder beneath, which has all that was written.
+/// Removes the agent's folders, including the guard's state, and unmounts data layers. Idempotent.
+/// A running agent continues until its channel closes; a guard exits by itself. After the unmount the
+/// system uses the underlying folder, which has all written data.
 pub const AGENT_FOLDERS: &str = r#"
 set -e
 u=${SUDO_UID:-$(id -u)}
@@ -85,12 +83,12 @@ while read -r what at kind rest; do
 done </proc/mounts
 "#;
 
-/// Where faults keep their notes on a node, a folder each, with the script `heal` that undoes the fault.
+/// Holds one folder of state per fault on a node, with the script `heal` that undoes the fault.
 pub const FAULT_NOTES: &str = "/var/lib/harness/faults";
-/// How such a script ends where all that is left is damage to the system's data. Its notes stay.
+/// Exit code of `heal` if only damage to the system's data remains. The fault's folder is kept.
 pub const DATA_LEFT: i32 = 7;
 
-/// Removes the notes of faults that damaged a file, with the copy of it, once the file is put back or was changed since.
+/// A script that removes the state and backup of file-damage faults whose file is restored or has changed.
 fn forget_damage() -> String {
     format!(
         "for notes in {FAULT_NOTES}/*/; do\n  [ -e \"$notes/file\" ] || continue\n  \
@@ -98,23 +96,22 @@ fn forget_damage() -> String {
     )
 }
 
-/// Removes what is ours from a machine, but for those folders; idempotent. The marker goes last.
+/// Removes the nftables table and, last, the marker. Idempotent.
 const RESTORE: &str = r#"
 set -e
 if nft list table inet harness >/dev/null 2>&1; then nft delete table inet harness; fi
 rm -f /etc/harness-node
 "#;
 
-/// The provider of machines that exist.
 #[derive(Clone, Debug)]
 pub struct SshProvider {
     adopt: bool,
-    /// The file that lists the machines, as a word of a shell.
+    /// Path of lab.yaml, shell-quoted.
     inventory: String,
 }
 
 impl SshProvider {
-    /// The provider; `adopt` is the owner's consent to machines becoming ours. `inventory` is the file that lists them, for messages.
+    /// `adopt` permits marking unmarked machines. `inventory` is the path of lab.yaml, for messages.
     #[must_use]
     pub fn new(adopt: bool, inventory: Option<PathBuf>) -> Self {
         let inventory = inventory.unwrap_or_else(|| "lab.yaml".into());
@@ -138,7 +135,7 @@ impl Provider for SshProvider {
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
         let nodes: Vec<Node> = lab.nodes.iter().map(super::NodeRecord::node).collect();
-        // First look at all, then change any: a lab that is refused leaves no machine half adopted.
+        // Check all machines before changing any, so that a refused lab adopts none.
         let seen = all(&nodes, inspect).await;
         let seen: Vec<Seen> = seen
             .into_iter()
@@ -209,7 +206,7 @@ impl Provider for SshProvider {
     }
 
     async fn status(&self, lab: &LabRecord) -> Result<Vec<NodeStatus>, LabError> {
-        // Whoever asks reads every marker afterwards, which says the rest.
+        // The caller then reads each marker, which decides the real state.
         let status = |record: &NodeRecord| NodeStatus {
             name: record.name.clone(),
             address: record.address,
@@ -221,7 +218,7 @@ impl Provider for SshProvider {
 }
 
 impl SshProvider {
-    /// An error of a machine that does not say what to do about it.
+    /// Adds the `harness doctor` remedy to an error that has none.
     fn with_remedy(&self, error: LabError) -> LabError {
         match remedy::split(&error) {
             (detail, None) => LabError::Away {
@@ -263,17 +260,16 @@ impl SshProvider {
     }
 }
 
-/// Prints what tells one running machine from another. Containers of one machine share its boot, machines made from one disk share
-/// their id: the two together, and the network namespace, do not collide.
+/// Prints a unique identity of a running machine. Containers share a boot id and clones share a machine
+/// id, so it combines both with the network namespace.
 pub(crate) const IDENTITY: &str =
     "cat /proc/sys/kernel/random/boot_id /etc/machine-id 2>/dev/null; readlink /proc/self/ns/net";
 
-/// What a look at a machine shows.
 struct Seen {
     marker: Option<Marker>,
     /// Required things that it lacks.
     missing: Vec<&'static str>,
-    /// What tells one running machine from another.
+    /// The output of `IDENTITY`.
     identity: String,
 }
 
@@ -313,11 +309,11 @@ fn check_distinct(nodes: &[Node], seen: &[Seen]) -> Result<(), LabError> {
     Ok(())
 }
 
-/// Removes what is ours from a machine that is ours.
+/// Removes the harness's changes from a machine of this lab.
 async fn release(node: Node, lab: String) -> Result<Option<String>, LabError> {
     match marker::assert_ours(&node, &lab).await {
         Ok(()) => {}
-        // Never adopted, released already, or somebody else's: nothing of ours to remove.
+        // Never adopted, already released, or in another lab.
         Err(TransportError::NotOurs { .. }) => {
             node.transport.close().await;
             return Ok(None);
@@ -343,7 +339,7 @@ async fn close(nodes: &[Node]) {
     }
 }
 
-/// Does something on all nodes at once; the results are in the nodes' order.
+/// Runs `work` on all nodes in parallel; results are in node order.
 async fn all<T, F, W>(nodes: &[Node], work: W) -> Vec<Result<T, LabError>>
 where
     T: Send + 'static,

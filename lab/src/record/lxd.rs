@@ -1,4 +1,4 @@
-//! What a lab of provider `lxd` is, and whether it can be made.
+//! The specification of a lab of provider `lxd`, and its validation.
 
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
@@ -7,14 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::{DEFAULT_NODES, check_interface, check_nodes};
 use crate::{access::Hop, error::LabError, image::Recipe, subnet::Subnet};
 
-/// The network of such a lab unless told otherwise.
 pub const DEFAULT_NETWORK: &str = "harnesslxd";
-/// The subnet of such a lab unless told otherwise: not the built-in lab's, so that both can be up.
+/// Differs from the built-in lab's subnet, so that both can be up.
 pub const DEFAULT_SUBNET: &str = "10.85.0.0/24";
-/// Most further keys of a configuration.
 pub const MAX_CONFIG_KEYS: usize = 100;
 
-/// What kind of instance a node is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Instance {
@@ -39,27 +36,22 @@ impl Instance {
 /// Instances of a server of LXD or Incus.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LxdSpec {
-    /// How many nodes.
     pub nodes: usize,
-    /// What containers are made from.
+    /// The image for containers.
     pub image: Recipe,
-    /// What virtual machines are made from: alias or fingerprint of an image that the server has.
+    /// The image for virtual machines: an alias or fingerprint on the server.
     pub server_image: Option<String>,
-    /// What kind of instance they are.
     pub instance: Instance,
-    /// Which server makes them.
     pub remote: Remote,
-    /// The project that they are in.
     pub project: String,
     /// The storage pool that they are on.
     pub pool: String,
     /// Name of the bridge and of the profile that are made; the instances' names begin with it.
     pub network: String,
-    /// A network that exists and is taken instead of a bridge of ours; it is never changed.
+    /// An existing network to use instead of a new bridge; it is never changed.
     pub attach: Option<String>,
-    /// The subnet of the network.
     pub subnet: Subnet,
-    /// Members of the server's cluster that the nodes are placed on, one after the other; empty leaves it to the server.
+    /// Cluster members that get the nodes, round-robin. If empty, the server chooses.
     pub target: Vec<String>,
     /// Further configuration of the instances.
     pub config: BTreeMap<String, String>,
@@ -70,7 +62,6 @@ pub struct LxdSpec {
 }
 
 impl LxdSpec {
-    /// Such a lab with nothing special about it.
     #[must_use]
     pub fn new(remote: Remote, subnet: Subnet) -> Self {
         Self {
@@ -110,7 +101,7 @@ impl LxdSpec {
         self.target.get(place).map(String::as_str)
     }
 
-    /// The same, reached as the other one is: over its jump host, and with its certificate if the server is at the same address.
+    /// A copy with the jump host of `other`, and with its certificates if the server's address is the same.
     pub(crate) fn reached_as(&self, other: &Self) -> Self {
         let remote = match (&self.remote, &other.remote) {
             (Remote::Https(one), Remote::Https(its))
@@ -130,7 +121,7 @@ impl LxdSpec {
     /// Whether such a lab can be made.
     ///
     /// # Errors
-    /// [`LabError::Spec`] says what it cannot have.
+    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("network", &self.network)?;
@@ -174,11 +165,11 @@ impl LxdSpec {
                     config.len()
                 )));
             }
-            // What says whose an instance is, and what makes it a node, is ours.
+            // The ownership marks and `raw.lxc` are reserved.
             let ours = |key: &&String| key.starts_with("user.harness-") || *key == "raw.lxc";
             if let Some(key) = config.keys().find(ours) {
                 return Err(LabError::Spec(format!(
-                    "the key `{key}` in {what}: it is the harness's own"
+                    "the key `{key}` in {what}: it is reserved for the harness"
                 )));
             }
         }
@@ -216,7 +207,6 @@ fn is_plain(name: &str) -> bool {
     (1..=64).contains(&name.len()) && name.chars().all(plain)
 }
 
-/// Port of a server that names none.
 pub const DEFAULT_SERVER_PORT: u16 = 8443;
 
 /// Where a server's socket is, by how it was installed: Debian's LXD, the snap, Incus.
@@ -241,7 +231,6 @@ pub enum Remote {
 pub struct Https {
     /// Host name or IP address, an IPv6 address without brackets.
     pub host: String,
-    /// TCP port.
     pub port: u16,
     /// Our certificate, which the server trusts; PEM.
     pub certificate: PathBuf,
@@ -252,7 +241,7 @@ pub struct Https {
 }
 
 impl Remote {
-    /// The socket of the server that is installed here, else the first place where one could be.
+    /// The first of `SOCKETS` that exists, or else the first.
     #[must_use]
     pub fn of_this_machine() -> Self {
         let there = SOCKETS.iter().find(|path| PathBuf::from(path).exists());

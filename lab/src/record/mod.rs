@@ -1,4 +1,4 @@
-//! What a lab is: the specification that is asked for, and the record of it in the state folder.
+//! A lab's specification, and its record in the state folder.
 
 pub(crate) mod lxd;
 
@@ -18,21 +18,17 @@ use crate::{
     transport::Transport,
 };
 
-/// Most nodes of a lab.
 pub const MAX_NODES: usize = 16;
 
-/// Nodes of the built-in lab unless told otherwise.
 pub const DEFAULT_NODES: usize = 5;
-/// What nodes have installed if `lab.yaml` has no `with`.
+/// Installed on nodes if `lab.yaml` has no `with`.
 pub const DEFAULT_SYSTEM: &str = "dqlite";
 
-/// The bridge of the built-in lab unless told otherwise.
 pub const DEFAULT_BRIDGE: &str = "harness0";
 
 /// Longest name of a bridge, in bytes: `-n16` is added to it, and an interface's name has 15 at most.
 pub const MAX_BRIDGE_BYTES: usize = 11;
 
-/// How nodes come to exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProviderKind {
@@ -40,7 +36,7 @@ pub enum ProviderKind {
     Lxc,
     /// Instances that a server of LXD or Incus makes.
     Lxd,
-    /// Machines that exist.
+    /// Existing machines.
     Ssh,
 }
 
@@ -59,7 +55,7 @@ impl ProviderKind {
     #[must_use]
     pub fn needs_root(self) -> bool {
         match self {
-            // Images are built as root, and so are routes made.
+            // Building images and adding routes need root.
             Self::Lxc | Self::Lxd => true,
             Self::Ssh => false,
         }
@@ -71,11 +67,9 @@ impl ProviderKind {
 pub struct LxcSpec {
     /// How many nodes, 1 to [`MAX_NODES`].
     pub nodes: usize,
-    /// What they are made from.
     pub image: Recipe,
     /// Name of the bridge, at most [`MAX_BRIDGE_BYTES`] bytes.
     pub bridge: String,
-    /// The subnet of the bridge.
     pub subnet: Subnet,
 }
 
@@ -94,7 +88,7 @@ impl LxcSpec {
     /// Whether such a lab can be made.
     ///
     /// # Errors
-    /// [`LabError::Spec`] says what it cannot have.
+    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("bridge", &self.bridge)
@@ -114,7 +108,7 @@ fn check_nodes(nodes: usize, subnet: Subnet) -> Result<(), LabError> {
     }
 }
 
-/// Whether an interface can have that name, and names of nodes begin with it.
+/// Validates a bridge name, which is also the prefix of the nodes' interface names.
 fn check_interface(what: &str, name: &str) -> Result<(), LabError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let good = (1..=MAX_BRIDGE_BYTES).contains(&name.len())
@@ -129,7 +123,7 @@ fn check_interface(what: &str, name: &str) -> Result<(), LabError> {
     )))
 }
 
-/// Machines that exist.
+/// Existing machines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SshSpec {
     /// The machines, in the inventory's order.
@@ -144,7 +138,7 @@ impl SshSpec {
     }
 }
 
-/// What lab is wanted.
+/// The requested lab.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "provider", rename_all = "kebab-case")]
 pub enum LabSpec {
@@ -152,7 +146,7 @@ pub enum LabSpec {
     Lxc(LxcSpec),
     /// Instances that a server of LXD or Incus makes.
     Lxd(Box<LxdSpec>),
-    /// Machines that exist.
+    /// Existing machines.
     Ssh(SshSpec),
 }
 
@@ -176,7 +170,7 @@ impl LabSpec {
     /// Whether such a lab can be made.
     ///
     /// # Errors
-    /// [`LabError::Spec`] says what it cannot have.
+    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         match self {
             Self::Lxc(spec) => spec.check(),
@@ -186,7 +180,7 @@ impl LabSpec {
         }
     }
 
-    /// The number of nodes and the image of nodes that we make, to be changed; none for machines that exist.
+    /// The node count and recipe; `None` for existing machines.
     pub fn made_mut(&mut self) -> Option<(&mut usize, &mut Recipe)> {
         match self {
             Self::Lxc(spec) => Some((&mut spec.nodes, &mut spec.image)),
@@ -195,7 +189,7 @@ impl LabSpec {
         }
     }
 
-    /// What the nodes are made from, if we build it.
+    /// The recipe, if the harness builds the image.
     #[must_use]
     pub fn recipe(&self) -> Option<&Recipe> {
         match self {
@@ -220,8 +214,7 @@ impl LabSpec {
         }
     }
 
-    /// Whether `other` means the same nodes. They may be reached in another way: a key, a certificate, a jump host or a port that was
-    /// corrected makes no other lab.
+    /// Whether `other` has the same nodes, ignoring access settings (key, certificate, jump host, SSH port).
     #[must_use]
     pub fn is_same_lab(&self, other: &Self) -> bool {
         match (self, other) {
@@ -245,15 +238,13 @@ impl LabSpec {
     }
 }
 
-/// What is recorded about a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     pub name: NodeName,
-    /// Its place, from 0.
+    /// Its index, from 0.
     pub ordinal: usize,
     /// The address that the other nodes reach it at.
     pub address: IpAddr,
-    /// How we reach it.
     pub access: Access,
 }
 
@@ -275,33 +266,28 @@ impl NodeRecord {
     }
 }
 
-/// How far a lab has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LabPhase {
-    /// Its first `up` is under way, or was cut short. Of machines, some may be marked as ours.
+    /// The first `up` is running or was interrupted. Some machines may already be marked.
     ComingUp,
-    /// `up` has ended well.
+    /// `up` succeeded.
     Up,
-    /// `down` is under way, or was cut short.
+    /// `down` is in progress, or was interrupted.
     GoingDown,
 }
 
 /// The lab as recorded in the state folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabRecord {
-    /// Version of this file's form.
     pub format_version: u32,
     /// The lab's identity: 16 hexadecimal digits, also in every node's marker.
     pub id: String,
-    /// How far it has come.
     pub phase: LabPhase,
-    /// When it was first brought up, in milliseconds of the Unix epoch.
+    /// When it was first brought up, in milliseconds since the Unix epoch.
     pub created_unix_ms: u64,
-    /// What was asked for.
     pub spec: LabSpec,
-    /// Whether a command such as `run` made it because it needed one, and not somebody by `lab up`. Labs that were recorded before
-    /// this field existed count as asked for.
+    /// Whether a command such as `run` created it implicitly, rather than `lab up`. False in older records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_demand: bool,
     /// The image that the nodes are made from, where we make them.
@@ -313,7 +299,7 @@ impl State {
     /// The lab that is up, coming up or going down.
     ///
     /// # Errors
-    /// If its file is there and cannot be understood.
+    /// If its file is there and cannot be parsed.
     pub fn read_lab(&self) -> Result<Option<LabRecord>, StateError> {
         read_json(&self.lab_file())
     }

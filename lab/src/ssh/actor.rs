@@ -1,16 +1,16 @@
 //! The thread that owns a session, its channel and every call of libssh2.
 //!
-//! Laws:
+//! Contract:
 //! - no handle of ssh2 leaves this thread (dropping a channel elsewhere frees it without a lock);
 //! - nothing here waits except the one poll over socket and wake-up, so reading and writing overlap;
-//! - the last thing before the poll is a read of standard output: any call of libssh2 (a write, a read of
-//!   standard error) may take packets off the socket that only that read sees, and poll would not tell of;
-//! - every read of the channel, of either output, asks for the same number of bytes ([`READ_BYTES`]): what cannot
-//!   be sent is to be tried again with the same arguments (libssh2_channel_write(3) says it for writes, and it holds for
-//!   the window adjustment inside a read, too). A read that finds the send buffer full leaves its adjustment to the next
-//!   read, of whichever output; that one sends the amount of the first and books its own. If they differ, sshd may send
-//!   more than libssh2 believes, and libssh2 drops the excess without an error (`ssh2_packet_add`, "truncating");
-//! - when nothing is heard for [`LOST_AFTER`] although the agent was pinged, the link is lost.
+//! - the last call before the poll is a read of stdout: any other libssh2 call may move packets from the
+//!   socket into libssh2's buffer, where poll does not see them;
+//! - every read of stdout or stderr requests exactly [`READ_BYTES`]. libssh2 requires a blocked send to be
+//!   retried with the same arguments (libssh2_channel_write(3)), and that includes the window adjustment
+//!   inside a read. If the send buffer is full, the next read sends the previous read's adjustment but
+//!   accounts for its own. If the two differ, sshd may exceed the window that libssh2 assumes, and libssh2
+//!   silently drops the excess (`ssh2_packet_add`, "truncating");
+//! - the link is lost when nothing is received for [`LOST_AFTER`], despite pings.
 
 use std::{
     io::{self, Read, Write},
@@ -31,24 +31,24 @@ use tokio::sync::oneshot;
 use super::{bootstrap, jump, link::Link, session, target::SshTarget};
 use crate::transport::TransportError;
 
-/// Time between two pings; they keep what is between us open, and the agent from taking us for dead.
+/// Pings keep the network path open and show the agent that the controller is alive.
 pub(super) const PING_EVERY: Duration = Duration::from_secs(5);
 /// Silence after which the link is lost.
 pub(super) const LOST_AFTER: Duration = Duration::from_secs(30);
-/// Time for saying goodbye; then the socket is just closed.
+/// Timeout for a clean disconnect; then the socket is closed.
 const GOODBYE_MS: u32 = 500;
-/// Bytes of frames that are encrypted and sent in one go, about.
+/// Approximate size of one batch of frames.
 const WRITE_BATCH_BYTES: usize = 64 * 1024;
-/// Bytes that are read in one go, of whichever output; see the module's laws before using another number anywhere.
+/// Size of every read, of stdout and stderr alike. The module's contract explains why it must not vary.
 const READ_BYTES: usize = 128 * 1024;
-/// Reads before it is looked again whether something is to be written.
+/// Maximum consecutive reads before checking for pending writes.
 const READS_IN_A_ROW: usize = 8;
-/// Time after which a write that is stuck for a reason that poll cannot see (a key exchange) is tried again.
+/// Retry interval for a write that is blocked by something invisible to poll (a key exchange).
 const RETRY_WRITE_EVERY: Duration = Duration::from_millis(5);
-/// Bytes of the agent's complaints that are kept.
+/// Limit on the captured stderr of the agent.
 const COMPLAINT_LIMIT_BYTES: usize = 2048;
 
-/// Opens a session on a thread of its own, starts the agent there, and gives the link to it.
+/// Opens a session on a thread of its own, starts the agent there, and returns the link to it.
 pub(super) async fn open(
     target: Arc<SshTarget>,
     purpose: &str,
@@ -63,7 +63,7 @@ pub(super) async fn open(
     thread::Builder::new()
         .name(format!("ssh-{purpose}-{node}"))
         .spawn(move || main(&target, deadline, sender))
-        .map_err(|error| lost(format!("no thread for it: {error}")))?;
+        .map_err(|error| lost(format!("cannot spawn its thread: {error}")))?;
     receiver
         .await
         .unwrap_or_else(|_| Err(lost("its thread ended".into())))
@@ -80,7 +80,7 @@ fn main(target: &SshTarget, deadline: Instant, opening: Opening) {
         Ok(mut actor) => {
             let link = Arc::clone(&actor.link);
             if opening.send(Ok(Arc::clone(&link))).is_err() {
-                link.give_up("nobody waits for it any more");
+                link.give_up("the caller stopped waiting");
             }
             let reason = actor.run();
             tracing::debug!(node = %target.name, %reason, "link ended");
@@ -129,7 +129,7 @@ struct Actor {
 }
 
 impl Actor {
-    /// Works until the link ends, and says why it did.
+    /// Runs until the link ends, and returns the reason.
     fn run(&mut self) -> String {
         loop {
             match self.turn() {
@@ -137,7 +137,7 @@ impl Actor {
                 Err(reason) if self.complaints.is_empty() => return reason,
                 Err(reason) => {
                     let said = String::from_utf8_lossy(&self.complaints);
-                    return format!("{reason}; the agent said: {}", said.trim());
+                    return format!("{reason}; the agent's stderr: {}", said.trim());
                 }
             }
         }
@@ -152,7 +152,7 @@ impl Actor {
         self.write()?;
         self.read_complaints();
         let more_to_read = self.read()?;
-        // Judged only after reading: when this thread itself was stopped for long, the answers are there already.
+        // Check after reading: if this thread was suspended, the answers are waiting in the socket.
         if self.link.silence() > LOST_AFTER {
             return Err(format!("silent for {} s", LOST_AFTER.as_secs()));
         }
@@ -170,7 +170,7 @@ impl Actor {
         }
     }
 
-    /// Writes what is queued, as far as it goes.
+    /// Writes queued frames until the channel would block.
     fn write(&mut self) -> Result<(), String> {
         self.stuck_on_window = false;
         loop {
@@ -183,7 +183,7 @@ impl Actor {
                 }
             }
             match self.channel.write(&self.out[self.out_at..]) {
-                Ok(0) => return Err("the channel takes nothing any more".into()),
+                Ok(0) => return Err("the channel accepts no more data".into()),
                 Ok(count) => self.out_at += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.stuck_on_window = self.channel.write_window().remaining == 0;
@@ -194,7 +194,7 @@ impl Actor {
         }
     }
 
-    /// Reads what has come; gives whether there may be more.
+    /// Reads available data; returns whether there may be more.
     fn read(&mut self) -> Result<bool, String> {
         for _ in 0..READS_IN_A_ROW {
             match self.channel.read(&mut self.buffer) {
@@ -227,9 +227,9 @@ impl Actor {
         }
     }
 
-    /// Takes what the agent wrote on standard error, so that its window never fills.
+    /// Drains the agent's stderr, so that its window never fills.
     fn read_complaints(&mut self) {
-        // An error here is one that reading standard output gives too.
+        // The read of stdout reports any error.
         while let Ok(count @ 1..) = self.channel.stderr().read(&mut self.buffer) {
             self.complaints.extend_from_slice(&self.buffer[..count]);
             let excess = self.complaints.len().saturating_sub(COMPLAINT_LIMIT_BYTES);
@@ -266,11 +266,11 @@ impl Actor {
         }
     }
 
-    /// Closes in good manners, if the other side still listens.
+    /// Disconnects cleanly, if the peer still responds.
     fn say_goodbye(&mut self) {
         self.session.set_timeout(GOODBYE_MS);
         self.session.set_blocking(true);
-        // The socket's end says the same, only less politely.
+        // Errors are harmless: closing the socket also ends the session.
         let _ = self.channel.close();
         let _ = self.session.disconnect(None, "done", None);
     }

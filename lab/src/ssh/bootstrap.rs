@@ -8,9 +8,9 @@
 //! others  /var/tmp/harness-UID  ~/.cache/harness-agent  /tmp/harness-UID  /dev/shm/harness-UID
 //! ```
 //!
-//! Laws:
-//! - it is named by its SHA-256 and renamed into place when all of it has arrived, so a file of the right name
-//!   and size is the right one, and is sent once for each node and version;
+//! Contract:
+//! - it is named by its SHA-256 and renamed into place when all of it has arrived, so a file of the right
+//!   name and size is the right one, and is sent once for each node and version;
 //! - nothing is run from a folder that another user owns or that is a symbolic link;
 //! - only `/bin/sh` and coreutils are needed; the login shell may be any.
 
@@ -32,15 +32,15 @@ use super::{
 };
 use crate::transport::TransportError;
 
-/// Bytes that a login may print before the agent speaks, at most.
+/// Limit on login output (banners, shell profiles) before the agent's first frame.
 const NOISE_LIMIT_BYTES: usize = 64 * 1024;
 /// Characters of the hash in the file's name.
 const HASH_CHARACTERS: usize = 32;
-/// Bytes of messages that are kept, at most.
+/// Limit on captured error output.
 const COMPLAINT_LIMIT_BYTES: u64 = 4096;
-/// What the launch script says when there is no agent.
+/// Printed by the launch script if the agent is not installed.
 const MISSING: &str = "harness-agent-is-missing";
-/// What the store script says when the agent is in place.
+/// Printed by the store script on success.
 const STORED: &str = "harness-agent-is-stored";
 
 const FOLDERS: &str = r#"
@@ -161,7 +161,7 @@ enum Answer {
     Missing,
 }
 
-/// Skips what the login prints, then reads one frame.
+/// Skips login output, then reads one frame.
 struct HelloReader {
     finder: MagicFinder,
     decoder: Option<Decoder>,
@@ -229,7 +229,7 @@ fn read_hello(
 
 fn parse_hello(login: &Login<'_>, frame: &Frame) -> Result<Hello, TransportError> {
     if frame.kind != Kind::Hello {
-        return Err(protocol(login, "it does not say hello"));
+        return Err(protocol(login, "its first frame is not a hello"));
     }
     let hello: Hello =
         serde_json::from_slice(&frame.payload).map_err(|error| protocol(login, error))?;
@@ -265,7 +265,7 @@ fn greet(login: &Login<'_>, channel: &mut Channel) -> Result<(), TransportError>
 /// Sends the agent to the node.
 fn store(login: &Login<'_>, session: &Session, deadline: Instant) -> Result<(), TransportError> {
     let mut channel = run(login, session, &store_script(), deadline)?;
-    // A script that gave up does not read; what it says then is the reason, not the broken pipe.
+    // A failed script stops reading; report its output rather than the broken pipe.
     let written = channel
         .write_all(agent_image())
         .and_then(|()| channel.send_eof().map_err(io::Error::from));
@@ -285,17 +285,17 @@ fn store(login: &Login<'_>, session: &Session, deadline: Instant) -> Result<(), 
     ))))
 }
 
-/// What was said on standard error, else on standard output.
+/// The channel's stderr, or `noise` (its stdout) if that is empty.
 fn complaint(channel: &mut Channel, noise: &str) -> String {
     let mut bytes = Vec::new();
-    // Whatever can be read of it is all that there is.
+    // Best effort.
     let _ = channel
         .stderr()
         .take(COMPLAINT_LIMIT_BYTES)
         .read_to_end(&mut bytes);
     let text = String::from_utf8_lossy(&bytes);
     match (text.trim(), noise.trim()) {
-        ("", "") => "it said nothing".to_owned(),
+        ("", "") => "no output".to_owned(),
         ("", noise) => noise.chars().take(COMPLAINT_LIMIT_BYTES as usize).collect(),
         (text, _) => text.to_owned(),
     }

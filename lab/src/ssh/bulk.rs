@@ -1,9 +1,9 @@
-//! Uploads and downloads, on the bulk lane.
+//! Uploads and downloads, on the bulk session.
 //!
 //! They are the agent's own `write-file` and `read-file`, not SFTP: that works through sudo, with any
 //! sshd, gives the kernel's errors, and renames into place.
 //!
-//! Laws: a copy has no time-out as a whole, but none of its steps may stall for longer than
+//! Contract: a copy has no timeout as a whole, but none of its steps may stall for longer than
 //! [`STALL_LIMIT`]; the local file of a download appears whole or not at all.
 
 use std::{
@@ -30,7 +30,7 @@ use crate::transport::TransportError;
 
 /// Time that a copy may go without moving a byte.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
-/// Bytes of a local file that are read or written in one go.
+/// Bytes of a local file that are read or written at a time.
 const LOCAL_IO_BYTES: usize = 256 * 1024;
 /// The kernel's number for a file that is too large, `EFBIG`.
 const EFBIG: i32 = 27;
@@ -43,7 +43,7 @@ fn local(verb: &str, path: &Path) -> impl Fn(io::Error) -> TransportError {
     }
 }
 
-/// Copies a local file to the node; gives its size in bytes.
+/// Copies a local file to the node; returns its size in bytes.
 pub(super) async fn upload(
     target: &SshTarget,
     lane: &Lane,
@@ -79,7 +79,7 @@ pub(super) async fn upload(
     }
 }
 
-/// Copies a file of the node to a local one; gives its size in bytes.
+/// Copies a file of the node to a local one; returns its size in bytes.
 pub(super) async fn download(
     target: &SshTarget,
     lane: &Lane,
@@ -117,7 +117,7 @@ impl Partial {
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        // After the rename there is nothing of this name, and that is an error that says so.
+        // Fails harmlessly after the rename.
         let _ = std::fs::remove_file(&self.0);
     }
 }

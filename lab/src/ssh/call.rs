@@ -1,9 +1,9 @@
-//! One call: its deadlines, and how what goes wrong in it is named.
+//! The deadlines and errors of one transport call.
 //!
-//! Laws:
-//! - connecting and the work share the call's time-out; the agent is told what is left of it;
-//! - the agent's answer is waited for a little longer ([`TIMEOUT_GRACE`]), since it is the one that
-//!   cleans up; a link that was silent all that time is given up, so that the next call connects anew.
+//! Contract:
+//! - connecting and the work share the call's timeout; the agent gets the remainder;
+//! - the call waits up to [`TIMEOUT_GRACE`] longer, because the agent cleans up before it answers;
+//! - a link that was silent for the whole wait is abandoned, so the next call reconnects.
 
 use std::{
     future::Future,
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::transport::{TIMEOUT_GRACE, TransportError};
 
-/// Part of [`TIMEOUT_GRACE`] that is kept for ourselves: the agent's answer is waited for in the rest.
+/// The part of [`TIMEOUT_GRACE`] reserved for the controller; the agent gets the rest.
 const OWN_GRACE: Duration = Duration::from_millis(500);
 
 /// One call of a transport's method.
@@ -63,7 +63,7 @@ impl Call {
             .await
     }
 
-    /// Waits for one step of a long work.
+    /// Waits for one step of a long transfer.
     pub(super) async fn step<T>(
         &self,
         handle: &Handle,
@@ -93,7 +93,7 @@ impl Call {
         }
     }
 
-    /// The error for an event that ends the call and is not what was hoped for.
+    /// The error for an event other than the expected one.
     pub(super) fn unexpected(&self, event: Event) -> TransportError {
         match event {
             Event::End(End::Failed(failure)) => self.refused(&failure),
@@ -105,12 +105,10 @@ impl Call {
         }
     }
 
-    /// The error for what the node's kernel refused.
     pub(super) fn refused(&self, failure: &Failure) -> TransportError {
         self.refused_with(io_error(failure))
     }
 
-    /// The same, with the error as it is.
     pub(super) fn refused_with(&self, source: io::Error) -> TransportError {
         TransportError::Refused {
             node: self.node.clone(),
@@ -119,7 +117,6 @@ impl Call {
         }
     }
 
-    /// The error for an agent that makes no sense.
     pub(super) fn protocol(&self, detail: impl Into<String>) -> TransportError {
         TransportError::Protocol {
             node: self.node.clone(),
@@ -127,7 +124,7 @@ impl Call {
         }
     }
 
-    /// The error for an agent that ended under way.
+    /// The error for an agent that exited during the call.
     pub(super) fn lost(&self, detail: impl Into<String>) -> TransportError {
         TransportError::Lost {
             node: self.node.clone(),
@@ -139,9 +136,9 @@ impl Call {
 fn name(event: &Event) -> &'static str {
     match event {
         Event::Opened => "a connection",
-        Event::Data(_) => "bytes that nobody asked for",
-        Event::DataError(_) => "standard error that nobody asked for",
-        Event::Eof => "an end of bytes",
+        Event::Data(_) => "unexpected data",
+        Event::DataError(_) => "unexpected stderr",
+        Event::Eof => "EOF",
         Event::End(_) => "another call's end",
         Event::Lost(_) => "a lost link",
     }

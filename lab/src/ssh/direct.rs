@@ -1,4 +1,4 @@
-//! What [`crate::agent::Agent`] promises, over SSH.
+//! Implements [`crate::agent::Agent`] over SSH.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl SshTransport {
-    /// Asks for something that is answered by the end of its stream.
+    /// Sends a request whose only response is the stream's end.
     async fn ask(
         &self,
         what: &str,
@@ -36,7 +36,7 @@ impl SshTransport {
 impl Agent for SshTransport {
     async fn guard(&self, request: &GuardRequest) -> Result<GuardEnd, TransportError> {
         let request = Request::Guard(request.clone());
-        match self.ask("tell the guard", GUARD_TIMEOUT, request).await? {
+        match self.ask("update the guard", GUARD_TIMEOUT, request).await? {
             (_, Event::End(End::Guarded(end))) => Ok(end),
             (call, other) => Err(call.unexpected(other)),
         }
@@ -53,11 +53,11 @@ impl Agent for SshTransport {
 
     async fn reboot(&self) -> Result<(), TransportError> {
         let (call, end) = self
-            .ask("boot anew", REBOOT_TIMEOUT, Request::Reboot)
+            .ask("reboot", REBOOT_TIMEOUT, Request::Reboot)
             .await?;
         match end {
             Event::Lost(_) => {
-                // The bulk session is as dead, and would notice only when it is used.
+                // The bulk session is dead too, but would notice only on its next use.
                 self.close().await;
                 Ok(())
             }

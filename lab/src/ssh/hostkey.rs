@@ -1,10 +1,10 @@
-//! Whether a host is the one that is meant.
+//! Host key verification.
 //!
-//! Laws:
-//! - every session is checked, before anything is said about who we are;
-//! - a message names the fingerprint that was shown, as `ssh-keygen -l` prints it, and the mend;
-//! - the algorithms that we ask for are those whose keys we know, so that a host with several keys
-//!   shows one that can be judged (RFC 4253, section 7.1).
+//! Contract:
+//! - every session's host key is verified before authentication;
+//! - an error has the presented fingerprint, as `ssh-keygen -l` prints it, and the remedy;
+//! - only algorithms of known keys are offered, so a host with several keys presents one that can be
+//!   verified (RFC 4253, section 7.1).
 
 use base64::{Engine, engine::general_purpose::STANDARD, engine::general_purpose::STANDARD_NO_PAD};
 use openssl::{hash::MessageDigest, pkey::PKey, sign::Signer};
@@ -14,13 +14,13 @@ use ssh2::{CheckResult, HostKeyType, KnownHostFileKind, KnownHosts, MethodType, 
 use super::target::{DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, options};
 use crate::host;
 
-/// What we offer for an rsa key; the plain `ssh-rsa` signature is SHA-1.
+/// Algorithms for an RSA key. Plain `ssh-rsa` is left out because it uses SHA-1.
 const RSA_METHODS: &str = "rsa-sha2-512,rsa-sha2-256";
 
 /// Why a host key was not accepted: a fragment for a message.
 pub(super) type Refusal = String;
 
-/// Asks for the kinds of keys that we can judge. Call it before the handshake.
+/// Restricts the host key algorithms to those of known keys. Call it before the handshake.
 pub(super) fn prefer_known(
     session: &Session,
     policy: &HostKeyPolicy,
@@ -67,7 +67,7 @@ pub(super) fn prefer_known(
         })
 }
 
-/// The kinds of the keys that a file has for a host, by its name or that name's hash. Where it has none, the default order is used.
+/// The key types that the file lists for a plain or hashed host name. If empty, the defaults apply.
 fn kinds_in_file(policy: &HostKeyPolicy, wanted: &str) -> Vec<String> {
     let (HostKeyPolicy::KnownHosts(file) | HostKeyPolicy::AcceptNew(file)) = policy else {
         return Vec::new();
@@ -87,7 +87,8 @@ fn kinds_in_file(policy: &HostKeyPolicy, wanted: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a name of a known_hosts file is the hash of this one: `|1|SALT|HMAC-SHA1`, as OpenSSH writes it with `HashKnownHosts`.
+/// Whether a name of a known_hosts file is the hash of this one: `|1|SALT|HMAC-SHA1`, as OpenSSH writes it
+/// with `HashKnownHosts`.
 fn is_hash_of(hashed: &str, name: &str) -> bool {
     let hmac = |salt: &[u8]| {
         let key = PKey::hmac(salt).ok()?;
@@ -103,7 +104,7 @@ fn is_hash_of(hashed: &str, name: &str) -> bool {
     })
 }
 
-/// Judges the key that the host showed, over a jump host if there is one. Call it after the handshake.
+/// Verifies the host's key. Call it after the handshake. `jump` is used in the remedy.
 pub(super) fn check(
     session: &Session,
     policy: &HostKeyPolicy,
@@ -130,7 +131,7 @@ pub(super) fn check(
     }
 }
 
-/// What a file says of a key: the first name that it knows decides.
+/// Checks the key against the first of `names` that the file lists.
 fn find<'a>(known: &KnownHosts, names: &'a [String], key: &[u8]) -> (CheckResult, &'a str) {
     let found = names
         .iter()
@@ -150,7 +151,7 @@ fn check_pinned(key: &[u8], pinned: &[String]) -> Result<(), Refusal> {
         expected.push(fingerprint(&blob));
     }
     Err(format!(
-        "shown {}, pinned {} (remedy: if the machine was made anew, write its new key as `host_key`; ssh-keyscan shows it)",
+        "shown {}, pinned {} (remedy: if the machine was reinstalled, write its new key as `host_key`; ssh-keyscan shows it)",
         fingerprint(key),
         expected.join(", ")
     ))
@@ -192,7 +193,7 @@ fn judge(
             keyscan(name, jump)
         )),
         (CheckResult::Mismatch, _) => Err(format!(
-            "shown {shown}, and {file_name} has another for {name} (remedy: if the machine was made anew, ssh-keygen -R {} -f {file_word}, then {} >>{file_word})",
+            "shown {shown}, and {file_name} has another for {name} (remedy: if the machine was reinstalled, ssh-keygen -R {} -f {file_word}, then {} >>{file_word})",
             host::shell_word(name),
             keyscan(name, jump)
         )),
@@ -200,7 +201,7 @@ fn judge(
     }
 }
 
-/// The command that shows the keys of a host by its name in a known_hosts file. Behind a jump host only that one can ask for them.
+/// The `ssh-keyscan` command for a known-hosts name, run on the jump host if there is one.
 fn keyscan(name: &str, jump: Option<&JumpHost>) -> String {
     let over = jump.map(|jump| {
         let options = options(&jump.auth, jump.port);
@@ -230,7 +231,7 @@ fn remember(
         HostKeyType::Ed25519 => "ssh-ed25519",
         HostKeyType::Dss | HostKeyType::Unknown => {
             return Err(format!(
-                "its key {} is of a kind that we do not keep",
+                "its key {} has an unsupported type",
                 fingerprint(key)
             ));
         }
@@ -244,8 +245,8 @@ fn remember(
         .map_err(|error| format!("{} cannot be written: {error}", file.display()))
 }
 
-/// The names under which a known_hosts file may have a host, the usual one first. As with OpenSSH, a name without a port holds for
-/// every port.
+/// The names under which a known_hosts file may have a host, the usual one first. As with OpenSSH, a name
+/// without a port holds for every port.
 pub(super) fn known_names<'a>(hosts: impl Iterator<Item = &'a str>, port: u16) -> Vec<String> {
     let mut names = Vec::new();
     for host in hosts {

@@ -1,10 +1,10 @@
-//! The way to a node: direct, or over a jump host whose session carries a connection to the node's sshd.
+//! Connects to a node, directly or through a jump host.
 //!
 //! A thread owns the jump host's session and copies between its channel and one end of a socket
 //! pair; the node's session runs over the other end and knows nothing of it.
 //!
-//! Laws: the jump host's key is checked like any other; the node's key is checked end to end, so
-//! the jump host cannot take its place; the thread ends when either side closes.
+//! Contract: the jump host's key is checked like any other; the node's key is checked end to end, so
+//! the jump host cannot impersonate it; the thread ends when either side closes.
 
 use std::{
     io::{self, Read, Write},
@@ -28,13 +28,13 @@ use super::{
 };
 use crate::transport::TransportError;
 
-/// Bytes that are copied in one go; the same number for every read of the channel, for the reason in [`super::actor`].
+/// Bytes that are copied at a time; the same number for every read of the channel, for the reason in
+/// [`super::actor`].
 const COPY_BYTES: usize = 64 * 1024;
-/// Time between two keepalives to the jump host, in seconds; the node's own pings judge the whole way.
+/// Keepalive interval for the jump host. The agent's pings monitor the whole path.
 const KEEPALIVE_S: u32 = 15;
-/// Time between two looks when nothing happens, or when a write waits for what poll cannot see.
+/// Poll timeout when idle. A pending write uses the shorter one: poll may not see it unblock.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The same while bytes wait to go out.
 const LOOK_OFTEN: Duration = Duration::from_millis(5);
 
 /// Logs in on a node, over its jump host if it has one.
@@ -76,7 +76,7 @@ fn through(
     let channel = opened
         .session
         .channel_direct_tcpip(&target.host, target.port, None)
-        .map_err(|error| login.failed("the jump host does not connect on", &error))?;
+        .map_err(|error| login.failed("the jump host cannot connect to the node", &error))?;
     let (ours, theirs) = UnixStream::pair().map_err(|error| login.unreachable(error))?;
     ours.set_nonblocking(true)
         .map_err(|error| login.unreachable(error))?;
@@ -98,7 +98,7 @@ fn through(
     Ok(theirs)
 }
 
-/// Bytes on their way, and whether their source has ended.
+/// The buffer of one direction, and whether its source reached EOF.
 #[derive(Default)]
 struct Direction {
     bytes: Vec<u8>,
@@ -111,7 +111,7 @@ impl Direction {
         self.at == self.bytes.len()
     }
 
-    /// Reads if everything before was written; gives whether anything moved.
+    /// Reads if the buffer is empty; returns whether it made progress.
     fn fill(&mut self, from: &mut impl Read) -> io::Result<bool> {
         if self.ended || !self.is_empty() {
             return Ok(false);
@@ -162,7 +162,7 @@ struct Bridge {
 }
 
 impl Bridge {
-    /// Copies until either side ends; its error is seen by the other as an end, too.
+    /// Copies until either side closes or fails; the other side then sees EOF.
     fn run(mut self) {
         while let Ok(true) = self.turn() {}
     }
@@ -177,7 +177,7 @@ impl Bridge {
         if over {
             return Ok(false);
         }
-        // A read of nothing that is no end is not to be taken for one.
+        // An empty read from the channel is not necessarily EOF.
         self.down.ended = false;
         if !moved {
             self.wait()?;
@@ -217,7 +217,7 @@ impl Bridge {
         match poll(&mut fds, Some(&timeout)) {
             Ok(0) => {
                 if self.may_send() {
-                    // When it is not time for one, it does nothing; a broken way is seen by reading.
+                    // Does nothing unless a keepalive is due. Reads detect a broken connection.
                     let _ = self.session.keepalive_send();
                 }
                 Ok(())
@@ -227,15 +227,15 @@ impl Bridge {
         }
     }
 
-    /// Whether a keepalive would go out whole. One that does not is never tried again by libssh2, and until it is
-    /// out, nothing else goes either.
+    /// Whether a keepalive can be sent without blocking. libssh2 never retries a partial one, which then
+    /// blocks all other output.
     fn may_send(&self) -> bool {
         let mut fds = [PollFd::new(&self.socket, PollFlags::OUT)];
         let at_once = Timespec {
             tv_sec: 0,
             tv_nsec: 0,
         };
-        // The kernel calls a socket writable only with room for far more than a keepalive.
+        // A writable socket has room for far more than a keepalive.
         self.up.is_empty() && poll(&mut fds, Some(&at_once)) == Ok(1)
     }
 }

@@ -1,4 +1,4 @@
-//! What a private key file is, before a host is asked: a key with a passphrase can log in only through an ssh-agent.
+//! Inspects a private key file before login. A key with a passphrase works only through an ssh-agent.
 //!
 //! Source: OpenSSH's PROTOCOL.key; RFC 1421 and RFC 5958 for the older forms.
 
@@ -15,22 +15,20 @@ use crate::host::shell_word;
 
 /// Longest key file that is read, in bytes.
 const KEY_LIMIT_BYTES: u64 = 64 * 1024;
-/// How the decoded text of OpenSSH's own form begins.
+/// Prefix of a decoded key in OpenSSH format.
 const OPENSSH_MAGIC: &[u8] = b"openssh-key-v1\0";
 /// Fields before the public key: the cipher, the name of the key derivation and its options.
 const FIELDS_BEFORE_COUNT: usize = 3;
 
-/// A private key file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyFile {
-    /// It can be used as it is.
     Open,
-    /// It has a passphrase. The public half, if the file tells it or `.pub` is beside it.
+    /// Has a passphrase. Holds the public key, if the file or its `.pub` provides it.
     Locked(Option<Vec<u8>>),
 }
 
 impl KeyFile {
-    /// Whether a key that an ssh-agent has may be this one, by its public half. Where that is not known, any may be.
+    /// Whether an ssh-agent's key may be this one. True if this file's public key is unknown.
     pub(crate) fn may_be(&self, public: &[u8]) -> bool {
         match self {
             Self::Locked(Some(own)) => own == public,
@@ -42,32 +40,26 @@ impl KeyFile {
 /// Why a file cannot be used to log in.
 #[derive(Debug, Error)]
 pub(crate) enum KeyFileError {
-    /// Nothing is there.
     #[error(
         "the key file {path} does not exist (remedy: ssh-keygen -t ed25519 -f {path} makes one; or write in lab.yaml where it is)"
     )]
     Missing { path: String },
-    /// It is there and cannot be read.
     #[error("the key file {path} cannot be read")]
     Unreadable {
         path: String,
         #[source]
         source: io::Error,
     },
-    /// It is the other half.
     #[error("{path} is a public key (remedy: name the private one, {private})")]
     Public { path: String, private: String },
-    /// It is in PuTTY's own form.
     #[error(
         "{path} is a key of PuTTY (remedy: puttygen {path} -O private-openssh -o {path}.openssh, and name that)"
     )]
     Putty { path: String },
-    /// It is something else.
     #[error("{path} holds no private key (remedy: name one, such as ~/.ssh/id_ed25519)")]
     Other { path: String },
 }
 
-/// Looks at a private key file.
 pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
     let path = shell_word(&file.to_string_lossy());
     let mut bytes = Vec::new();
@@ -90,7 +82,7 @@ pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
         let private = private.to_owned();
         return Err(KeyFileError::Public { path, private });
     }
-    // Notes may stand before the key, as `openssl pkcs12` writes them.
+    // `openssl pkcs12` writes attributes before the key.
     let mut lines = text.lines();
     let Some(begin) = lines.find(|line| line.contains("PRIVATE KEY-----")) else {
         return Err(KeyFileError::Other { path });
@@ -100,7 +92,7 @@ pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
             .take_while(|line| !line.starts_with('-'))
             .map(str::trim)
             .collect();
-        // What is not understood here, libssh2 may still understand.
+        // If parsing fails, let libssh2 try.
         return Ok(STANDARD
             .decode(body)
             .ok()
@@ -116,7 +108,7 @@ pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
     })
 }
 
-/// The cipher says whether there is a passphrase; the public key stands open in any case.
+/// The cipher shows whether there is a passphrase. The public key is never encrypted.
 fn of_openssh(body: &[u8]) -> Option<KeyFile> {
     let mut rest = body.strip_prefix(OPENSSH_MAGIC)?;
     let cipher = field(&mut rest)?;
@@ -130,7 +122,7 @@ fn of_openssh(body: &[u8]) -> Option<KeyFile> {
     Some(KeyFile::Locked(field(&mut rest).map(<[u8]>::to_vec)))
 }
 
-/// Takes a length and as many bytes.
+/// Consumes one length-prefixed field.
 fn field<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, after) = rest.split_first_chunk::<4>()?;
     let (field, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;
@@ -186,7 +178,7 @@ mod tests {
         }
     }
 
-    /// An older form does not tell the public half, and nobody has to keep `.pub`.
+    /// An encrypted PEM key hides its public key, and `.pub` may be missing.
     #[test]
     fn a_key_whose_public_half_is_not_known_may_be_any_of_the_ssh_agent() {
         let folder = tempfile::tempdir().unwrap();

@@ -1,9 +1,9 @@
 //! One session to a node, opened when it is needed and again when it was lost.
 //!
-//! Laws:
-//! - a lane connects at most once at a time, whoever asks; the others wait, each until its own deadline;
-//! - what may pass by itself is tried again, [`ATTEMPTS`] times at most, with growing, jittered pauses;
-//!   a wrong host key or a refused login is not.
+//! Contract:
+//! - one caller connects at a time; the others wait, each until its own deadline;
+//! - transient errors get up to [`ATTEMPTS`] tries, with exponential backoff and jitter;
+//!   a wrong host key or a refused login is not retried.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -27,10 +27,9 @@ const ATTEMPTS: u32 = 6;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Time that one try may take.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(15);
-/// Times that a stream is opened anew when its link was lost before anything was sent.
+/// Attempts to open a stream if its link is lost before anything was sent.
 const OPEN_ATTEMPTS: u32 = 3;
 
-/// One session, and what is known about it.
 pub(super) struct Lane {
     target: Arc<SshTarget>,
     purpose: &'static str,
@@ -38,7 +37,7 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    /// A lane that is not open yet.
+    /// A session that is not open yet.
     pub(super) fn new(target: Arc<SshTarget>, purpose: &'static str) -> Self {
         Self {
             target,
@@ -138,7 +137,7 @@ impl Drop for Lane {
     }
 }
 
-/// Between half of a pause and all of it, so that many callers do not come back together.
+/// A random duration between half of `pause` and all of it, to spread retries.
 fn jittered(pause: Duration) -> Duration {
     let half = pause / 2;
     let spread_ns = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX).max(1);

@@ -2,10 +2,10 @@
 //!
 //! Callers put frames in and wait on their stream; the actor ([`super::actor`]) alone touches ssh2.
 //!
-//! Laws:
-//! - what callers can put in is bounded: streams by permits, data by the streams' credit;
+//! Contract:
+//! - queues are bounded: streams by permits, data by each stream's credit;
 //! - frames of one stream keep their order, except that `Cancel` and `Credit` overtake data;
-//! - once a link is lost it stays lost: every stream on it and every later call hears why.
+//! - once a link is lost it stays lost: every stream on it and every later call gets the reason.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -29,14 +29,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 /// Streams open at the same time on one link; further calls wait.
 pub(super) const MAX_STREAMS: usize = 512;
 
-/// What the agent sent on a stream.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
-    /// The connection stands.
+    /// The connection is established.
     Opened,
-    /// Bytes: standard output, a file's, a socket's.
+    /// Bytes: stdout, a file's, a socket's.
     Data(Vec<u8>),
-    /// Bytes of standard error.
+    /// Bytes of stderr.
     DataError(Vec<u8>),
     /// No more bytes come.
     Eof,
@@ -52,7 +51,7 @@ pub(super) struct Link {
     wake: OwnedFd,
     state: Mutex<State>,
     permits: Arc<Semaphore>,
-    /// Milliseconds from `born` to when the agent was heard last.
+    /// Milliseconds from `born` to the last data from the agent.
     heard_ms: AtomicU64,
     born: Instant,
     ended: watch::Sender<bool>,
@@ -75,7 +74,7 @@ struct StreamState {
 #[derive(Default)]
 struct StreamInner {
     events: VecDeque<Event>,
-    /// The last event, which is given again and again.
+    /// The final event, which every further read returns.
     last: Option<Event>,
     send: SendWindow,
     receive: ReceiveWindow,
@@ -84,10 +83,9 @@ struct StreamInner {
 }
 
 impl Link {
-    /// A link to the agent that said this hello.
     ///
     /// # Errors
-    /// The kernel's, when there are no more file descriptors.
+    /// If the eventfd cannot be created.
     pub(super) fn new(hello: Hello) -> std::io::Result<Self> {
         Ok(Self {
             hello,
@@ -100,7 +98,6 @@ impl Link {
         })
     }
 
-    /// What the agent said about itself.
     pub(super) fn hello(&self) -> &Hello {
         &self.hello
     }
@@ -148,20 +145,20 @@ impl Link {
         })
     }
 
-    /// Asks the actor to end the link; what is under way is lost for this reason.
+    /// Makes the actor end the link; pending calls fail with this reason.
     pub(super) fn give_up(&self, reason: &str) {
         self.lock().give_up.get_or_insert_with(|| reason.to_owned());
         self.wake();
     }
 
-    /// Gives the link up if the agent has said nothing for that long.
+    /// Abandons the link if the agent has been silent for that long.
     pub(super) fn suspect(&self, silent_for: Duration) {
         if self.silence() >= silent_for {
             self.give_up("the agent does not answer");
         }
     }
 
-    /// Waits until the actor has let the session go.
+    /// Waits until the actor has closed the session.
     pub(super) async fn wait_ended(&self) {
         // The sender lives as long as self.
         let _ = self.ended.subscribe().wait_for(|ended| *ended).await;
@@ -184,13 +181,13 @@ impl Link {
         self.wake.as_fd()
     }
 
-    /// Makes [`Link::wake_fd`] quiet; look for work after that, not before.
+    /// Resets [`Link::wake_fd`]. Check for work afterwards, or a wake-up can be lost.
     pub(super) fn clear_wake(&self) {
-        // An error means that it was quiet already.
+        // An error means that it was already reset.
         let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
     }
 
-    /// Why the link is to be ended, if somebody wants that.
+    /// The reason, if a caller has abandoned the link.
     pub(super) fn wants_to_end(&self) -> Option<String> {
         self.lock().give_up.clone()
     }
@@ -207,19 +204,18 @@ impl Link {
         }
     }
 
-    /// Queues a ping.
     pub(super) fn ping(&self) {
         // A ping without payload is never too long.
         let _ = frame::encode(0, Kind::Ping, &[], &mut self.lock().control);
     }
 
-    /// Notes that the agent was heard.
+    /// Records that data arrived from the agent.
     pub(super) fn heard(&self) {
         let now = u64::try_from(self.born.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.heard_ms.store(now, Ordering::Relaxed);
     }
 
-    /// Time since the agent was heard.
+    /// Time since data last arrived.
     pub(super) fn silence(&self) -> Duration {
         let heard = Duration::from_millis(self.heard_ms.load(Ordering::Relaxed));
         self.born.elapsed().saturating_sub(heard)
@@ -228,12 +224,12 @@ impl Link {
     /// Hands a frame of the agent to its stream.
     ///
     /// # Errors
-    /// How the agent broke the protocol.
+    /// A description of the protocol violation.
     pub(super) fn deliver(&self, frame: Frame) -> Result<(), String> {
         match frame.kind {
             Kind::Pong => return Ok(()),
-            // The one hello was taken before there was a link. Nine zeros are a hello too, so to let one pass
-            // would let a stream of bytes that lost its frames run on.
+            // The hello was consumed before the link existed. Nine zero bytes also decode as a hello,
+            // so accepting another would hide a loss of framing.
             kind if kind.is_connection() => return Err(format!("a second {kind:?} frame")),
             _ => {}
         }
@@ -250,11 +246,11 @@ impl Link {
                 state.streams.get(&id).cloned()
             }
         };
-        // A stream that the caller gave up is still talked on for a round trip.
+        // Frames for a cancelled stream keep arriving for one round trip.
         stream.map_or(Ok(()), |stream| stream.deliver(frame))
     }
 
-    /// Tells everybody that the link is lost.
+    /// Fails all streams and later calls with this reason.
     pub(super) fn lose(&self, reason: &str) {
         let streams = {
             let mut state = self.lock();
@@ -268,7 +264,7 @@ impl Link {
         }
     }
 
-    /// Tells [`Link::wait_ended`] that the session is let go.
+    /// Wakes [`Link::wait_ended`].
     pub(super) fn ended(&self) {
         self.ended.send_replace(true);
     }
@@ -330,7 +326,7 @@ impl StreamState {
     }
 }
 
-/// A caller's end of a stream. Dropping it before its end cancels what runs for it.
+/// A caller's end of a stream. Dropping it early cancels the request on the node.
 pub(super) struct Handle {
     id: u32,
     link: Arc<Link>,
@@ -339,12 +335,11 @@ pub(super) struct Handle {
 }
 
 impl Handle {
-    /// The link that it is on.
     pub(super) fn link(&self) -> &Arc<Link> {
         &self.link
     }
 
-    /// What the agent sent next. The last event is given again and again.
+    /// The next event. The final event repeats.
     pub(super) fn poll_event(&self, context: &mut Context<'_>) -> Poll<Event> {
         let mut inner = self.stream.lock();
         if let Some(event) = inner.events.pop_front() {
@@ -357,12 +352,11 @@ impl Handle {
         Poll::Pending
     }
 
-    /// What the agent sent next.
     pub(super) async fn event(&self) -> Event {
         std::future::poll_fn(|context| self.poll_event(context)).await
     }
 
-    /// Gives credit back for bytes of an event that were used.
+    /// Returns flow-control credit for consumed bytes.
     pub(super) fn consumed(&self, bytes: usize) {
         let grant = self.stream.lock().receive.consume(bytes);
         if let Some(grant) = grant {
@@ -379,7 +373,7 @@ impl Handle {
         }
     }
 
-    /// Sends some of the bytes as soon as there is credit; gives how many, none if the stream has ended.
+    /// Sends some of the bytes as soon as there is credit; returns how many, none if the stream has ended.
     pub(super) fn poll_send(&self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<Option<usize>> {
         let taken = {
             let mut inner = self.stream.lock();
@@ -397,7 +391,7 @@ impl Handle {
         Poll::Ready(Some(taken))
     }
 
-    /// Sends all bytes; gives whether the stream was still open for them.
+    /// Sends all bytes; returns whether the stream was still open for them.
     pub(super) async fn send_all(&self, mut bytes: &[u8]) -> bool {
         while !bytes.is_empty() {
             let sent = std::future::poll_fn(|context| self.poll_send(context, bytes)).await;
@@ -409,7 +403,6 @@ impl Handle {
         true
     }
 
-    /// Says that no more bytes come.
     pub(super) fn eof(&self) {
         self.push_data(Kind::Eof, &[]);
     }
@@ -439,7 +432,7 @@ impl Drop for Handle {
         }
         let mut state = self.link.lock();
         state.streams.remove(&self.id);
-        // No payload is never too long.
+        // An empty payload cannot exceed the limit.
         let _ = frame::encode(self.id, Kind::Cancel, &[], &mut state.control);
         drop(state);
         self.link.wake();

@@ -5,12 +5,12 @@
 //!        ◄──events───      ◄─deliver─
 //! ```
 //!
-//! Each node has two lanes, each a session with an agent of its own, opened when first used: *control*
-//! for everything that is quick, and *bulk* for uploads and downloads, so that no fault queues behind a download.
-//! Everything goes over one channel a session as frames ([`harness_core::frame`]): sshd allows 10
-//! channels a session, and an SSH exec costs 10 to 250 ms.
+//! Each node has two sessions, each with an agent of its own, opened when first used: *control*
+//! for everything that is quick, and *bulk* for uploads and downloads, so that no fault queues behind a
+//! download. Each session multiplexes frames ([`harness_core::frame`]) over one channel, because sshd allows
+//! 10 channels per session and an SSH exec costs 10 to 250 ms.
 //!
-//! Laws: those of [`crate::transport`].
+//! Contract: those of [`crate::transport`].
 
 mod actor;
 mod bootstrap;
@@ -57,7 +57,7 @@ use lane::Lane;
 use link::{Event, Handle};
 use tunnel::Tunnel;
 
-/// Time for a call that has no time-out of its own.
+/// Time for a call that has no timeout of its own.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Round trips of a measurement of clocks.
 const CLOCK_ROUNDS: usize = 12;
@@ -81,28 +81,27 @@ impl SshTransport {
         }
     }
 
-    /// Where it connects to.
     #[must_use]
     pub fn target(&self) -> &SshTarget {
         &self.target
     }
 
-    /// What the agent of the control session says about itself and its node.
+    /// The control agent's description of itself and its node.
     ///
     /// # Errors
-    /// Those of connecting.
+    /// If the connection fails.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
         let call = Call::new(&self.target, "say hello".into(), CALL_TIMEOUT);
         let handle = call.open(&self.control, |_| Request::Clock).await?;
         Ok(handle.link().hello().clone())
     }
 
-    /// Looks at a file of the node, without following a last symbolic link.
+    /// Runs `lstat` on the node.
     ///
     /// # Errors
-    /// [`TransportError::Refused`] with `ENOENT` if there is none; those of connecting.
+    /// [`TransportError::Refused`] with `ENOENT` if the file is missing; or a connection error.
     pub async fn stat(&self, path: &Path) -> Result<Stat, TransportError> {
-        let call = self.call(format!("look at {}", path.display()), CALL_TIMEOUT);
+        let call = self.call(format!("stat {}", path.display()), CALL_TIMEOUT);
         let path = utf8(&call, path)?;
         let handle = call
             .open(&self.control, |_| Request::Stat { path: path.clone() })
@@ -122,7 +121,7 @@ impl SshTransport {
 
     async fn clock_round(&self, call: &Call) -> Result<ClockOffset, TransportError> {
         let handle = call.open(&self.control, |_| Request::Clock).await?;
-        // The first round connects, and is then thrown away for being slow.
+        // The first round trip may have to connect, so it is not timed.
         call.finish(&handle, async { Ok(handle.event().await) })
             .await?;
         let before = own_clock();
@@ -138,8 +137,8 @@ impl SshTransport {
     }
 }
 
-/// How a user comes to be root by sudo, which said why not. Typed on the machine, by root. sudo passes over files with a dot in their
-/// names.
+/// The command that enables passwordless sudo for `user`, given sudo's error output. The file name is
+/// sanitized because sudo ignores names with a dot.
 pub(crate) fn sudo_remedy(user: &str, said: &str) -> String {
     let install = match said.contains("not found") {
         true => "apt-get install sudo; ",
@@ -149,7 +148,6 @@ pub(crate) fn sudo_remedy(user: &str, said: &str) -> String {
     format!("there, as root: {install}echo '{user} ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/{file}")
 }
 
-/// The path as the agent wants it.
 fn utf8(call: &Call, path: &Path) -> Result<String, TransportError> {
     path.to_str().map(str::to_owned).ok_or_else(|| {
         call.refused_with(io::Error::new(
@@ -177,7 +175,8 @@ fn own_clock() -> Clock {
     }
 }
 
-/// The node read its clocks somewhere between our two readings; the middle is off by half of that at most.
+/// The node read its clocks between `before` and `after`, so the midpoint errs by at most half the round
+/// trip.
 fn offset(before: Clock, node: Clock, after: Clock) -> ClockOffset {
     let middle = |before: i64, after: i64| before + (after - before) / 2;
     let round_trip_ns = (after.monotonic_ns - before.monotonic_ns).max(0);
@@ -188,7 +187,7 @@ fn offset(before: Clock, node: Clock, after: Clock) -> ClockOffset {
     }
 }
 
-/// Takes a command's outputs until its end.
+/// Collects a command's output until it exits.
 async fn collect(
     call: &Call,
     handle: &Handle,
@@ -203,7 +202,7 @@ async fn collect(
             other => return Err(call.unexpected(other)),
         };
         if output.len() + bytes.len() > limit_bytes {
-            return Err(call.protocol("it sends more output than it may"));
+            return Err(call.protocol("its output exceeds the limit"));
         }
         output.extend_from_slice(&bytes);
         handle.consumed(bytes.len());
@@ -230,7 +229,7 @@ impl Transport for SshTransport {
         };
         let handle = call.open(&self.control, request).await?;
         let feed = async {
-            // A command that ends without having read everything is none of our business.
+            // A command may exit without reading all of stdin.
             if !exec.stdin.is_empty() && handle.send_all(&exec.stdin).await {
                 handle.eof();
             }

@@ -1,6 +1,7 @@
-//! Scripts on a machine over plain SSH, without the agent: for looking at one that the harness may not change.
+//! Runs scripts over plain SSH, without the agent, to inspect a machine that must not be changed.
 //!
-//! Laws: nothing is stored on the machine; a call ends by its deadline; what it prints is bounded. Calls block.
+//! Contract: nothing is stored on the machine; a call ends by its deadline; what it prints is bounded. Calls
+//! block.
 
 use std::{
     io::{Read, Write as _},
@@ -19,28 +20,24 @@ use crate::transport::TransportError;
 /// Bytes that a script may print, at most.
 const OUTPUT_LIMIT_BYTES: u64 = 256 * 1024;
 
-/// What a script left.
 #[derive(Clone, Debug)]
 pub(crate) struct Ran {
-    /// Its exit code.
     pub code: i32,
-    /// What it printed, on either output.
+    /// Stdout and stderr, merged.
     pub text: String,
 }
 
-/// A session on a machine.
 pub(crate) struct PlainSession {
     target: SshTarget,
     opened: Opened,
 }
 
-/// A command that goes on until this is dropped: its standard input ends then.
+/// A running command. Dropping this closes its stdin.
 pub(crate) struct Running {
     _channel: Channel,
 }
 
 impl PlainSession {
-    /// Logs in.
     pub(crate) fn open(target: &SshTarget, deadline: Instant) -> Result<Self, TransportError> {
         Ok(Self {
             opened: jump::open(target, deadline)?,
@@ -58,7 +55,7 @@ impl PlainSession {
         let login = Login::of_node(&self.target);
         let become_root = if as_root { "sudo -n " } else { "" };
         let mut channel = self.start(&format!("exec {become_root}/bin/sh -s"), deadline)?;
-        // A sudo that refuses does not read; what it says is the reason.
+        // If sudo refuses, the write fails; its output has the reason.
         let _ = channel.write_all(script.as_bytes());
         let _ = channel.send_eof();
         let mut bytes = Vec::new();
@@ -76,7 +73,7 @@ impl PlainSession {
         })
     }
 
-    /// Starts a command that goes on by itself, and returns once it has printed a line, with that.
+    /// Starts a long-running command, and returns it with its first line of output.
     pub(crate) fn keep_running(
         &self,
         command: &str,

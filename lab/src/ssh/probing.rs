@@ -1,6 +1,6 @@
-//! Probes over a stream to the agent: the first line says that they stand, then a task follows them to their end.
+//! Probes over an agent stream. The first line confirms arming; a task then reads the reports.
 //!
-//! Law: the task ends when the probe ended, was dropped, or its link was lost; the stream's end takes the probes away.
+//! The task ends when the probe ends, is dropped or loses its link. Ending the stream removes the probes.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -65,7 +65,7 @@ async fn first_line(
     loop {
         match handle.event().await {
             Event::Data(bytes) => lines.push(handle, &bytes),
-            // The agent's words name the mend; the kernel's number alone does not.
+            // Keep the agent's message: unlike the errno, it has the remedy.
             Event::End(End::Failed(failure)) => {
                 let kind = io_error(&failure).kind();
                 return Err(call.refused_with(io::Error::new(kind, failure.message)));
@@ -75,13 +75,13 @@ async fn first_line(
         match lines.next() {
             Ok(None) => {}
             Ok(Some(ProbeReport::Armed(armed))) => return Ok(armed),
-            Ok(Some(_)) => return Err(call.protocol("hits before the probes stand")),
+            Ok(Some(_)) => return Err(call.protocol("hits before the probes were armed")),
             Err(detail) => return Err(call.protocol(detail)),
         }
     }
 }
 
-/// Takes reports until the end, which it asks for when told, or when nobody has the probe any more.
+/// Reads reports until the probe ends, is disarmed or is dropped.
 async fn follow(
     handle: &Handle,
     mut lines: Lines,
@@ -107,7 +107,7 @@ async fn follow(
                 Event::End(End::Probed(end)) => return Ok(end),
                 Event::End(End::Failed(failure)) => return Err(failure.message),
                 Event::Lost(detail) => return Err(detail),
-                _ => return Err("the agent sent what is no report".into()),
+                _ => return Err("the agent sent an unexpected event".into()),
             },
             () = stop.notified(), if give_up.is_none() => {
                 handle.eof();
@@ -122,12 +122,12 @@ async fn follow(
 
 fn unanswered(after: Duration) -> String {
     format!(
-        "the agent did not take it away within {} s",
+        "the agent did not disarm it within {} s",
         after.as_secs()
     )
 }
 
-/// Lines out of bytes.
+/// Splits the stream into JSON lines.
 #[derive(Default)]
 struct Lines {
     buffer: Vec<u8>,

@@ -1,8 +1,8 @@
 //! An authenticated SSH session: TCP, handshake, host key, login.
 //!
-//! Laws:
-//! - the host key is judged before anything is said about who we are;
-//! - every step ends by the deadline; afterwards the session still blocks, until its owner changes that.
+//! Contract:
+//! - the host key is verified before authentication;
+//! - every step ends by the deadline; the session is returned in blocking mode.
 
 use std::{
     io,
@@ -21,9 +21,9 @@ use super::{
 };
 use crate::{host, remedy, transport::TransportError};
 
-/// The shortest time that a step is given, so that no step is told 0, which means for ever.
+/// Minimum timeout of a step, because 0 means no timeout.
 const SHORTEST_STEP: Duration = Duration::from_millis(1);
-/// Ciphers in the order that is wished: the first two are fast with the processor's help.
+/// In order of preference; the first two are hardware-accelerated.
 const CIPHERS: &str = "aes128-gcm@openssh.com,aes256-gcm@openssh.com,chacha20-poly1305@openssh.com,aes128-ctr,aes256-ctr";
 
 /// Where to log in: a node or a jump host.
@@ -36,12 +36,10 @@ pub(super) struct Login<'a> {
     pub(super) user: &'a str,
     pub(super) auth: &'a Auth,
     pub(super) host_key: &'a HostKeyPolicy,
-    /// The host before it, if there is one.
     pub(super) jump: Option<&'a JumpHost>,
 }
 
 impl<'a> Login<'a> {
-    /// The login on the node itself.
     pub(super) fn of_node(target: &'a SshTarget) -> Self {
         Self {
             node: &target.name,
@@ -55,7 +53,6 @@ impl<'a> Login<'a> {
         }
     }
 
-    /// The login on the host before it.
     pub(super) fn of_jump(target: &'a SshTarget, jump: &'a JumpHost) -> Self {
         Self {
             node: &target.name,
@@ -73,7 +70,6 @@ impl<'a> Login<'a> {
         display_address(self.host, self.port)
     }
 
-    /// An error of the way there.
     pub(super) fn unreachable(&self, source: io::Error) -> TransportError {
         TransportError::Unreachable {
             node: self.node.to_owned(),
@@ -82,7 +78,7 @@ impl<'a> Login<'a> {
         }
     }
 
-    /// An error of libssh2 on the way there, with what was being done.
+    /// A libssh2 connection error during the step `what`.
     pub(super) fn failed(&self, what: &str, error: &ssh2::Error) -> TransportError {
         self.unreachable(io::Error::other(format!("{what}: {}", error.message())))
     }
@@ -170,7 +166,7 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
     };
     match result {
         Ok(()) if session.authenticated() => Ok(()),
-        Ok(()) => Err(refused("it wants more than a key".into())),
+        Ok(()) => Err(refused("the server requires more than a key".into())),
         Err((error, tried)) if is_of_the_way(&error) => Err(login.failed(&tried, &error)),
         Err((error, tried)) => Err(refused(format!(
             "{tried}: {} (remedy: {})",
@@ -180,7 +176,7 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
     }
 }
 
-/// A key whose passphrase only an ssh-agent knows.
+/// The message for an encrypted key that the ssh-agent cannot log in with.
 fn locked(file: &Path, error: &ssh2::Error) -> String {
     let word = host::shell_word(&file.to_string_lossy());
     format!(
@@ -190,7 +186,7 @@ fn locked(file: &Path, error: &ssh2::Error) -> String {
     )
 }
 
-/// The command that lets our key in, from here.
+/// The `ssh-copy-id` command that authorizes the key.
 fn how_to_authorize(login: &Login<'_>) -> String {
     let over = login.jump.map(|jump| {
         let address = display_address(&jump.host, jump.port);
@@ -206,7 +202,7 @@ fn how_to_authorize(login: &Login<'_>) -> String {
     )
 }
 
-/// Tries each key that the ssh-agent has, or only those that may be the one of a file.
+/// Tries each key of the ssh-agent, or only those that may match `only`.
 fn authenticate_by_agent(
     login: &Login<'_>,
     session: &Session,
@@ -241,14 +237,14 @@ fn authenticate_by_agent(
 
 /// From libssh2.h.
 const LIBSSH2_ERROR_AUTHENTICATION_FAILED: i32 = -18;
-/// Errors of libssh2.h that the connection has, not the login: socket send, timeout, disconnect, socket receive.
+/// Connection errors in libssh2.h: socket send, timeout, disconnect, socket receive.
 const ERRORS_OF_THE_WAY: [i32; 4] = [-7, -9, -13, -43];
 
 fn is_of_the_way(error: &ssh2::Error) -> bool {
     matches!(error.code(), ssh2::ErrorCode::Session(code) if ERRORS_OF_THE_WAY.contains(&code))
 }
 
-/// The time left until a deadline; never nothing.
+/// The time left until a deadline; never zero.
 pub(super) fn left(deadline: Instant) -> Duration {
     deadline
         .saturating_duration_since(Instant::now())
@@ -276,7 +272,6 @@ mod tests {
         );
     }
 
-    /// What stands behind a jump host cannot be reached from here without it.
     #[test]
     fn a_key_is_let_in_over_the_host_that_is_hopped_over() {
         let mut target = SshTarget {

@@ -1,44 +1,39 @@
-//! Where a node is, who we are there, and how we know that it is the right one.
+//! A node's SSH address, credentials and host key policy.
 
 use std::path::PathBuf;
 
 use crate::host::shell_word;
 
-/// The port of a node that names none.
 pub const DEFAULT_SSH_PORT: u16 = 22;
 
-/// How we prove who we are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Auth {
-    /// A private key: ed25519, rsa or ecdsa, in OpenSSH's or PEM format. If it has a passphrase, the running ssh-agent must have the key.
+    /// A private key: ed25519, rsa or ecdsa, in OpenSSH's or PEM format. If it has a passphrase, the running
+    /// ssh-agent must have the key.
     KeyFile(PathBuf),
     /// Any key of the running ssh-agent (`SSH_AUTH_SOCK`).
     Agent,
 }
 
-/// How we know that a host is the one that is meant. There is no policy that does not look.
+/// How a host's key is verified. Verification cannot be turned off.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HostKeyPolicy {
     /// One of these keys, each as in a `.pub` file: `ssh-ed25519 AAAA… comment`.
     Pinned(Vec<String>),
-    /// What an OpenSSH known_hosts file says; a host that it lacks is refused.
+    /// The keys in an OpenSSH known-hosts file; an unlisted host is refused.
     KnownHosts(PathBuf),
     /// The same, but a host that the file lacks is added to it. A *changed* key is refused.
     AcceptNew(PathBuf),
 }
 
-/// A host to hop over: we log in there, and it connects us on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JumpHost {
     /// Host name or IP address.
     pub host: String,
     /// TCP port of its sshd.
     pub port: u16,
-    /// The user there.
     pub user: String,
-    /// How we prove who we are there.
     pub auth: Auth,
-    /// How we know that host.
     pub host_key: HostKeyPolicy,
 }
 
@@ -49,19 +44,16 @@ pub struct SshTarget {
     pub name: String,
     /// Host name or IP address; as the jump host sees it, if there is one.
     pub host: String,
-    /// Another name under which a file of known hosts may have it; it counts before `host`.
+    /// A name to look up in the known-hosts file before `host`.
     pub known_as: Option<String>,
     /// TCP port of its sshd.
     pub port: u16,
     /// The user to log in as.
     pub user: String,
-    /// How we prove who we are.
     pub auth: Auth,
-    /// How we know the node.
     pub host_key: HostKeyPolicy,
     /// Whether the agent is started through `sudo -n`.
     pub sudo: bool,
-    /// A host to hop over.
     pub jump: Option<JumpHost>,
 }
 
@@ -83,7 +75,7 @@ pub fn display_address(host: &str, port: u16) -> String {
     }
 }
 
-/// What OpenSSH's commands must be told of a login, each with a space before it.
+/// OpenSSH's `-i` and `-p` options for a login, each with a leading space.
 pub(super) fn options(auth: &Auth, port: u16) -> String {
     let key = match auth {
         Auth::KeyFile(file) => format!(" -i {}", shell_word(&file.to_string_lossy())),

@@ -1,6 +1,6 @@
 //! A connection from a node, as a stream of bytes.
 //!
-//! Laws: what the node's kernel says (`ECONNRESET`, …) is the error that reading gives; a lost
+//! Reads return the socket error from the node (`ECONNRESET`, …); a lost
 //! link is `ConnectionAborted`; both directions have back-pressure and close on their own;
 //! dropping it closes the node's socket.
 
@@ -104,7 +104,7 @@ impl AsyncWrite for Tunnel {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Nothing is kept back here: the actor has what was written.
+        // Writes go straight to the actor's queue.
         Poll::Ready(Ok(()))
     }
 

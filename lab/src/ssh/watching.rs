@@ -1,6 +1,6 @@
-//! Watching over a stream to the agent, followed by a task to its end.
+//! Watches over an agent stream; a task waits for the result.
 //!
-//! Law: the task ends when the watch ended, was dropped, or its link was lost; the stream's end takes the watch away.
+//! The task ends when the watch ends, is dropped or loses its link. Ending the stream removes the watch.
 
 use std::{io, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
     watch::{WatchHit, WatchRequest, Watches, Watching},
 };
 
-/// How long beginning to watch may take; thousands of folders take a second.
+/// Timeout for setting up a watch; thousands of folders take a second.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[async_trait]
@@ -31,7 +31,7 @@ impl Watches for SshTransport {
         let opened = async {
             match handle.event().await {
                 Event::Opened => Ok(()),
-                // The agent's words name the mend; the kernel's number alone does not.
+                // Keep the agent's message: unlike the errno, it has the remedy.
                 Event::End(End::Failed(failure)) => {
                     let kind = io_error(&failure).kind();
                     Err(call.refused_with(io::Error::new(kind, failure.message)))
@@ -51,12 +51,12 @@ async fn follow(handle: Handle, mut ended: oneshot::Sender<Result<WatchHit, Stri
     let end = tokio::select! {
         () = ended.closed() => return,
         event = handle.event() => match event {
-            Event::End(End::Watched(end)) => end.hit.ok_or_else(|| "the agent was told to stop".to_owned()),
+            Event::End(End::Watched(end)) => end.hit.ok_or_else(|| "the agent was stopped".to_owned()),
             Event::End(End::Failed(failure)) => Err(failure.message),
             Event::Lost(detail) => Err(detail),
-            _ => Err("the agent sent what is no end".to_owned()),
+            _ => Err("the agent sent an unexpected event".to_owned()),
         },
     };
-    // Nobody may wait for it any more.
+    // The receiver may be gone.
     let _ = ended.send(end);
 }

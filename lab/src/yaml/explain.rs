@@ -1,8 +1,8 @@
-//! What the parser and serde say, for the person who wrote the file: place, field, what is expected, the nearest name.
+//! Rewrites parser and serde errors for users: position, field, expected value, nearest known name.
 
 use harness_core::{suggest::nearest, text::Position};
 
-/// Names that are listed if none is near.
+/// Beyond this many names, the list of known names is worded differently.
 const NAMES_MAX: usize = 12;
 
 /// An error without its file.
@@ -10,7 +10,7 @@ pub struct Explained {
     pub position: Option<Position>,
     /// The field, or the mapping that it is in.
     pub field: String,
-    /// What is wrong, with the remedy.
+    /// The problem and its remedy.
     pub message: String,
 }
 
@@ -21,7 +21,7 @@ pub fn explain(error: &serde_yaml::Error, text: &str) -> Explained {
         column: at.column(),
     });
     let said = error.to_string();
-    // The place is a value of its own here.
+    // The position is reported separately.
     let said = match position {
         Some(Position { line, column }) => {
             said.replacen(&format!(" at line {line} column {column}"), "", 1)
@@ -39,7 +39,7 @@ pub fn explain(error: &serde_yaml::Error, text: &str) -> Explained {
     }
 }
 
-/// How serde begins what it says about a value; before it stands the field.
+/// Prefixes of serde's messages. The field's path precedes them.
 const BEGINNINGS: [&str; 7] = [
     "invalid type: ",
     "invalid value: ",
@@ -50,7 +50,7 @@ const BEGINNINGS: [&str; 7] = [
     "data did not match any variant of ",
 ];
 
-/// The field and what is said about it.
+/// Splits an error into field and message.
 fn split(said: &str) -> (&str, &str) {
     let begin = BEGINNINGS.iter().filter_map(|begin| said.find(begin)).min();
     if let Some(begin) = begin {
@@ -65,7 +65,7 @@ fn split(said: &str) -> (&str, &str) {
     }
 }
 
-/// What is wrong with a value that is sound YAML.
+/// Explains a value that is valid YAML but does not fit its type.
 fn mismatch(said: &str) -> String {
     if let Some(rest) = said.strip_prefix("unknown field ") {
         let (name, known) = names(rest);
@@ -79,7 +79,7 @@ fn mismatch(said: &str) -> String {
         return format!("field {name} is missing");
     }
     if said.starts_with("data did not match any variant of ") {
-        return "this has none of the forms that can stand here".to_owned();
+        return "this has none of the allowed forms".to_owned();
     }
     let wrong = ["invalid type: ", "invalid value: "];
     let value = wrong.iter().find_map(|begin| said.strip_prefix(begin));
@@ -91,9 +91,9 @@ fn mismatch(said: &str) -> String {
     }
 }
 
-/// The unknown name, and those that are known: all stand in backticks.
+/// Extracts the unknown name and the known names, all quoted in backticks.
 fn names(said: &str) -> (&str, Vec<&str>) {
-    // Names of ours have no comma; what was typed may have anything.
+    // Known names contain no comma, but the user's name may contain anything.
     let end = ["`, expected ", "`, there are no "]
         .iter()
         .filter_map(|end| said.rfind(end))
@@ -120,7 +120,7 @@ fn unknown(what: &str, name: &str, known: &[&str]) -> String {
     }
 }
 
-/// What can stand in a place, without names of types.
+/// Describes the expected value without Rust type names.
 fn wanted(expected: &str) -> String {
     let plain = match expected {
         "u8" => "a whole number from 0 to 255",
@@ -141,7 +141,7 @@ fn wanted(expected: &str) -> String {
     plain.to_owned()
 }
 
-/// What stands there, as it was written.
+/// Describes the value that was found.
 fn given(found: &str) -> String {
     let quoted = |kind: &str| found.strip_prefix(kind).map(|rest| rest.trim_matches('`'));
     match found {
@@ -156,7 +156,7 @@ fn given(found: &str) -> String {
     }
 }
 
-/// What is wrong with a text that is no sound YAML, or that goes beyond a limit.
+/// Explains a syntax error or an exceeded limit.
 fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explained> {
     let at = |position: Option<Position>, message: &str| {
         Some(Explained {
@@ -192,7 +192,7 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
         return match letter {
             Some('`') if text.trim_start().starts_with("```") => at(
                 position,
-                "the fence of a Markdown page (```) is no YAML; remove it",
+                "the fence of a Markdown page (```) is not YAML; remove it",
             ),
             Some('\t') => at(position, "a tab cannot indent YAML; write spaces"),
             Some(letter) => at(
@@ -205,11 +205,11 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
     if said.starts_with("mapping values are not allowed in this context") {
         return at(
             position,
-            "a colon cannot stand here; put a value that has one in quotes, or align this line with the fields above",
+            "a colon is not allowed here; put a value that has one in quotes, or align this line with the fields above",
         );
     }
     if said.starts_with("could not find expected ':'") {
-        // The place where a name was read that no colon follows.
+        // Point at the key that lacks its colon.
         let name = said.rsplit_once(" at line ").and_then(|(_, place)| {
             let (line, column) = place.split_once(" column ")?;
             Some(Position {
@@ -233,11 +233,11 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
     unsound.then(|| Explained {
         position,
         field: String::new(),
-        message: format!("this is no YAML: {said}"),
+        message: format!("this is not valid YAML: {said}"),
     })
 }
 
-/// The character at a place.
+/// The character at a position.
 fn letter(text: &str, at: Position) -> Option<char> {
     text.lines().nth(at.line - 1)?.chars().nth(at.column - 1)
 }

@@ -1,20 +1,20 @@
-//! Forms that people write and YAML reads as something else, where only one thing can be meant.
+//! Accepts common YAML mistakes that have only one possible meaning.
 //!
 //! | written | read as | meant |
 //! | --- | --- | --- |
 //! | `port: "22"` for a number, `sudo: "true"` | text | 22, true |
 //! | `sudo: yes` | text, since YAML 1.2 | true |
 //! | `user:` and a no-break space, as copied from a page | one word | `user: ` |
-//! | a comment in a code page of Windows | no text | a comment |
+//! | a comment in a code page of Windows | invalid UTF-8 | a comment |
 
 use std::borrow::Cow;
 
 use harness_core::text::Position;
 
-/// Spaces that look like one and are none for YAML.
+/// Unicode spaces that YAML does not treat as whitespace.
 const SPACES: [char; 4] = ['\u{a0}', '\u{202f}', '\u{3000}', '\u{2007}'];
 
-/// The text with plain spaces where a space must stand: at the beginning of a line, and behind a colon or a dash.
+/// Replaces those spaces where YAML needs a plain one: in indentation, and after a colon or dash.
 pub fn plain_spaces(text: String) -> String {
     if !text.contains(SPACES) {
         return text;
@@ -33,7 +33,7 @@ pub fn plain_spaces(text: String) -> String {
     plain
 }
 
-/// The bytes with a question mark for each that is no text, where that stands in a comment.
+/// Replaces non-ASCII bytes with `?` in comments that are not valid UTF-8.
 pub fn readable_comments(bytes: &[u8]) -> Cow<'_, [u8]> {
     if bytes.contains(&0) || std::str::from_utf8(bytes).is_ok() {
         return Cow::Borrowed(bytes);
@@ -56,7 +56,7 @@ pub fn readable_comments(bytes: &[u8]) -> Cow<'_, [u8]> {
     Cow::Owned(readable)
 }
 
-/// The text with the value at fault as a number or a truth value, if the error is that text stands in its place and it can be read so.
+/// If the error is a string in place of a number or boolean, returns the text with that value coerced.
 pub fn relaxed(error: &serde_yaml::Error, text: &str) -> Option<String> {
     let said = error.to_string();
     let (_, expected) = said.split_once("invalid type: string ")?;
@@ -99,14 +99,14 @@ pub fn relaxed(error: &serde_yaml::Error, text: &str) -> Option<String> {
         }
         _ => return None,
     };
-    // As wide as before where that can be, so that later places stay right.
+    // Pad to the old width, so that later positions stay correct.
     let meant = format!("{meant:<length$}");
-    // What is unchanged would fail again, without end.
+    // Unchanged text would fail again, forever.
     let relaxed = format!("{}{meant}{}", &text[..begin], &value[length..]);
     (relaxed != text).then_some(relaxed)
 }
 
-/// The byte at a place.
+/// The byte offset of a position.
 fn byte_of(text: &str, at: Position) -> Option<usize> {
     let mut begin = 0;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {

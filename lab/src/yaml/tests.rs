@@ -117,11 +117,11 @@ fn errors_name_place_field_and_remedy_and_no_type() {
         ),
         (
             "environment:\n  A: 1\n  B: 2\n  A: 3",
-            "plan.yaml:4:3: environment: `A` stands here for the second time; keep one",
+            "plan.yaml:4:3: environment: `A` appears a second time; keep one",
         ),
         (
             "trace: true\ntrace: true",
-            "plan.yaml:2:1: `trace` stands here for the second time; keep one",
+            "plan.yaml:2:1: `trace` appears a second time; keep one",
         ),
         (
             "workload: @lanes.yaml",
@@ -133,7 +133,7 @@ fn errors_name_place_field_and_remedy_and_no_type() {
         ),
         (
             "workload: a: b",
-            "plan.yaml:1:12: a colon cannot stand here; put a value that has one in quotes, or align this line with the fields above",
+            "plan.yaml:1:12: a colon is not allowed here; put a value that has one in quotes, or align this line with the fields above",
         ),
         (
             "trace: true\ntime-limit 30\nworkload: set",
@@ -177,7 +177,7 @@ fn forms_that_can_mean_one_thing_only_are_read_so() {
             .to_string()
             .starts_with("plan.yaml:1:16: the byte 0xf6")
     );
-    // The next mistake is the one that is told, and text stays text.
+    // The next real error is reported, and string fields are not coerced.
     let error = parse("trace: \"no\"\ntime-limit: '6x'").unwrap_err();
     assert!(
         error.contains("plan.yaml:2:13: time-limit: expected a whole"),
@@ -252,7 +252,7 @@ fn a_path_leads_to_its_line_in_every_style() {
             7,
         ),
         (&["lanes".into(), 1.into(), "name".into()], 6, 6),
-        // What is not there: the value around it.
+        // A missing value resolves to its parent.
         (&["lanes".into(), 1.into(), "start".into()], 6, 5),
         (&["x y".into(), 1.into(), 1.into(), 1.into()], 11, 9),
     ] {

@@ -1,6 +1,7 @@
-//! Walks through a YAML text without a type: is it sound, and where does a value stand.
+//! Untyped traversal of a YAML text, to validate it and to find the position of a value.
 //!
-//! `serde_yaml` tells the place of a value only in errors. So [`find`] walks to the value and fails there.
+//! `serde_yaml` reports the position of a value only in errors. So [`find`] walks to the value and fails
+//! there.
 
 use std::{cell::Cell, collections::HashSet, fmt};
 
@@ -12,10 +13,10 @@ use serde::de::{
 
 use super::Step;
 
-/// Values of a text with its aliases followed, at most. A text within the limit has fewer without aliases.
+/// Limit on values after alias expansion. Without aliases, a file within the size limit has fewer.
 const VALUES_MAX: usize = 1_000_000;
 
-/// Checks what holds for every YAML file here: one document, sound syntax, no key twice in one mapping.
+/// Checks what holds for every YAML file here: one document, valid syntax, no key twice in one mapping.
 pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
     let left = Cell::new(VALUES_MAX);
     Any { left: &left }.deserialize(serde_yaml::Deserializer::from_str(text))
@@ -80,7 +81,7 @@ impl<'de> Visitor<'de> for Any<'_> {
     }
 }
 
-/// A key that is not among those of its mapping so far.
+/// A key that fails if it is a duplicate.
 struct NewKey<'a>(&'a mut HashSet<String>);
 
 impl<'de> DeserializeSeed<'de> for NewKey<'_> {
@@ -102,13 +103,13 @@ impl Visitor<'_> for NewKey<'_> {
         match self.0.insert(key.to_owned()) {
             true => Ok(()),
             false => Err(E::custom(format_args!(
-                "`{key}` stands here for the second time; keep one"
+                "`{key}` appears a second time; keep one"
             ))),
         }
     }
 }
 
-/// Where the value at this path stands: its key, or the item.
+/// The position of the key or list item at this path.
 pub fn find(text: &str, path: &[Step<'_>]) -> Option<Position> {
     let found = Cell::new(false);
     let seek = Seek {
@@ -212,7 +213,7 @@ impl Visitor<'_> for IsKey<'_> {
     }
 }
 
-/// Takes nothing, so that the error has the place of the value.
+/// Rejects every value, so that the error has the value's position.
 struct Here;
 
 impl Visitor<'_> for Here {

@@ -1,4 +1,5 @@
-//! The images of live tests in crates that do not know the systems. With the systems' own packages they share the cached images.
+//! A catalog for live tests in crates that cannot depend on the systems. It lists the same packages as the
+//! real one, so cached images are shared.
 
 use harness_lab::{
     UpOptions,

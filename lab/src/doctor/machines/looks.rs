@@ -1,4 +1,4 @@
-//! What is looked at on a machine: a shell command each, all run by one shell.
+//! The checks of a machine: one shell command each, all run by one shell.
 
 use super::{
     super::kernel_checks::{HTB, NETEM, NFTABLES, NUMGEN, Trial},
@@ -6,22 +6,21 @@ use super::{
 };
 use crate::{host::shell_word, provider::ssh::NEEDS};
 
-/// How the line of a look begins; whatever else a login prints is passed over.
+/// Prefix of result lines. Other output, such as a login banner, is ignored.
 const LINE: &str = "harness-look";
 /// Space below which a system cannot work, in KiB.
 const SPACE_FAIL_KIB: u64 = 100 << 10;
 /// Space below which it may run out, in KiB.
 const SPACE_WARN_KIB: u64 = 1 << 20;
 
-/// One thing that is looked at.
 pub(super) struct Look {
     pub name: String,
-    /// Succeeds if all is well. Its last line says what was seen.
+    /// Succeeds if the check passes. Its last output line is the detail.
     pub script: String,
     pub needs_root: bool,
-    /// What it means if all is well; else the last line does.
+    /// Replaces the last output line if the check passes.
     pub well: Option<&'static str>,
-    /// What is not offered if it is not; the last line says why.
+    /// The feature that is unavailable if the check fails.
     pub lacks: Option<&'static str>,
     pub without: Status,
     pub remedy: String,
@@ -45,13 +44,13 @@ pub(super) fn all(needs: &SystemNeeds) -> Vec<Look> {
     looks.push(clock_service());
     looks.extend([
         trial(&NFTABLES, NFTABLES.mend),
-        trial(&NETEM, "harness faults says, once the lab is up, whether the agent does it in its place; else take a kernel with sch_netem"),
+        trial(&NETEM, "harness faults shows, once the lab is up, whether the agent's relay replaces it; otherwise use a kernel with sch_netem"),
         trial(&HTB, HTB.mend),
         trial(&NUMGEN, NUMGEN.mend),
-        feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "run --data-layer", "take a kernel with FUSE"),
-        feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "run --data-size", "take a kernel with loop devices"),
-        feature("uprobes", "test -r /sys/bus/event_source/devices/uprobe/type", None, "crash points", "take a kernel with CONFIG_UPROBE_EVENTS, and mount /sys"),
-        feature("bpf", "test -e /proc/sys/kernel/unprivileged_bpf_disabled", None, "crash points", "take a kernel with CONFIG_BPF_SYSCALL"),
+        feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "run --data-layer", "use a kernel with FUSE"),
+        feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "run --data-size", "use a kernel with loop devices"),
+        feature("uprobes", "test -r /sys/bus/event_source/devices/uprobe/type", None, "crash points", "use a kernel with CONFIG_UPROBE_EVENTS, and mount /sys"),
+        feature("bpf", "test -e /proc/sys/kernel/unprivileged_bpf_disabled", None, "crash points", "use a kernel with CONFIG_BPF_SYSCALL"),
     ]);
     looks
 }
@@ -121,7 +120,7 @@ fn clock_service() -> Look {
     }
 }
 
-/// What a controller tries on itself, tried there: in a network of its own, unless that would load a module.
+/// Runs a kernel check on the machine, in a new network namespace, unless that would load a module.
 fn trial(trial: &Trial, remedy: &str) -> Look {
     let loadable = trial.module.map(loadable).unwrap_or_default();
     Look {
@@ -165,7 +164,7 @@ fn loadable(module: &str) -> String {
     )
 }
 
-/// The script that runs these looks, by their numbers, and prints a line for each.
+/// A script that runs these checks and prints a numbered line for each.
 pub(super) fn script(looks: &[(usize, &Look)]) -> String {
     let mut script = format!(
         "LC_ALL=C PATH=\"$PATH:/usr/local/sbin:/usr/sbin:/sbin\"; export LC_ALL PATH\n\
@@ -179,7 +178,7 @@ pub(super) fn script(looks: &[(usize, &Look)]) -> String {
     format!("{{\n{script}exit 0\n}}\n")
 }
 
-/// What the script printed.
+/// Parses the script's output.
 pub(super) fn read(looks: &[(usize, &Look)], text: &str) -> Vec<Finding> {
     let lines: Vec<(usize, i32, &str)> = text.lines().filter_map(line).collect();
     let mut findings: Vec<Finding> = Vec::new();
@@ -198,11 +197,11 @@ pub(super) fn read(looks: &[(usize, &Look)], text: &str) -> Vec<Finding> {
             None => Finding::not_well(
                 &look.name,
                 Status::Warn,
-                "was not looked at: the shell there ended before",
-                "see that /bin/sh works there for this user",
+                "was not checked: the shell exited early",
+                "check that /bin/sh works there for this user",
             ),
         };
-        // Looks of one name go on from each other: only the first that is not well counts.
+        // Among checks with the same name, the first that does not pass counts.
         match findings.iter_mut().find(|known| known.name == finding.name) {
             Some(known) if known.status == Status::Pass => *known = finding,
             Some(_) => {}
@@ -251,11 +250,11 @@ mod tests {
             well: None,
             lacks: None,
             without,
-            remedy: "mend it".to_owned(),
+            remedy: "fix it".to_owned(),
         }
     }
 
-    /// By a real shell: a look that ends its shell, reads its input or quotes in every way keeps no other from being looked at.
+    /// A check that exits, reads stdin or uses quotes does not affect the others.
     #[test]
     fn every_look_is_run_whatever_the_others_do() {
         let looks = [
@@ -283,11 +282,11 @@ mod tests {
         let cut = read(&numbered, &text[..text.len() / 2]);
         assert!(
             cut.iter()
-                .any(|finding| finding.detail.contains("not looked at"))
+                .any(|finding| finding.detail.contains("not checked"))
         );
     }
 
-    /// The looks themselves, on this machine: each is a script that the shell understands and that says something when it fails.
+    /// Runs the real checks locally, to catch shell syntax errors.
     #[test]
     fn the_looks_at_a_machine_run() {
         let needs = SystemNeeds {
@@ -309,7 +308,7 @@ mod tests {
                 .any(|it| of("disk").detail.contains(it))
         );
         for finding in &findings {
-            let broken = ["yntax", "nexpected", "not looked at"];
+            let broken = ["yntax", "nexpected", "not checked"];
             assert!(
                 !broken.iter().any(|it| finding.detail.contains(it)),
                 "{finding:?}"

@@ -1,7 +1,7 @@
-//! The machines of a lab of provider `ssh`: what each lacks to be a node, all of them asked at once.
+//! Checks, in parallel, whether the machines of provider `ssh` can be nodes.
 //!
-//! Laws:
-//! - looking changes nothing: scripts run over plain SSH, no agent is stored, nothing is marked;
+//! Contract:
+//! - checks change nothing: scripts run over plain SSH, no agent is stored, nothing is marked;
 //! - each machine has a deadline of its own, and one that does not answer holds up no other;
 //! - a finding is one line with its remedy, and names every machine that it holds for.
 
@@ -27,21 +27,21 @@ use crate::{
     transport::TransportError,
 };
 
-/// Time that a machine has for everything but ports.
+/// Timeout per machine for all checks except ports.
 const LOOK_LIMIT: Duration = Duration::from_secs(20);
-/// How much later than that a call may still come back.
+/// Extra time for a call to return after its deadline.
 const GRACE: Duration = Duration::from_secs(2);
 /// How far a machine's clock may be from this one's.
 const CLOCK_LIMIT: Duration = Duration::from_secs(1);
 
-/// What a system needs of a machine that it is installed on.
+/// A system's requirements on a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SystemNeeds {
     /// Its name, as in `--system`.
     pub name: String,
     /// Its programs, by path or found through `PATH`.
     pub programs: Vec<String>,
-    /// How a machine comes to have them.
+    /// Installation instructions.
     pub install: String,
     /// TCP ports at which its members reach each other.
     pub ports: Vec<u16>,
@@ -49,7 +49,7 @@ pub struct SystemNeeds {
     pub folder: PathBuf,
 }
 
-/// Something that was seen of one machine.
+/// The result of one check on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Finding {
     name: String,
@@ -83,17 +83,17 @@ impl Finding {
     }
 }
 
-/// A machine that let us in.
+/// A machine with an open SSH session.
 struct Machine {
     node: NodeRecord,
     session: PlainSession,
-    /// What tells one running machine from another.
+    /// Unique per running machine.
     identity: String,
     /// Whether it is marked as a node of the lab that is up.
     is_ours: bool,
 }
 
-/// Looks at every machine. Blocks until the slowest has answered, or its time is over.
+/// Checks every machine. Blocks until all have answered or timed out.
 pub(super) fn all(spec: &SshSpec, needs: &SystemNeeds, lab: Option<&LabRecord>) -> Vec<Check> {
     let looks: Arc<[Look]> = looks::all(needs).into();
     let lab = lab.map(|lab| lab.id.clone());
@@ -114,7 +114,7 @@ pub(super) fn all(spec: &SshSpec, needs: &SystemNeeds, lab: Option<&LabRecord>) 
     folded(findings)
 }
 
-/// A partition must not cut the way that the harness itself takes.
+/// Warns if the jump host is a node: a partition would cut the control connection.
 fn over_a_node(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<Finding> {
     let hop = &node.access.jump.as_ref()?.host;
     let is_it = |other: &&NodeRecord| {
@@ -129,7 +129,7 @@ fn over_a_node(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<Finding> {
             "is reached over {}, a node: a partition between them cuts the harness off too",
             over.name
         ),
-        "hop over a host that is no node",
+        "use a jump host that is not a node",
     ))
 }
 
@@ -138,7 +138,7 @@ fn silent() -> Finding {
         "ssh",
         Status::Fail,
         format!("no answer within {} s", LOOK_LIMIT.as_secs()),
-        "see what keeps it busy, or whether its name can be looked up, then look again",
+        "check its load and that its name resolves, then try again",
     )
 }
 
@@ -157,14 +157,14 @@ fn look_at(node: NodeRecord, looks: &[Look], lab: Option<&str>) -> (Option<Machi
         Ok(session) => session,
         Err(error) => {
             let refused = matches!(error, TransportError::Authentication { .. });
-            // That a key which is not there does not log in is said already.
+            // An unusable key was already reported.
             if !refused || findings.is_empty() {
                 findings.push(of_way(&error));
             }
             return (None, findings);
         }
     };
-    findings.push(Finding::pass("ssh", "lets us in"));
+    findings.push(Finding::pass("ssh", "login works"));
     match look_inside(&node, &session, looks, lab, deadline) {
         Ok((identity, is_ours, inside)) => {
             findings.extend(inside);
@@ -257,7 +257,7 @@ fn clock(session: &PlainSession, deadline: Instant) -> Result<Option<Finding>, T
             "timedatectl set-ntp true there, and here if this one is wrong",
         )
     } else {
-        Finding::pass("clock", "as this machine's")
+        Finding::pass("clock", "matches this machine's")
     }))
 }
 
@@ -265,10 +265,10 @@ fn last_line(text: &str) -> &str {
     text.lines()
         .map(str::trim)
         .rfind(|line| !line.is_empty())
-        .unwrap_or("it says nothing")
+        .unwrap_or("no output")
 }
 
-/// Why a machine did not let us in, or did not go on answering.
+/// Converts a connection or login error into a finding.
 fn of_way(error: &TransportError) -> Finding {
     let (name, usual) = match error {
         TransportError::HostKey { .. } => ("host key", "name the right one in lab.yaml"),
@@ -277,10 +277,10 @@ fn of_way(error: &TransportError) -> Finding {
         }
         _ => (
             "ssh",
-            "see that it is on, that sshd answers there, and that `host` or `address`, `port` and `jump` in lab.yaml are right",
+            "check that it is on, that sshd answers there, and that `host` or `address`, `port` and `jump` in lab.yaml are right",
         ),
     };
-    // Its node stands before every finding.
+    // Omit the node's name: it is printed before every finding.
     let (_, remedy) = remedy::split(error);
     let detail = match error {
         TransportError::Unreachable {
@@ -314,7 +314,7 @@ fn listed_twice(machines: &[Machine]) -> Vec<(String, Finding)> {
     findings
 }
 
-/// Equal findings as one, with the names of their machines.
+/// Merges equal findings into one check that lists their machines.
 fn folded(findings: Vec<(String, Finding)>) -> Vec<Check> {
     let mut checks: Vec<(Finding, Vec<String>)> = Vec::new();
     for (node, finding) in findings {

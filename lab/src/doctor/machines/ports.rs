@@ -1,7 +1,7 @@
 //! Whether the machines of a lab reach each other at the ports of the system.
 //!
-//! Each machine listens at its own address for as long as the others try, so that a refusal is a firewall's and not that of a system
-//! that does not run. Perl does both: Debian and Ubuntu have it on every machine.
+//! Each machine listens while the others connect, so a refusal comes from a firewall and not from a
+//! stopped system. Both sides are in Perl, which Debian and Ubuntu always install.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +12,12 @@ use std::{
 use super::{Finding, GRACE, Machine, Status, SystemNeeds};
 use crate::host::{at_once, shell_word};
 
-/// Time that a machine has to listen.
+/// Time for a machine to start listening.
 const LISTEN_LIMIT: Duration = Duration::from_secs(8);
 /// Time that a connection may take, in seconds.
 const CONNECT_LIMIT_S: u64 = 4;
 
-/// Listens until its standard input ends, or for a minute. Says of each port whether it does, or why not.
+/// Listens until stdin closes, at most a minute. Prints the result for each port.
 const LISTEN: &str = r#"use strict; use Socket qw(:DEFAULT getaddrinfo AI_NUMERICHOST); $| = 1; alarm 60;
 my ($address, @ports) = @ARGV; my (@open, @said);
 for my $port (@ports) {
@@ -28,7 +28,7 @@ for my $port (@ports) {
 }
 print join(";", @said), "\n"; sysread(STDIN, my $end, 1);"#;
 
-/// Connects to pairs of address and port, all at once. Says of each how that went.
+/// Connects to address and port pairs in parallel. Prints the result for each.
 const CONNECT: &str = r#"use strict; use Fcntl; use Socket qw(:DEFAULT getaddrinfo AI_NUMERICHOST);
 my ($limit, @to) = @ARGV; my %open; my $end = time + $limit;
 while (my ($address, $port) = splice(@to, 0, 2)) {
@@ -49,7 +49,7 @@ while (%open && time < $end) {
 }
 print "$_->[1] no answer\n" for values %open;"#;
 
-/// A command that runs such a program; there are no single quotes in them.
+/// `program` must not contain single quotes.
 fn perl(program: &str, arguments: &[String]) -> String {
     let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
     format!("exec env LC_ALL=C perl -e '{program}' {}", words.join(" "))
@@ -132,7 +132,7 @@ fn open_ports(ports: &[String]) -> String {
     )
 }
 
-/// Whether a machine listens, and what is wrong with that.
+/// Parses the listener's output: whether it listens, and any findings.
 fn listens(said: &str, is_ours: bool) -> (bool, Vec<Finding>) {
     let mut findings = Vec::new();
     for part in said.split(';') {
@@ -140,7 +140,7 @@ fn listens(said: &str, is_ours: bool) -> (bool, Vec<Finding>) {
             |detail: String, remedy: &str| Finding::not_well("ports", Status::Warn, detail, remedy);
         match part.split_once('=') {
             Some((_, "open")) => {}
-            // Of a run that left its system running.
+            // An earlier run left its system running.
             Some((_, "taken")) if is_ours => {}
             Some((port, "taken")) => findings.push(warn(
                 format!("something listens at TCP {port} already"),
@@ -192,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    /// Both programs on this machine's loopback: a port that is free, one that is taken, and one where nobody listens.
+    /// Runs both programs on loopback with a free, a taken and a closed port.
     #[test]
     fn a_port_that_listens_is_told_from_one_that_does_not() {
         let port_of = |listener: &TcpListener| listener.local_addr().unwrap().port().to_string();
@@ -230,7 +230,7 @@ mod tests {
         let expected = format!("cannot reach n2 at TCP {}: Connection refused", ports[2]);
         assert_eq!(closed.len(), 1, "{text}");
         assert_eq!(closed[0].detail, expected);
-        // Its input ends, and so does it.
+        // Closing stdin ends the listener.
         drop(listener.stdin.take());
         assert!(listener.wait().unwrap().success());
     }

@@ -1,11 +1,11 @@
-//! The REST API of LXD and Incus: requests, answers, and operations that take their time.
+//! Client for the REST API of LXD and Incus.
 //!
-//! Laws:
-//! - a call ends by its time-out; what a server sends is bounded;
-//! - an asynchronous call returns when its operation has ended, and fails as it failed;
-//! - an error names the call, the server's own words, and where it is known the mend.
+//! Contract:
+//! - every call has a timeout, and responses are bounded;
+//! - an asynchronous call waits for its operation and returns its result;
+//! - an error names the call, the server's message and, if known, the remedy.
 //!
-//! Source: LXD's documentation, "Main API specification"; Incus kept it, but for the names of some headers.
+//! Source: LXD's documentation, "Main API specification"; Incus differs only in some header names.
 
 use std::{io, time::Duration};
 
@@ -17,19 +17,18 @@ use serde_json::{Value, json};
 
 use super::{Remote, ServerError, stream};
 
-/// Time that a call may take, without what it starts.
+/// Timeout of a request, excluding the operation that it starts.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time that what a call starts may take: unpacking an image on a slow disk.
+/// Long enough to unpack an image on a slow disk.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// Time that sending an image may take, over a slow network.
 pub(super) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Longest answer that is read, in bytes.
 const ANSWER_LIMIT_BYTES: usize = 16 * 1024 * 1024;
 
-/// A request's body.
 pub(super) type Body = BoxBody<Bytes, io::Error>;
 
-/// What every answer is wrapped in.
+/// The wrapper of every response.
 #[derive(Debug, Deserialize)]
 struct Envelope {
     #[serde(default)]
@@ -49,7 +48,7 @@ struct Operation {
     metadata: Value,
 }
 
-/// Status of an operation that has ended well, in the API's own numbers.
+/// The API's status code for a successful operation.
 const OPERATION_SUCCESS: u16 = 200;
 /// Statuses of an operation that has not ended.
 const OPERATION_UNENDED: std::ops::Range<u16> = 100..200;
@@ -65,13 +64,13 @@ struct Call<'a> {
     method: Method,
     path: &'a str,
     headers: &'a [(&'static str, String)],
-    /// What the body is: a server takes bytes for something else than JSON.
+    /// The `Content-Type`, which decides how the server interprets the body.
     content: &'static str,
     timeout: Duration,
 }
 
 const JSON: &str = "application/json";
-/// Go takes the body of a file without it for a form.
+/// Without this type, Go parses an uploaded file as a form.
 const BYTES: &str = "application/octet-stream";
 
 impl Client {
@@ -86,7 +85,7 @@ impl Client {
         self.remote.to_string()
     }
 
-    /// Reads something; none if the server does not have it.
+    /// GET that returns `None` for 404.
     pub(super) async fn find<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -97,7 +96,6 @@ impl Client {
         }
     }
 
-    /// Reads something.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ServerError> {
         let metadata = self.call(Method::GET, path, None).await?;
         serde_json::from_value(metadata).map_err(|error| ServerError::Answer {
@@ -118,7 +116,7 @@ impl Client {
         self.call(Method::PATCH, path, Some(value)).await
     }
 
-    /// Removes something; what the server does not have is removed already. Whether it was there.
+    /// Returns whether the resource existed; 404 is not an error.
     pub(super) async fn delete(&self, path: &str) -> Result<bool, ServerError> {
         match self.call(Method::DELETE, path, None).await {
             Ok(_) => Ok(true),
@@ -127,7 +125,8 @@ impl Client {
         }
     }
 
-    /// Writes a file into an instance, whether it runs or not, or makes a folder there if there is no text. Root owns it.
+    /// Writes a file into an instance, whether it runs or not, or makes a folder there if there is no text.
+    /// Root owns it.
     pub(super) async fn push(
         &self,
         instance: &str,
@@ -189,7 +188,7 @@ impl Client {
         self.send(call, full(text.as_bytes())).await
     }
 
-    /// Makes a call, and waits for what it starts.
+    /// Sends a request and waits for any operation that it starts.
     async fn send(&self, call: Call<'_>, body: Body) -> Result<Value, ServerError> {
         let name = format!("{} {}", call.method, call.path);
         let envelope = self.bounded(&name, call, body).await?;
@@ -251,7 +250,7 @@ impl Client {
         envelope(name, status, &bytes)
     }
 
-    /// What liblxc logged when this instance was last started; none if that cannot be had.
+    /// The liblxc log of the instance's last start, if available.
     pub(super) async fn start_log(&self, instance: &str) -> Option<String> {
         let path = format!("/1.0/instances/{instance}/logs/lxc.log");
         let call = Call {
@@ -314,14 +313,13 @@ impl Client {
     }
 }
 
-/// A body that is there as a whole.
 fn full(bytes: &[u8]) -> Body {
     Full::new(Bytes::copy_from_slice(bytes))
         .map_err(|never| match never {})
         .boxed()
 }
 
-/// What an answer says, or how it refuses.
+/// Parses a response; an HTTP error status becomes `Refused`.
 fn envelope(name: &str, status: StatusCode, bytes: &[u8]) -> Result<Envelope, ServerError> {
     let parsed: Result<Envelope, _> = serde_json::from_slice(bytes);
     if status.is_success() {

@@ -1,9 +1,9 @@
-//! What the server is told about a network, a profile and an instance. Pure.
+//! Builds the API payloads for a network, a profile and an instance. Pure.
 //!
-//! A container is as privileged and generous as one of provider `lxc`, for the same reasons: LXD must run inside it, faults
-//! need the kernel, and it holds nothing but what we test. Two capabilities are kept from it: setting the clock and loading modules.
+//! Containers have the same privileges as those of provider `lxc`; `lxc_config.rs` explains why.
 //!
-//! Source: LXD's documentation, "Instance options" and "Bridge network"; lxc.container.conf(5); cloud-init's "Module reference".
+//! Source: LXD's documentation, "Instance options" and "Bridge network"; lxc.container.conf(5); cloud-init's
+//! "Module reference".
 
 use std::{collections::BTreeMap, fmt::Write as _, net::Ipv4Addr};
 
@@ -15,17 +15,17 @@ use crate::{
     provider::identity::{NodeFile, hardware_address},
 };
 
-/// Says whose an instance, a profile or a network is: the lab's identity.
+/// Holds the id of the lab that owns an instance, profile or network.
 pub(super) const LAB_KEY: &str = "user.harness-lab";
 /// An instance's host key.
 pub(super) const HOST_KEY_KEY: &str = "user.harness-host-key";
 /// Set last: without it an instance is made again.
 pub(super) const PREPARED_KEY: &str = "user.harness-prepared";
 
-/// How an instance's limits begin.
+/// Prefix of the keys for resource limits.
 pub(super) const LIMIT_KEYS: &str = "limits.kernel.";
 
-/// Our bridge: nothing but the nodes and the server is on it, and nothing leaves it.
+/// An isolated bridge for the nodes and the server.
 pub(super) fn network(spec: &LxdSpec, lab: &str) -> BTreeMap<String, String> {
     let address = format!("{}/{}", spec.subnet.controller(), spec.subnet.prefix_bits());
     let mut config: BTreeMap<String, String> = [
@@ -33,11 +33,11 @@ pub(super) fn network(spec: &LxdSpec, lab: &str) -> BTreeMap<String, String> {
         ("ipv4.nat", "false"),
         ("ipv4.dhcp", "false"),
         ("ipv4.routing", "false"),
-        // Its rules against routing also refuse what nodes send each other where the kernel filters bridged traffic.
+        // LXD's rules against routing also block traffic between nodes if the kernel filters bridges.
         ("ipv4.firewall", "false"),
         ("ipv6.address", "none"),
         ("dns.mode", "none"),
-        // Without this line its name server would ask the machine's for whatever a node asks.
+        // Otherwise dnsmasq forwards the nodes' queries to the host's resolver.
         ("raw.dnsmasq", "port=0"),
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -60,7 +60,7 @@ pub(super) fn profile(
             ("security.privileged", "true"),
             ("security.nesting", "true"),
             ("security.syscalls.deny_default", "false"),
-            // A node has no business with the server that made it.
+            // Nodes must not access the server's API.
             ("security.devlxd", "false"),
         ] {
             config.insert(key.to_owned(), value.to_owned());
@@ -88,18 +88,15 @@ pub(super) fn profile(
     })
 }
 
-/// What is told about one node.
 pub(super) struct NodeConfig<'a> {
-    /// The lab.
     pub spec: &'a LxdSpec,
-    /// Its identity.
+    /// The lab's id.
     pub lab: &'a str,
-    /// The node's name.
     pub node: &'a str,
     pub address: Ipv4Addr,
     /// Its public host key.
     pub host_key: &'a str,
-    /// The files that make it this node.
+    /// The node's initial files.
     pub files: &'a [NodeFile],
 }
 
@@ -132,7 +129,7 @@ impl NodeConfig<'_> {
         })
     }
 
-    /// What LXD leaves to LXC. It comes after LXD's own lines, so an empty value takes back what those say.
+    /// Raw LXC settings. They follow LXD's own, so an empty value resets those.
     fn raw_lxc(&self) -> String {
         let mut text = String::new();
         for (key, value) in [
@@ -273,7 +270,7 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
             network.contains(r#""addresses":["10.85.0.11/24"]"#),
             "{network}"
         );
-        // What a container needs to be privileged a virtual machine is refused for.
+        // The server rejects container privileges on a virtual machine.
         let profile = profile(&spec, "b8f0a4c2d1e39677", &[("core", "1".into())], true);
         let keys: Vec<&String> = profile["config"].as_object().unwrap().keys().collect();
         assert_eq!(keys, ["boot.autostart", LAB_KEY]);

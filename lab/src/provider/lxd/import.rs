@@ -1,11 +1,11 @@
-//! Our images on a server: sent once, found again by the property that names them.
+//! Uploads images to a server, once each; a property identifies them there.
 //!
-//! An image is one tarball of `metadata.yaml` and `rootfs/`, made by `tar` while it is sent: nothing of its size lies
-//! on the controller's disk. To a server on this machine it goes as it is, over a network compressed, quickly.
+//! The tarball of `metadata.yaml` and `rootfs/` is streamed from `tar` and never stored on the controller.
+//! It is compressed (`gzip -1`) only for a remote server.
 //!
-//! Laws:
-//! - an image that is there is not sent again; it stays when a lab goes down, as our own images do;
-//! - a tarball that is cut off is never a whole body: the server then refuses it.
+//! Contract:
+//! - an uploaded image stays on the server when the lab goes down;
+//! - a failure of `tar` aborts the request, so the server never accepts a truncated tarball.
 //!
 //! Source: LXD's documentation, "Image format".
 
@@ -33,16 +33,16 @@ use crate::{
 
 /// The property that names one of our images on a server.
 const PROPERTY: &str = "harness-image";
-/// Version of what is made of an image for a server; a new one makes images be sent again.
+/// Version of the tarball's layout. Increment it to upload all images again.
 const IMPORT_VERSION: u32 = 1;
 /// How much of a tarball is sent at once, in bytes.
 const CHUNK_BYTES: usize = 256 * 1024;
 /// How many such pieces may wait to be sent.
 const CHUNKS: usize = 8;
-/// How much of what tar complains about is kept, in bytes.
+/// Limit on the captured stderr of `tar`.
 const COMPLAINT_BYTES: u64 = 16 * 1024;
 
-/// An image as a server lists it; only what is needed of it.
+/// An image as a server lists it (only the fields in use).
 #[derive(Debug, Deserialize)]
 struct Listed {
     fingerprint: String,
@@ -50,7 +50,7 @@ struct Listed {
     properties: BTreeMap<String, String>,
 }
 
-/// The fingerprint of our image on the server, which is sent there unless the server has it. Calls `sending` before that.
+/// Returns the image's fingerprint on the server. If it is missing, calls `sending` and uploads it.
 pub(super) async fn ensure(
     client: &Client,
     state: &State,
@@ -67,7 +67,7 @@ pub(super) async fn ensure(
     state::remove_folder(&folder)?;
     match sent {
         Ok(fingerprint) => Ok(fingerprint),
-        // Another lab may have sent it meanwhile: then this one was refused.
+        // The upload fails if another lab uploaded the same image meanwhile.
         Err(error) => find(client, &image.name).await?.ok_or(error),
     }
 }
@@ -99,7 +99,7 @@ async fn send(
     let sent = client
         .upload("/1.0/images", Tarball { receiver }.boxed())
         .await;
-    // A tar that failed is why the server got half a body.
+    // Report tar's error first: it would be the cause of the upload's.
     tar.await
         .map_err(|error| LabError::Panicked(error.to_string()))??;
     let answer = sent?;
@@ -158,7 +158,7 @@ fn arguments(folder: &Path, rootfs: &Path, compress: bool) -> Vec<String> {
     arguments
 }
 
-/// Runs tar and passes on what it writes, then how it ended if not well.
+/// Streams the output of `tar`, followed by an error if it fails.
 async fn tar(
     arguments: Vec<String>,
     sender: mpsc::Sender<io::Result<Bytes>>,
@@ -188,7 +188,7 @@ async fn tar(
                     Ok(bytes) => {
                         chunk.truncate(bytes);
                         if sender.send(Ok(chunk.into())).await.is_err() {
-                            // The server has hung up: it says why itself.
+                            // The server closed the connection; the upload reports why.
                             return false;
                         }
                     }
@@ -206,7 +206,7 @@ async fn tar(
     if status.success() {
         return Ok(());
     }
-    // An end without an error would make half a tarball look whole.
+    // A clean EOF would make a truncated tarball look complete.
     let _ = sender.send(Err(io::Error::other("tar failed"))).await;
     Err(host::failed(
         &line,
@@ -216,7 +216,7 @@ async fn tar(
     ))
 }
 
-/// What tar writes, as the body of a request.
+/// The output of `tar` as a request body.
 struct Tarball {
     receiver: mpsc::Receiver<io::Result<Bytes>>,
 }

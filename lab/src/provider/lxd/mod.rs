@@ -1,4 +1,5 @@
-//! Nodes as instances of a server of LXD or Incus, on this machine or another, one server or a cluster of them.
+//! Nodes as instances of a server of LXD or Incus, on this machine or another, one server or a cluster of
+//! them.
 //!
 //! ```text
 //! harnesslxd                    a bridge without a way out, made for the lab
@@ -7,10 +8,10 @@
 //! (an image)                    ours, sent once; it stays for the next lab
 //! ```
 //!
-//! Laws:
-//! - what is made is marked with the lab's identity when it is made, and only what is so marked is changed or removed;
+//! Contract:
+//! - every resource is created with the lab's id, and only resources with that id are changed or removed;
 //! - host key, authorized key and marker are in a container before it starts;
-//! - where the server is this machine, the blackhole is there before the bridge and goes after it.
+//! - with a local server, the blackhole route is added before the bridge and removed after it.
 
 mod client;
 mod config;
@@ -50,28 +51,26 @@ pub use crate::{
     },
 };
 
-/// How long nothing of a lab may come to light until it is gone, if whoever made it may have been killed.
+/// After an interrupted `up` or `down`, cleanup repeats until no resource has appeared for this long.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Pause between two looks in that time.
 const SETTLE_POLL: Duration = Duration::from_millis(200);
 
-/// The provider of instances of LXD and Incus.
 #[derive(Clone, Debug)]
 pub struct LxdProvider {
     state: State,
 }
 
-/// What carries our mark; only what is needed of it.
+/// Any resource whose configuration may hold the lab's id.
 #[derive(Debug, Deserialize)]
 struct Marked {
     #[serde(default)]
     config: std::collections::BTreeMap<String, String>,
 }
 
-/// What was seen of a server: in a few words, and what of a lab's needs it lacks.
+/// A server's summary, and the lab's requirements that it does not meet.
 pub(crate) type Seen = (String, Vec<ServerError>);
 
-/// Looks at a lab's server; for `harness doctor`.
+/// Inspects a lab's server; for `harness doctor`.
 pub(crate) async fn look(spec: &LxdSpec) -> Result<Seen, ServerError> {
     let client = Client::new(spec.remote.clone(), &spec.project);
     let (server, lacks) = server::look(&client, spec).await?;
@@ -79,13 +78,13 @@ pub(crate) async fn look(spec: &LxdSpec) -> Result<Seen, ServerError> {
 }
 
 impl LxdProvider {
-    /// The provider whose keys and images are in this state folder.
     #[must_use]
     pub fn new(state: State) -> Self {
         Self { state }
     }
 
-    /// Our bridge, as far as it is missing; or the network that exists. Whether the server manages it.
+    /// Creates the bridge unless it exists or `attach` is set. Returns whether the server manages the
+    /// network.
     async fn network_up(
         client: &Client,
         spec: &LxdSpec,
@@ -108,7 +107,7 @@ impl LxdProvider {
         }
         match Self::network_make(client, spec, lab, server).await {
             Ok(()) => Ok(true),
-            // A harness that was killed may have told the server already.
+            // A killed harness may have requested it already.
             Err(error) => match client.find::<Network>(&path).await? {
                 Some(network) if is_ours(&network, lab) && network.status == "Created" => Ok(true),
                 _ => Err(error.into()),
@@ -122,7 +121,7 @@ impl LxdProvider {
         lab: &str,
         server: &server::Server,
     ) -> Result<(), ServerError> {
-        // A cluster wants to hear of it for each member first.
+        // In a cluster, the network must first be defined on each member.
         for member in server::members(client, server).await? {
             let path = format!("/1.0/networks?target={}", member.server_name);
             let value = json!({ "name": spec.network, "type": "bridge" });
@@ -144,7 +143,7 @@ impl LxdProvider {
         lab: &str,
         managed: bool,
     ) -> Result<(), LabError> {
-        // A server that is elsewhere may allow less than we have. One that may not even allow core dumps is seen at the first start.
+        // A remote server may have lower limits. If it refuses even `core`, the first start detects that.
         let limits = if spec.remote.is_local() {
             identity::limits()
         } else {
@@ -162,7 +161,7 @@ impl LxdProvider {
         Ok(())
     }
 
-    /// Our image on the server; none for virtual machines, which are made from one that is there.
+    /// Our image on the server; `None` for virtual machines, which are made from one that is there.
     async fn image_up(
         &self,
         client: &Client,
@@ -187,7 +186,7 @@ impl LxdProvider {
         Ok(Some(fingerprint))
     }
 
-    /// Starts those that do not run, all at once; each ends with its host key known and its SSH server answering.
+    /// Starts stopped nodes in parallel, waits for their SSH servers, and records their host keys.
     async fn start_all(
         &self,
         client: Client,
@@ -222,7 +221,7 @@ impl LxdProvider {
     }
 }
 
-/// Waits for all, also if one fails; then the first failure is the answer.
+/// Waits for all tasks, even after a failure; then returns the first error, if any.
 async fn all<T: 'static>(mut tasks: JoinSet<Result<T, LabError>>) -> Result<Vec<T>, LabError> {
     let mut done = Vec::new();
     let mut failed = None;
@@ -238,7 +237,7 @@ async fn all<T: 'static>(mut tasks: JoinSet<Result<T, LabError>>) -> Result<Vec<
     failed.map_or(Ok(done), Err)
 }
 
-/// Whether a network is this lab's. One that a cluster was only half told about carries no mark yet.
+/// Whether a network is this lab's. A pending network in a cluster has no mark yet.
 fn is_ours(network: &Network, lab: &str) -> bool {
     match network.config.get(LAB_KEY) {
         Some(its) => its == lab,
@@ -297,12 +296,12 @@ impl Provider for LxdProvider {
             }
             return Ok(Gone {
                 removed: Vec::new(),
-                left: vec![format!("what is marked as of lab {}: {detail}", lab.id)],
+                left: vec![format!("the resources of lab {}: {detail}", lab.id)],
             });
         }
         let mut removed = remove_all(&client, &spec, &lab.id).await?;
         if lab.phase != LabPhase::Up {
-            // Who brought it up or took it down may have been killed: what the server is still at comes to light soon.
+            // `up` or `down` may have been killed, and the server may still be creating resources.
             let mut found = Instant::now();
             while found.elapsed() < SETTLE {
                 tokio::time::sleep(SETTLE_POLL).await;
@@ -342,7 +341,7 @@ impl Provider for LxdProvider {
     }
 }
 
-/// Removes all that carries the lab's mark, and says what that was.
+/// Removes all resources with the lab's mark, and lists them.
 async fn remove_all(client: &Client, spec: &LxdSpec, lab: &str) -> Result<Vec<String>, LabError> {
     let mut ending = JoinSet::new();
     for listed in node::list_quiet(client, spec).await? {

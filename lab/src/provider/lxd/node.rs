@@ -1,8 +1,8 @@
-//! One node: made, prepared, started, and seen to answer; and the end of it.
+//! Creates, starts, inspects and removes one instance.
 //!
-//! Laws:
+//! Contract:
 //! - an instance that is not marked as this lab's is never changed, whatever its name;
-//! - one whose making was cut short is made again: what is prepared says so itself, last of all.
+//! - an instance is marked as prepared last; one without that mark is recreated.
 
 use std::{
     collections::BTreeMap,
@@ -33,18 +33,17 @@ use crate::{
 
 /// How long a started virtual machine may take until its SSH server answers.
 const MACHINE_ANSWER_TIMEOUT: Duration = Duration::from_secs(180);
-/// What liblxc logs where the server lacks the right to raise a limit.
+/// Logged by liblxc if the server may not raise a limit.
 const LIMIT_REFUSED: &str = "Failed to set limit";
 /// How often a start is tried.
 const START_TRIES: u32 = 3;
 /// Pause between two tries.
 const START_PAUSE: Duration = Duration::from_secs(2);
-/// Pause between two looks at whether a node answers.
 const POLL: Duration = Duration::from_millis(20);
-/// Pause between two of them where each is a login over a jump host.
+/// Polling interval if each attempt is a login through a jump host.
 const JUMP_POLL: Duration = Duration::from_millis(250);
 
-/// An instance as the server lists it; only what is needed of it.
+/// An instance as the server lists it (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Listed {
     pub name: String,
@@ -64,7 +63,7 @@ impl Listed {
         self.status == "Running"
     }
 
-    /// The host key of one that was prepared to its end.
+    /// The host key, if the instance is fully prepared.
     fn prepared(&self) -> Option<&String> {
         self.config.get(PREPARED_KEY)?;
         self.config.get(HOST_KEY_KEY)
@@ -76,7 +75,7 @@ pub(super) async fn list(client: &Client) -> Result<Vec<Listed>, ServerError> {
     client.get("/1.0/instances?recursion=1").await
 }
 
-/// All of them, once the server is at nothing that concerns the lab's.
+/// Lists instances after waiting for operations on the lab's instances to finish.
 pub(super) async fn list_quiet(
     client: &Client,
     spec: &LxdSpec,
@@ -85,7 +84,7 @@ pub(super) async fn list_quiet(
     list(client).await
 }
 
-/// What all nodes of an `up` share.
+/// Settings shared by all nodes during `up`.
 pub(super) struct Plan {
     pub(super) client: Client,
     pub(super) state: State,
@@ -99,7 +98,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Makes a node run and answer; returns its host key.
+    /// Starts a node, waits for its SSH server, and returns its host key.
     pub(super) async fn start(
         &self,
         node: &NodeRecord,
@@ -136,7 +135,7 @@ impl Plan {
         Ok(host_key)
     }
 
-    /// Starts an instance. A server under load fails at that now and then, without a reason of the instance's own, so it is tried again.
+    /// Starts an instance, with retries: a loaded server sometimes fails spuriously.
     async fn boot(&self, name: &str) -> Result<(), LabError> {
         let path = format!("/1.0/instances/{name}/state");
         let mut tries = 0;
@@ -162,13 +161,14 @@ impl Plan {
             tracing::warn!(
                 node = name,
                 detail,
-                "it did not start, and is started again"
+                "the instance did not start; retrying"
             );
             tokio::time::sleep(START_PAUSE).await;
         }
     }
 
-    /// Leaves out of the profile the limits that nobody but us asked for: the server may not raise its own. Idempotent.
+    /// Removes the harness's default limits from the profile, for a server that cannot raise them.
+    /// Idempotent.
     async fn give_up_limits(&self) -> Result<(), ServerError> {
         let path = format!("/1.0/profiles/{}", self.spec.network);
         let mut profile: Value = self.client.get(&path).await?;
@@ -182,13 +182,13 @@ impl Plan {
             "the server may not raise limits: nodes have its own, and core dumps may be lost"
         );
         match self.client.put(&path, &profile).await {
-            // It is kept all the same, and instances that are busy starting take it at their next start.
+            // The profile is saved even if refused; busy instances apply it at their next start.
             Ok(_) | Err(ServerError::Refused { .. }) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// Makes an instance and all that makes it this node; returns its host key.
+    /// Creates an instance with its initial files, and returns its host key.
     async fn make(&self, node: &NodeRecord, name: &str) -> Result<String, LabError> {
         let address = ipv4(node)?;
         let folder = self.state.keys();
@@ -265,7 +265,7 @@ impl Plan {
         }
     }
 
-    /// Whether the node's SSH server answers: where there is a jump host, only a login can tell.
+    /// Checks the node's SSH server. Behind a jump host this needs a login.
     async fn answers(&self, node: &NodeRecord, host_key: &str) -> Result<(), String> {
         if self.spec.jump.is_none() {
             return banner(node.address)
@@ -296,7 +296,7 @@ fn ipv4(node: &NodeRecord) -> Result<Ipv4Addr, LabError> {
     }
 }
 
-/// The error of a name that something has which is not this lab's.
+/// The error for a name that is taken by a resource outside this lab.
 pub(super) fn taken(what: &'static str, name: &str, config: &BTreeMap<String, String>) -> LabError {
     LabError::Taken {
         what,
@@ -315,7 +315,7 @@ pub(super) async fn remove(client: &Client, listed: &Listed) -> Result<(), Serve
         let stopped = client
             .put(&format!("{path}/state"), &state_change("stop"))
             .await;
-        // One that has stopped meanwhile is as it should be, and one that cannot stop is not removed either, and says why.
+        // Ignore the error: either it has stopped meanwhile, or the deletion fails with the reason.
         if let Err(error) = stopped {
             tracing::debug!(%error, instance = listed.name, "does not stop");
         }
@@ -324,7 +324,6 @@ pub(super) async fn remove(client: &Client, listed: &Listed) -> Result<(), Serve
     Ok(())
 }
 
-/// How a node is.
 pub(super) async fn status(
     spec: &LxdSpec,
     listed: &[Listed],
@@ -349,7 +348,7 @@ pub(super) async fn status(
                 listed.status.to_lowercase()
             ),
         ),
-        // Behind a jump host only its marker tells, which is read next.
+        // Behind a jump host, the caller's read of the marker checks reachability.
         Some(_) if spec.jump.is_some() => (NodeState::Up, String::new()),
         Some(_) => match banner(node.address).await {
             Ok(()) => (NodeState::Up, String::new()),

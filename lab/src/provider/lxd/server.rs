@@ -1,12 +1,10 @@
-//! What a server is and has: looked at before anything is made, and by `harness doctor`.
-//!
-//! Law: looking changes nothing.
+//! Read-only inspection of a server, before `up` creates anything and for `harness doctor`.
 
 use serde::Deserialize;
 
 use super::{Instance, LxdSpec, ServerError, client::Client};
 
-/// Extensions of the API that are used and that not every server in use has.
+/// Required API extensions that older servers lack.
 const EXTENSIONS: [&str; 4] = [
     "projects",
     "instances",
@@ -14,7 +12,7 @@ const EXTENSIONS: [&str; 4] = [
     "cloud_init",
 ];
 
-/// `GET /1.0`; only what is needed of it.
+/// `GET /1.0` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Server {
     auth: String,
@@ -35,13 +33,13 @@ struct Environment {
     driver: String,
 }
 
-/// `GET /1.0/cluster/members`; only what is needed of it.
+/// `GET /1.0/cluster/members` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct ClusterMember {
     pub server_name: String,
 }
 
-/// `GET /1.0/networks/NAME`; only what is needed of it.
+/// `GET /1.0/networks/NAME` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Network {
     /// Whether the server manages it.
@@ -49,7 +47,6 @@ pub(super) struct Network {
     /// `Created`, `Pending`, …; nothing where it is not managed.
     #[serde(default)]
     pub status: String,
-    /// Its configuration.
     #[serde(default)]
     pub config: std::collections::BTreeMap<String, String>,
 }
@@ -70,7 +67,6 @@ impl Server {
         format!("{server} {server_version} ({driver}{cluster})")
     }
 
-    /// Whether it is a member of a cluster.
     pub(super) fn clustered(&self) -> bool {
         self.environment.server_clustered
     }
@@ -94,10 +90,10 @@ pub(super) async fn open(client: &Client) -> Result<Server, ServerError> {
     Ok(server)
 }
 
-/// The server, and whatever of a lab's needs it lacks.
+/// Returns the server and the lab's requirements that it does not meet.
 ///
 /// # Errors
-/// If it cannot be asked, or does not trust us.
+/// If a request fails or the server does not trust the client.
 pub(super) async fn look(
     client: &Client,
     spec: &LxdSpec,
@@ -122,7 +118,7 @@ pub(super) async fn look(
             format!("project {}", spec.project),
             "lxc project create, or another `project` in lab.yaml",
         );
-        // All else is looked for in it.
+        // The other checks need the project.
         return Ok((server, lacks));
     }
     if !has(client, &format!("/1.0/storage-pools/{}", spec.pool)).await? {
@@ -175,7 +171,7 @@ pub(super) async fn look(
     Ok((server, lacks))
 }
 
-/// The members of the server's cluster; none if it is in none.
+/// The members of the server's cluster; `None` if it is in none.
 pub(super) async fn members(
     client: &Client,
     server: &Server,

@@ -1,5 +1,5 @@
-//! Waiting for what a server is still at. A server goes on with what it was told when who told it is gone: a harness that
-//! was killed can have left it in the middle of making something, which no look finds yet.
+//! Waits for a server's running operations. They continue after a harness is killed, and may be creating
+//! resources that are not listed yet.
 
 use std::{
     collections::BTreeMap,
@@ -11,23 +11,22 @@ use serde_json::Value;
 
 use super::{ServerError, client::Client};
 
-/// How long an operation of somebody who is gone may take.
+/// Time to wait for orphaned operations.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(120);
-/// Pause between two looks.
 const POLL: Duration = Duration::from_millis(100);
 
-/// Operations by status. Written in Go: what is empty may be null, at any level.
+/// Operations by status. Go encodes empty collections as null, at any level.
 type ByStatus = BTreeMap<String, Option<Vec<Operation>>>;
 
-/// An operation as the server lists it; only what is needed of it.
+/// An operation as the server lists it (only the fields in use).
 #[derive(Debug, Deserialize)]
 struct Operation {
     #[serde(default)]
     resources: Option<BTreeMap<String, Option<Vec<Value>>>>,
 }
 
-/// Waits until the server is at nothing that concerns instances whose names begin so. A server that is at it for too long is
-/// left at it: whoever needs those instances then hears of it from the server.
+/// Waits until no operation concerns an instance whose name starts with `prefix`. A timeout is not an
+/// error: the server reports the conflict to the next request for that instance.
 pub(super) async fn quiet(client: &Client, prefix: &str) -> Result<(), ServerError> {
     let deadline = Instant::now() + QUIET_TIMEOUT;
     loop {
@@ -43,7 +42,8 @@ pub(super) async fn quiet(client: &Client, prefix: &str) -> Result<(), ServerErr
     }
 }
 
-/// Whether an operation is about such an instance: its resources are paths such as `/1.0/instances/NAME?project=P`.
+/// Whether an operation is about such an instance: its resources are paths such as
+/// `/1.0/instances/NAME?project=P`.
 fn concerns(operation: &Operation, prefix: &str) -> bool {
     let paths = operation
         .resources

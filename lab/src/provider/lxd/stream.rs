@@ -1,9 +1,9 @@
-//! The way to a server: a unix socket, or TLS with our certificate and theirs pinned.
+//! Connects to a server: by Unix socket, or by TLS with a client certificate and a pinned server certificate.
 //!
-//! Law: nothing is said to a server over the network before its certificate was seen to be the one that is
-//! expected. LXD and Incus sign their certificates themselves, so the fingerprint is what is known of it.
+//! No request is sent before the fingerprint is verified. LXD and Incus use self-signed certificates.
 //!
-//! TLS is OpenSSL's, which is linked already through ssh2, and reads every form of key that LXD and Incus write.
+//! TLS is OpenSSL's, which is linked already through ssh2, and reads every form of key that LXD and Incus
+//! write.
 
 use std::{fmt, path::PathBuf, pin::Pin};
 
@@ -77,7 +77,7 @@ fn session(remote: &Remote, https: &Https) -> Result<Ssl, ServerError> {
         .set_private_key_file(&https.key, SslFiletype::PEM)
         .and_then(|()| builder.check_private_key())
         .map_err(|error| unusable(&https.key, error))?;
-    // No authority vouches for it: its fingerprint is compared once the handshake has proven that it has the key.
+    // There is no CA; the fingerprint is checked after the handshake.
     builder.set_verify(SslVerifyMode::NONE);
     let mut configuration = builder
         .build()

@@ -1,4 +1,4 @@
-//! What a link hands to the actor, in which order, and what it takes from the agent.
+//! Tests of the order of outgoing frames and the validation of incoming ones.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ async fn control_frames_overtake_data_and_data_keeps_its_order() {
     let data = |stream| (stream, Kind::Data);
     let expected = [(0, Kind::Ping), (2, Kind::Cancel), data(1), data(1)];
     assert_eq!(next(&link), expected);
-    // What came while a batch was written overtakes the rest.
+    // A control frame queued between batches overtakes the remaining data.
     let third = link.open(&Request::Clock).await.unwrap();
     let expected = [(3, Kind::Open), data(2), (1, Kind::Eof)];
     assert_eq!(next(&link), expected);
