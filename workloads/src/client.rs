@@ -1,28 +1,25 @@
-//! Clients: what turns an invocation into a call on the system, and its answer into an outcome.
+//! A client turns an invocation into a call on the system, and the response into an outcome.
 //!
-//! Laws:
+//! Contract:
 //! - `ok` means that it took effect; `fail` means that it definitely did not; everything else is `info`;
-//! - a client belongs to one process: after an `info` the interpreter drops it and opens a new one for the next process;
-//! - a client may be dropped in the middle of [`Client::invoke`], when the operation's deadline is over: the
-//!   interpreter records `info`, and whatever the call still does must not disturb later clients;
-//! - a client that cannot be opened is no `info`: nothing was sent, so the interpreter records the operation as `fail`
-//!   with kind `no-client`.
+//! - a client belongs to one process: after an `info` the interpreter drops it and opens a new one for the
+//!   next process;
+//! - a client may be dropped during [`Client::invoke`] when the deadline expires: the interpreter records
+//!   `info`, and the abandoned call must not disturb later clients;
+//! - if a client cannot be opened, nothing was sent, so the operation is `fail` with kind `no-client`.
 
 use async_trait::async_trait;
 use harness_core::event::OpError;
 use serde_json::Value;
 use thiserror::Error;
 
-/// One operation to be done now.
 #[derive(Clone, Copy, Debug)]
 pub struct Invocation<'a> {
-    /// What kind.
+    /// The operation's name, such as `read`.
     pub f: &'a str,
-    /// Its arguments.
     pub value: &'a Value,
-    /// Who does it.
     pub process: u64,
-    /// Time left for it.
+    /// Time remaining for the operation.
     pub deadline: std::time::Duration,
 }
 
@@ -31,9 +28,9 @@ pub struct Invocation<'a> {
 pub enum Completion {
     /// It took effect, with this result.
     Ok(Value),
-    /// It definitely did not; the reason is the proof.
+    /// It definitely had no effect; the error proves that.
     Fail(OpError),
-    /// It may or may not have.
+    /// Indeterminate.
     Info(OpError),
 }
 
@@ -41,23 +38,22 @@ pub enum Completion {
 #[derive(Debug, Error)]
 #[error("{kind}: {message}")]
 pub struct OpenError {
-    /// A short stable word, such as `refused`, `no-leader`.
+    /// A stable identifier, such as `refused` or `no-leader`.
     pub kind: String,
-    /// What was said.
     pub message: String,
 }
 
 /// A single-threaded client of the system.
 #[async_trait]
 pub trait Client: Send {
-    /// Does one operation. See the module's laws.
+    /// Runs one operation, under the contract at the top of this module.
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion;
 }
 
-/// Makes clients.
+/// A client factory.
 #[async_trait]
 pub trait Clients: Send + Sync {
-    /// The node that this thread's clients work on, for histories; none if they are bound to none.
+    /// The node that this thread's clients are bound to, if any. Recorded in the history.
     fn node_of_thread(&self, thread: usize) -> Option<std::sync::Arc<str>>;
 
     /// Opens a client for a process on a thread.

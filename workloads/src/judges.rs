@@ -1,4 +1,4 @@
-//! Which checkers judge a run: a function of what `meta.json` says, so that a stored run is judged the same.
+//! Selects a run's checkers from `meta.json` alone, so that a stored run is judged the same way.
 
 use harness_checkers::{
     membership,
@@ -24,7 +24,7 @@ pub fn membership_checkers() -> Vec<Box<dyn Checker>> {
 /// The checkers of a run, in the order in which a report shows them.
 ///
 /// # Errors
-/// If the stored options are not such as a checker takes.
+/// If a checker rejects the stored options.
 pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
     let asked = asked(meta);
     asked
@@ -90,7 +90,7 @@ mod tests {
                 .map(|checker| checker.name().to_owned())
                 .collect();
             let own = match name {
-                // Its data are judged as those of set are.
+                // Its rows are checked as in the set workload.
                 "membership" => membership::INVARIANTS.len() + 1,
                 _ => 1,
             };

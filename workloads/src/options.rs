@@ -1,7 +1,8 @@
 //! Options of a run, declared as data by the command line, by each system and by each workload.
 //!
-//! One [`OptionSpec`] gives a flag (`--time-limit`), a variable (`HARNESS_TIME_LIMIT`) and a key of `harness.yaml` (`time-limit`).
-//! [`Values`] holds what is in force and where it came from; `--dry-run`, `meta.json` and the repeat line are printed from it.
+//! One [`OptionSpec`] gives a flag (`--time-limit`), a variable (`HARNESS_TIME_LIMIT`) and a key of
+//! `harness.yaml` (`time-limit`). [`Values`] holds the effective values and their origins, for `--dry-run`,
+//! `meta.json` and the repeat line.
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,8 @@ pub enum Type {
     /// True or false; the bare flag means true.
     Switch,
     Path(&'static str),
-    /// A YAML file, read with [`Values::document`]. A run keeps a copy as `OPTION.yaml`, which its repeat line names.
+    /// A YAML file, read with [`Values::document`]. A run keeps a copy as `OPTION.yaml`, which its repeat
+    /// line names.
     File,
 }
 
@@ -171,7 +173,7 @@ impl Values {
     /// A count that must not be 0.
     pub fn positive_count(&self, name: &str) -> Result<Option<usize>, OptionError> {
         match self.count(name) {
-            Some(0) => Err(OptionError::new(name, "must be 1 at least")),
+            Some(0) => Err(OptionError::new(name, "must be at least 1")),
             count => Ok(count),
         }
     }
@@ -184,7 +186,7 @@ impl Values {
         parsed.map_err(|error| OptionError::new(name, error))
     }
 
-    /// A length of time that must not be 0.
+    /// A duration that must not be 0.
     pub fn time(&self, name: &str) -> Result<Option<Duration>, OptionError> {
         self.text(name)
             .map(|text| positive_time(name, text))
@@ -243,18 +245,18 @@ pub fn unquoted(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// A length of time: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
+/// Parses a duration: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
 pub fn parse_time(option: &str, text: &str) -> Result<Duration, OptionError> {
     length::parse(text).ok_or_else(|| {
         let problem = match text.contains(':') {
             true => "may be hours or minutes; write it as 1h30m or 1m30s",
-            false => "is no length of time; write seconds such as 60, or 200ms, 90s, 10m, 1h30m",
+            false => "is not a duration; write seconds such as 60, or 200ms, 90s, 10m, 1h30m",
         };
         OptionError::new(option, format!("{text:?} {problem}"))
     })
 }
 
-/// A length of time that must not be 0.
+/// Parses a duration that must not be 0.
 pub fn positive_time(option: &str, text: &str) -> Result<Duration, OptionError> {
     match parse_time(option, text)? {
         Duration::ZERO => Err(OptionError::new(option, "must be more than 0")),

@@ -1,7 +1,7 @@
-//! Clients of the membership workload on a made-up system: what is asked of whom, what is wiped, what is told.
+//! Membership clients against a fake system: the requests they send, the nodes they wipe, and their outcomes.
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "test helpers fail the test by panicking"
 )]
 
 use std::{
@@ -24,7 +24,7 @@ use harness_workloads::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-/// How long the made-up system takes for a change.
+/// The duration of a change in the fake system.
 const CHANGE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -33,12 +33,12 @@ struct Script {
     dead: Vec<&'static str>,
     join: Option<ChangeError>,
     remove: Option<ChangeError>,
-    /// The invitation of this one fails.
+    /// The node whose invitation fails.
     uninvited: Option<&'static str>,
     asked: Vec<String>,
 }
 
-/// Does as the script says, and writes down what it was asked.
+/// Follows the script and records its calls.
 #[derive(Default)]
 struct Made(Mutex<Script>);
 
@@ -76,7 +76,7 @@ impl Membership for Made {
         _deadline: Duration,
     ) -> Result<Invitation, ChangeError> {
         self.note(format!("invite {}", member.name));
-        // Invitations take as long as their number.
+        // Each node's invitation takes a different time.
         sleep(Duration::from_secs(member.ordinal as u64)).await;
         if self.0.lock().unwrap().uninvited == Some(member.name.as_str()) {
             return Err(ChangeError::Unclear(error("timeout")));
@@ -140,7 +140,7 @@ impl Membership for Made {
     }
 }
 
-/// Data clients that say on which node they work.
+/// Data clients that return their node's name.
 struct Data(Vec<Node>);
 
 #[async_trait]
@@ -171,7 +171,7 @@ struct World {
 }
 
 impl World {
-    /// Five nodes, of whom three are members.
+    /// Five nodes, three of them members.
     fn new(parameters: &Parameters) -> Self {
         let nodes = sim::nodes(5);
         let made = Arc::new(Made::default());
@@ -253,7 +253,7 @@ async fn a_retry_that_is_to_be_unwiped_leaves_the_node_as_it_is() {
         assert_eq!(kind(&asked), "info lost");
         assert_eq!(world.made.asked(), expected, "{f}");
     }
-    // Who joined that way is a member, and is never wiped.
+    // After an unwiped join the node is a member and is never wiped.
     world.made.0.lock().unwrap().join = None;
     let join = |f: &'static str| world.ask(f, json!({"member": "sim4"}));
     assert_eq!(kind(&join("retry-unwiped").await), "ok");
@@ -268,7 +268,7 @@ async fn a_join_against_an_obstacle_asks_a_member_that_it_reaches_and_leaves_who
         ("cut_from", "UnreachableMember"),
     ] {
         let world = World::new(&Parameters::default());
-        // Two answer: sim1, which the obstacle has to do with, and sim2.
+        // Two members respond: sim1, which the obstacle refers to, and sim2.
         world.made.0.lock().unwrap().dead = vec!["sim3"];
         world.made.0.lock().unwrap().join = Some(ChangeError::Unclear(error("lost")));
         let value = json!({"member": "sim4", field: "sim1"});
@@ -282,19 +282,19 @@ async fn a_join_against_an_obstacle_asks_a_member_that_it_reaches_and_leaves_who
             let expected = [via("sim1"), via("sim2")];
             assert!(expected.contains(last), "{field}: {asked:?}");
             if field == "cut_from" {
-                assert_eq!(*last, via("sim2"), "who is cut off cannot be asked");
+                assert_eq!(*last, via("sim2"), "the join must avoid sim1");
             }
             assert!(!asked.iter().any(|asked| asked.starts_with("invite")));
         }
         assert_eq!(world.group.certain(None).len(), 3, "{field}");
         assert_eq!(world.group.members().len(), 4, "{field}: in doubt");
-        // What is proven not to have happened leaves nothing.
+        // A refused join leaves no node in doubt.
         let world = World::new(&Parameters::default());
         world.made.0.lock().unwrap().join = Some(ChangeError::Refused(error("taken")));
         let refused = world.ask("join", value.clone()).await;
         assert_eq!(kind(&refused), "fail taken", "{field}");
         assert_eq!(world.group.members().len(), 3, "{field}");
-        // One that goes through made a member, but not under another's name.
+        // A successful join adds a certain member, unless it used another member's name.
         world.made.0.lock().unwrap().join = None;
         let joined = world.ask("join", value.clone()).await;
         assert_eq!(joined, Completion::Ok(value), "{field}");
@@ -335,7 +335,7 @@ async fn outcomes_are_those_that_are_proven() {
         assert_eq!(kind(&removed), told);
         assert_eq!(world.group.certain(None).len(), certain, "{told}");
     }
-    // A token that nobody used changed nothing, however the invitation ended.
+    // An unused token has no effect, even if the invitation was indeterminate.
     world.made.0.lock().unwrap().uninvited = Some("sim5");
     let joined = world.ask("join", json!({"member": "sim5"})).await;
     assert_eq!(kind(&joined), "fail timeout");
@@ -350,7 +350,7 @@ async fn a_member_that_answers_is_asked_and_without_one_nothing_is() {
     let remove = || world.ask("remove", json!({"member": "sim1"}));
     world.made.0.lock().unwrap().dead = vec!["sim2"];
     world.made.0.lock().unwrap().remove = Some(ChangeError::Refused(error("busy")));
-    // Whoever's turn it is first, the one that answers is found.
+    // The responsive member is found at every rotation.
     for _ in 0..4 {
         assert_eq!(kind(&remove().await), "fail busy");
     }
@@ -364,7 +364,7 @@ async fn a_member_that_answers_is_asked_and_without_one_nothing_is() {
 #[tokio::test(start_paused = true)]
 async fn answers_of_a_member_that_is_being_removed_are_not_trusted() {
     let world = World::new(&Parameters::default());
-    // All of them work on members, and the next one to go is among those.
+    // These operations use all members, including the one being removed.
     let mut asking = Vec::new();
     for f in ["read", "add", "list", "read", "add", "list"] {
         asking.push(world.ask(f, Value::Null));
@@ -373,7 +373,7 @@ async fn answers_of_a_member_that_is_being_removed_are_not_trusted() {
     let (answers, removed) = tokio::join!(futures(asking), remove);
     assert_eq!(kind(&removed), "ok");
     assert!(answers.iter().any(|answer| kind(answer) == "ok"));
-    // A remove looks for somebody who answers first, which takes as long as the others' answers: ask again while it is under way.
+    // A remove first finds a responsive member, which takes as long as a read. Delay the reads to overlap it.
     let remove = world.ask("remove", json!({"member": "sim1"}));
     let reads = async {
         sleep(CHANGE / 4).await;
@@ -392,7 +392,7 @@ async fn answers_of_a_member_that_is_being_removed_are_not_trusted() {
     }
 }
 
-/// All of them at once.
+/// Awaits all futures concurrently.
 async fn futures<F: Future<Output = Completion>>(all: Vec<F>) -> Vec<Completion> {
     let mut all: Vec<_> = all.into_iter().map(Box::pin).collect();
     let mut answers: Vec<Option<Completion>> = all.iter().map(|_| None).collect();
@@ -451,7 +451,7 @@ async fn what_is_not_allowed_is_refused_before_anything_is_sent() {
     #[async_trait]
     impl harness_lab::capability::Start for Sim1 {
         async fn start(&self, _node: &Node) -> Result<Seen, CapabilityError> {
-            unreachable!("nobody starts anything here")
+            unreachable!("this test starts no process")
         }
         fn start_script(&self, _node: &Node) -> String {
             String::new()
@@ -481,7 +481,7 @@ async fn what_is_not_allowed_is_refused_before_anything_is_sent() {
     assert_eq!(world.made.asked(), Vec::<String>::new());
     let other = world.ask("remove", json!({"member": "sim3"})).await;
     assert_eq!(kind(&other), "ok");
-    // What is not the load's may do it all the same: the final phase must know.
+    // The restrictions apply only to the load, not to the final phase.
     let probe = world.ask("canary-join", json!({"member": "sim5"})).await;
     assert_eq!(kind(&probe), "ok");
 }

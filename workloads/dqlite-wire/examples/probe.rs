@@ -1,8 +1,9 @@
-//! Asks a real cluster everything that the client can ask, and prints what it answers.
+//! Exercises the client's requests against a real cluster, and prints the responses.
 //!
 //! `cargo run -p dqlite-wire --features client --example probe -- 127.0.0.1:9001 [127.0.0.1:9002 ...]`
 //!
-//! It makes a database `probe` of its own and leaves it there. It changes no membership.
+//! It creates a database `probe` and leaves it there. To show a rejection it sends REMOVE for id 1, so do not
+//! run it on a cluster that has a member with that id.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -133,7 +134,7 @@ async fn statements(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
     );
     leader.finalize(insert, DEADLINE).await?;
     println!(
-        "exec of what is gone: {:?}",
+        "exec after finalize: {:?}",
         leader.exec(insert, &[], DEADLINE).await
     );
     let sql = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < ?) SELECT x, 'row ' || x AS name FROM n";
@@ -251,7 +252,7 @@ async fn rejections(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
             .map(|done| format!("{done:?}")),
     );
     if leader.is_poisoned() {
-        println!("poisoned by it; connecting anew");
+        println!("the connection is poisoned; skipping the remaining requests");
         return Ok(());
     }
     explain(

@@ -1,10 +1,10 @@
-//! The wire protocol of [dqlite](https://canonical.com/dqlite) and its files: codecs without I/O, and a client.
+//! The wire protocol of [dqlite](https://canonical.com/dqlite) and its files: codecs without I/O, and a
+//! client.
 //!
 //! - [`wire`] turns bytes into messages and messages into bytes, both ways, so that a client, a proxy
 //!   or a fake server can be built on it. It does no I/O and reads no clock; hostile bytes give errors
 //!   that say what was wrong at which byte.
-//! - [`outcome`] says what an error answer proves: that a write cannot take effect any more, or
-//!   nothing. Each row of its table has its reason.
+//! - [`outcome`] classifies error responses as definite failures or indeterminate, with a reason for each.
 //! - [`raft`] reads what a node keeps on disk, live or stopped: term, vote, log, configurations, and
 //!   what is wrong with them. It does no I/O either, and only reads.
 //! - `client` (feature `client`, needs tokio) talks to nodes over any stream: one request at a time,
@@ -25,7 +25,7 @@
 //! let frame = server.next_frame()?.expect("the message is whole");
 //! assert_eq!(frame.request()?, request);
 //!
-//! // And the answer back. How an answer is read can depend on what was asked.
+//! // The response travels back. Decoding it can depend on the request.
 //! let response = Response::Result { last_insert_id: 1, rows_affected: 1 };
 //! let mut client = FrameDecoder::new();
 //! client.push(&response.encode(Version::One)?);
@@ -36,7 +36,7 @@
 //!
 //! # The client
 //!
-//! Against a server in the same process, so that it runs offline; in earnest the stream comes from
+//! This example uses an in-process server, so that it runs offline. Real connections come from
 //! `client::connect_leader`.
 #![cfg_attr(feature = "client", doc = "```")]
 #![cfg_attr(not(feature = "client"), doc = "```ignore")]
@@ -47,7 +47,7 @@
 //! use dqlite_wire::{FrameDecoder, Request, Response, Version};
 //! use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 //!
-//! /// Opens every database, and leads none.
+//! /// Accepts OPEN and rejects everything else.
 //! async fn follower(mut stream: DuplexStream) {
 //!     let (mut decoder, mut chunk, mut greeted) = (FrameDecoder::new(), [0; 512], false);
 //!     while let Ok(count @ 1..) = stream.read(&mut chunk).await {
@@ -72,7 +72,7 @@
 //! node.open("demo", deadline).await?;
 //! let error = node.exec_sql("DELETE FROM t", &[], deadline).await.unwrap_err();
 //! assert_eq!(error.to_string(), "rejected with code 10250: not leader");
-//! // It never ran: that is proof, not a guess.
+//! // This code proves that the statement never ran.
 //! assert_eq!(error.outcome(Sent::Write), Outcome::Failed);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! # }).unwrap();

@@ -1,21 +1,21 @@
-//! Did it take effect? What each error code proves, and why.
+//! Classifies error codes by whether the request may have taken effect.
 //!
 //! An error answer either proves that a statement or change cannot take effect any more
 //! ([`Outcome::Failed`]) or proves nothing ([`Outcome::Indeterminate`]). The question depends on what
 //! was sent ([`Sent`]): a read has no effect whatever is answered, and a statement inside an open
 //! transaction has none until COMMIT.
 //!
-//! Laws:
+//! Contract:
 //!
-//! 1. `Failed` needs a reason; what no rule knows is `Indeterminate`.
-//! 2. A rule for an exact code comes before the rule for its family (`code & 0xff`), and one that
-//!    also wants a message before one that does not: the first that matches decides.
+//! 1. `Failed` needs a reason; an error that matches no rule is `Indeterminate`.
+//! 2. The first matching rule decides. Exact codes precede their family (`code & 0xff`), and rules that
+//!    require a message precede those that do not.
 //! 3. `Failed` for [`Sent::InTransaction`] and [`Sent::Commit`] holds only if COMMIT is not sent
 //!    afterwards: several errors leave the transaction open.
 //!
 //! Source: SQLite's list of result codes (sqlite.org/rescode.html); how dqlite 1.11.1 and 1.18 turn
 //! raft's status into a code (`gateway.c`, `leader.c`, `translate.c`); raft 0.15 (`client.c`,
-//! `replication.c`, `membership.c`). Codes that were seen on real nodes are marked so in their `why`.
+//! `replication.c`, `membership.c`). Codes observed on real nodes are marked in their `why`.
 
 /// Whether a request that was answered with an error took effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -26,10 +26,10 @@ pub enum Outcome {
     Indeterminate,
 }
 
-/// What was sent.
+/// The kind of request that was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Sent {
-    /// Something that changes nothing: a SELECT, PREPARE, OPEN, LEADER, CLUSTER, DUMP, BEGIN, ROLLBACK.
+    /// A request without effect: a SELECT, PREPARE, OPEN, LEADER, CLUSTER, DUMP, BEGIN, ROLLBACK.
     ReadOnly,
     /// A statement inside an open transaction, other than COMMIT.
     InTransaction,
@@ -68,17 +68,17 @@ pub enum Codes {
 /// One row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
-    /// Which codes.
+    /// The codes that the rule matches.
     pub codes: Codes,
     /// The constant's name.
     pub name: &'static str,
     /// Where it applies.
     pub scope: Scope,
-    /// A part of the message that must be there, if any.
+    /// A substring that the message must contain, if any.
     pub message: Option<&'static str>,
-    /// What it proves.
+    /// The outcome of a matching error.
     pub outcome: Outcome,
-    /// Why.
+    /// The reason for that outcome.
     pub why: &'static str,
 }
 
@@ -121,14 +121,14 @@ impl Rule {
     }
 }
 
-/// What an error proves, and why.
+/// The outcome of an error, with the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Classification {
-    /// What it proves.
+    /// Whether the request may have taken effect.
     pub outcome: Outcome,
-    /// Why.
+    /// The reason for that outcome.
     pub why: &'static str,
-    /// The rule that decided; `None` where what was sent decided alone, or no rule knew the code.
+    /// The matching rule; `None` if the kind of request alone decided, or no rule matched.
     pub rule: Option<&'static Rule>,
 }
 
@@ -148,9 +148,9 @@ use Scope::{Any, Cluster, Data};
 /// The table: first match decides.
 pub const RULES: &[Rule] = &[
     Rule::new(Any, Exact(NOT_LEADER), "SQLITE_IOERR_NOT_LEADER", Failed,
-        "refused before anything was appended to the log: the node looked at its raft state first (seen)"),
+        "refused before anything was appended to the log: the node checks its raft state first (observed)"),
     Rule::new(Any, Exact(LEADERSHIP_LOST), "SQLITE_IOERR_LEADERSHIP_LOST", Indeterminate,
-        "the entry is in the log of the old leader and perhaps of others; the next leader commits or drops it (seen)"),
+        "the entry is in the log of the old leader and perhaps of others; the next leader commits or drops it (observed)"),
     Rule::new(Data, Exact(778), "SQLITE_IOERR_WRITE", Indeterminate,
         "raft could not write the entry on the leader's disk, while followers may already have received it"),
     Rule::new(Data, Exact(8_202), "SQLITE_IOERR_NOT_LEADER before 1.0", Indeterminate,
@@ -158,44 +158,44 @@ pub const RULES: &[Rule] = &[
     Rule::new(Data, Exact(8_458), "SQLITE_IOERR_LEADERSHIP_LOST before 1.0", Indeterminate,
         "before dqlite 1.0 leadership lost; in today's SQLite the same number is SQLITE_IOERR_CORRUPTFS"),
     Rule::new(Data, Family(10), "SQLITE_IOERR", Indeterminate,
-        "what dqlite answers when raft reports any other failure of an entry that was already appended"),
+        "dqlite's code when raft reports any other failure of an entry that was already appended"),
     Rule::new(Data, Family(5), "SQLITE_BUSY", Failed,
-        "a lock was not had, or a checkpoint runs: refused before it ran. A transaction stays open: roll it back (seen)"),
+        "a lock was not acquired, or a checkpoint runs: refused before it ran. A transaction stays open: roll it back (observed)"),
     Rule::new(Data, Family(6), "SQLITE_LOCKED", Failed,
         "a conflict inside the server's own connections: refused before it ran"),
     Rule::new(Data, Family(19), "SQLITE_CONSTRAINT", Failed,
-        "SQLite undid the statement; at COMMIT (deferred foreign keys) the transaction stays open: roll it back (seen)"),
+        "SQLite undid the statement; at COMMIT (deferred foreign keys) the transaction stays open: roll it back (observed)"),
     Rule::new(Data, Exact(1), "SQLITE_ERROR", Indeterminate,
         "a writing statement with RETURNING stepped to its first row, and SQLite may commit it as it is reset (read in 1.18)")
         .saying("rows yielded"),
     Rule::new(Data, Family(1), "SQLITE_ERROR", Failed,
-        "not compiled, or refused as it ran (no such table, no transaction is active), or the barrier before it failed (seen)"),
+        "not compiled, or refused as it ran (no such table, no transaction is active), or the barrier before it failed (observed)"),
     Rule::new(Data, Exact(100), "SQLITE_ROW", Indeterminate,
-        "a statement that yields rows was sent as EXEC; one that writes (RETURNING) may be committed as it is reset (1.11; seen, and the next write made the node abort)"),
+        "a statement that yields rows was sent as EXEC; one that writes (RETURNING) may be committed as it is reset (1.11; observed; the next write then aborts the node)"),
     Rule::new(Data, Exact(0), "SQLITE_OK", Failed,
         "the text held no statement").saying("empty statement"),
     Rule::new(Data, Exact(516), "SQLITE_ABORT_ROLLBACK", Failed,
         "SQLite rolled the transaction back"),
     Rule::new(Data, Exact(4), "SQLITE_ABORT", Indeterminate,
-        "the server shut the connection down while its entry was in raft's hands"),
+        "the server shut the connection down while raft was processing its entry"),
     Rule::new(Data, Family(7), "SQLITE_NOMEM", Failed,
         "memory ran out before the entry was made; or, on 1.11, raft's own code 7 (not the leader, or handing over) as it refused the entry"),
     Rule::new(Data, Family(8), "SQLITE_READONLY", Failed, "refused before it ran"),
     Rule::new(Data, Family(9), "SQLITE_INTERRUPT", Failed,
         "SQLite stopped the statement and undid it before it could commit"),
     Rule::new(Data, Family(12), "SQLITE_NOTFOUND", Failed,
-        "the connection has no such database or statement, as after the node stopped leading: nothing was run (seen)"),
+        "the connection has no such database or statement, as after the node stopped leading: nothing was run (observed)"),
     Rule::new(Data, Family(13), "SQLITE_FULL", Failed,
         "the database reached its largest size before the entry was made"),
     Rule::new(Data, Family(14), "SQLITE_CANTOPEN", Failed, "no file was opened, so nothing was run"),
-    Rule::new(Data, Family(15), "SQLITE_PROTOCOL", Failed, "the lock could not be had in time: refused before it ran"),
+    Rule::new(Data, Family(15), "SQLITE_PROTOCOL", Failed, "the lock could not be acquired in time: refused before it ran"),
     Rule::new(Data, Family(17), "SQLITE_SCHEMA", Failed, "the statement no longer fits the schema: refused before it ran"),
     Rule::new(Data, Family(18), "SQLITE_TOOBIG", Failed, "a text or blob is over SQLite's limit: refused before it was committed"),
     Rule::new(Data, Family(20), "SQLITE_MISMATCH", Failed, "SQLite undid the statement"),
     Rule::new(Data, Family(21), "SQLITE_MISUSE", Failed, "SQLite refused the call"),
     Rule::new(Data, Family(3), "SQLITE_PERM", Failed, "refused before it ran"),
     Rule::new(Data, Family(23), "SQLITE_AUTH", Failed, "refused as it was compiled"),
-    Rule::new(Data, Family(25), "SQLITE_RANGE", Failed, "more parameters than the statement has: nothing was run (seen)"),
+    Rule::new(Data, Family(25), "SQLITE_RANGE", Failed, "more parameters than the statement has: nothing was run (observed)"),
     Rule::new(Data, Exact(1_001), "DQLITE_PROTO", Failed, "a parameter of a kind that cannot be bound: nothing was run"),
     Rule::new(Data, Exact(1_005), "DQLITE_PARSE", Failed, "the server could not read the request: nothing was run"),
     Rule::new(Cluster, Exact(BUSY), "SQLITE_BUSY", Failed,
@@ -212,7 +212,7 @@ pub const RULES: &[Rule] = &[
         "the server did not catch up, so its promotion was dropped before it was appended").saying("no connection"),
 ];
 
-/// What an answer with this code and message proves about what was sent.
+/// Classifies an error response to this kind of request.
 ///
 /// ```
 /// use dqlite_wire::outcome::{self, Outcome, Sent};
@@ -235,13 +235,13 @@ pub fn classify(sent: Sent, code: u64, message: &str) -> Classification {
         },
         None => Classification {
             outcome: Indeterminate,
-            why: "no rule knows this code, and an unknown answer proves nothing",
+            why: "no rule matches this code, so it proves nothing",
             rule: None,
         },
     }
 }
 
-/// What a lost request proves: it was sent, and no answer came.
+/// Classifies a request that was sent and got no response.
 pub fn classify_lost(sent: Sent) -> Classification {
     decided_by_kind(sent).unwrap_or(Classification {
         outcome: Indeterminate,
@@ -250,10 +250,10 @@ pub fn classify_lost(sent: Sent) -> Classification {
     })
 }
 
-/// What follows from what was sent, whatever was answered.
+/// The outcome, if the kind of request alone determines it.
 fn decided_by_kind(sent: Sent) -> Option<Classification> {
     let (outcome, why) = match sent {
-        Sent::ReadOnly => (Failed, "it has no effect that could be in doubt"),
+        Sent::ReadOnly => (Failed, "a read-only request has no effect"),
         Sent::InTransaction => (
             Failed,
             "a transaction takes effect at its COMMIT, which must not be sent any more",

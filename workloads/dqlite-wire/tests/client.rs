@@ -1,5 +1,4 @@
-//! The client against servers in the same process, over pipes in memory: what is sent, how it fails,
-//! and what each failure proves.
+//! The client against in-process servers over in-memory pipes: requests, errors and their outcomes.
 
 #![expect(
     clippy::unwrap_used,
@@ -24,7 +23,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 const SHORT: Duration = Duration::from_millis(30);
 const PIPE_BYTES: usize = 64 * 1024;
 
-/// What a server does with a request.
+/// A fake server's reaction to a request.
 enum Reply {
     /// Sends these, one after the other.
     Send(Vec<Response>),
@@ -58,7 +57,7 @@ fn done() -> Reply {
     .into()
 }
 
-/// Serves one connection until it is closed, and gives the requests that came.
+/// Serves one connection until it closes, and returns the requests received.
 async fn serve(
     mut stream: DuplexStream,
     mut answer: impl FnMut(&Request) -> Reply,
@@ -99,7 +98,7 @@ async fn serve(
     }
 }
 
-/// A connection to a server that answers like this, and what the server will have seen.
+/// A connection to a fake server, and a task that returns the requests received.
 async fn connected(
     limits: Limits,
     answer: impl FnMut(&Request) -> Reply + Send + 'static,
@@ -388,7 +387,7 @@ async fn what_is_not_sent_has_no_effect() {
     );
 }
 
-/// A stream that takes no byte is not the same as one that took some.
+/// One written byte turns `NotSent` into `Lost`.
 #[tokio::test]
 async fn a_byte_that_was_written_makes_the_difference() {
     let (ours, _theirs) = duplex(8);
@@ -719,7 +718,7 @@ async fn no_leader_says_what_was_met() {
     );
     let text = error.to_string();
     assert!(
-        text.contains("dead: it could not be asked: the request was not sent"),
+        text.contains("dead: the leader request failed: the request was not sent"),
         "{text}"
     );
     let over = Deadline::after(Duration::ZERO);

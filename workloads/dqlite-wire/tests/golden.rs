@@ -1,6 +1,6 @@
-//! Messages byte for byte, both ways, and what malformed ones are called.
+//! Golden bytes for encoding and decoding, and the errors for malformed messages.
 //!
-//! The bytes are written out by hand from the protocol's description; those of `real_*` were taken
+//! The bytes are derived from the protocol's description; those of `real_*` were taken
 //! from a node of dqlite 1.11.1.
 
 #![expect(
@@ -438,7 +438,7 @@ fn files_are_not_padded() {
     );
 }
 
-/// `SELECT abs(-9223372036854775807 - 1), 2` on 1.11.1: the failure stands behind the columns.
+/// `SELECT abs(-9223372036854775807 - 1), 2` on 1.11.1: the failure follows the columns.
 #[test]
 fn real_failure_behind_columns() {
     let mut bytes = hex("0a000000 00 00 0000  0200000000000000");

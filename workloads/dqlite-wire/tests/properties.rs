@@ -1,5 +1,5 @@
-//! Properties: what is encoded decodes to itself, however the bytes are cut; no bytes make the
-//! decoder panic or allocate much; what decodes and encodes again decodes to the same.
+//! Properties: messages round-trip under any chunking; no input causes a panic or a large allocation;
+//! re-encoding a decoded message preserves it.
 
 #![expect(
     clippy::unwrap_used,
@@ -21,7 +21,7 @@ fn text() -> impl Strategy<Value = String> {
 fn value() -> impl Strategy<Value = Value> {
     prop_oneof![
         any::<i64>().prop_map(Value::Integer),
-        // Every double but those that are not numbers, which do not equal themselves.
+        // Excludes NaN, which does not equal itself.
         any::<f64>().prop_map(Value::Float),
         text().prop_map(Value::Text),
         vec(any::<u8>(), 0..40).prop_map(Value::Blob),
@@ -162,7 +162,7 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
     ]
 }
 
-/// Pushes the bytes in pieces of the given sizes, over and over, and draws out every message.
+/// Pushes the bytes in chunks, cycling through `sizes`, and collects all frames.
 fn in_pieces(bytes: &[u8], sizes: &[usize]) -> Vec<Frame> {
     let mut decoder = FrameDecoder::new();
     let mut frames = Vec::new();
@@ -227,7 +227,7 @@ proptest! {
         bytes.truncate(8 + left);
         let header = Header::decode(*bytes.first_chunk().unwrap());
         let decoded = Response::decode(header, &bytes[8..], dialect);
-        // A part of rows that lost its end can be nothing else than an error.
+        // A truncated list must be an error.
         if matches!(response, Response::Rows(_) | Response::Servers(_) | Response::Files(_)) {
             let empty = RowsPart::default();
             let whole = matches!(&decoded, Ok(Response::Rows(part)) if *part == empty);
@@ -275,7 +275,7 @@ fn mutate(mut bytes: Vec<u8>, at: prop::sample::Index, byte: u8) {
 /// in memory and 8 on the wire, a row has a vector of its own, and a vector that grows doubles.
 const HEAP_BYTES_A_BYTE: usize = 16;
 
-/// What it may hold besides: the least capacities of vectors.
+/// A fixed allowance for the minimum capacities of vectors.
 const HEAP_BYTES_BESIDES: usize = 1_024;
 
 fn values_heap_bytes(values: &Vec<Value>) -> usize {
@@ -322,7 +322,7 @@ fn request_heap_bytes(request: &Request) -> usize {
     }
 }
 
-/// Decodes a body in every way there is. What decodes must come back when it is encoded.
+/// Decodes a body in every dialect, and checks memory use and the round trip.
 fn harmless(kind: u8, schema: u8, body: &[u8]) {
     let header = Header {
         words: (body.len() / 8) as u32,
@@ -354,7 +354,7 @@ fn harmless(kind: u8, schema: u8, body: &[u8]) {
                 "a response of {} bytes holds {held}",
                 body.len()
             );
-            // Files come back only if they were aligned, which servers see to.
+            // Only aligned files can be encoded; real servers always align them.
             let Ok(bytes) = response.encode(version) else {
                 continue;
             };

@@ -1,12 +1,12 @@
 //! The operations of the workload `membership`.
 //!
-//! | f | before it | ok | fail | info |
+//! | f | preparation | ok | fail | info |
 //! | --- | --- | --- | --- | --- |
-//! | joins | wiped, unless it stands by since the start or is to join unwiped; then an invitation | the system says so | refused, or nothing was sent | anything else |
-//! | removes | a member that answers is looked for, to ask there | likewise | likewise | likewise |
-//! | `list` | | names | refused | anything else; or the member that was asked left meanwhile |
-//! | `removed-probe` | | `in` as the node says | refused | anything else |
-//! | `add`, `read` | a certain member is chosen | as the system's own client says | likewise | likewise; or it left meanwhile |
+//! | joins | wipe, unless the node is ready or joins unwiped; invite | joined | refused or not sent | otherwise |
+//! | removes | find a responsive member to send it to | removed | refused or not sent | otherwise |
+//! | `list` | | names | refused | otherwise, or the queried member left |
+//! | `removed-probe` | | `in`, as the node reports | refused | otherwise |
+//! | `add`, `read` | choose a certain member | as the data client | as the data client | also if the member left |
 
 use std::{sync::Arc, time::Duration};
 
@@ -37,26 +37,25 @@ use crate::{
     workload::membership::{Change, Parameters},
 };
 
-/// How long making a node ready to join may take.
+/// Timeout for preparing a node to join.
 pub const STAND_BY_LIMIT: Duration = Duration::from_secs(60);
-/// How long a list may take. It waits for a leader: LXD needed 4.6 s while a leader removed itself (seen on 5.0.2).
+/// Timeout for a list. It waits for a leader, which takes LXD several seconds while a leader removes itself.
 const LIST_LIMIT: Duration = Duration::from_secs(20);
-/// How much later than its own deadline a change is given up: it must end by itself, or what it started would live on.
+/// Grace period after a change's deadline. A change must time out by itself, or its commands keep running.
 pub const END_MARGIN: Duration = Duration::from_secs(10);
-/// How long a member may take to show that it answers, before it is asked for a change.
+/// Timeout for checking that a member responds, before a change is sent to it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many members are tried for that.
+/// Members tried in search of a responsive one.
 const ANSWER_TRIES: usize = 3;
-/// The part of an operation's time that the system gets: it must answer before we stop waiting.
+/// The fraction of an operation's deadline given to the system, so that it times out before the interpreter.
 const SYSTEM_SHARE: f64 = 0.9;
 
-/// What the clients need of a system.
+/// The capabilities that membership clients use.
 pub struct Needs {
-    /// Joins and removes.
     pub membership: Arc<dyn Membership>,
-    /// Who leads, for loads that must not remove the leader.
+    /// For loads that must not remove the leader.
     pub leader: Option<Arc<dyn Leader>>,
-    /// Who runs, for loads that must not join while a member is down.
+    /// For loads that must not join while a member is down.
     pub start: Option<Arc<dyn Start>>,
     /// Clients for data: the client of thread `t` works on node `t` of the lab.
     pub data: Arc<dyn Clients>,
@@ -77,7 +76,6 @@ pub struct MembershipClients {
 }
 
 impl MembershipClients {
-    /// Clients on these nodes, which are in the group.
     #[must_use]
     pub fn new(nodes: &[Node], group: Arc<Group>, parameters: &Parameters, needs: Needs) -> Self {
         Self {
@@ -91,7 +89,7 @@ impl MembershipClients {
         }
     }
 
-    /// How long an operation of that kind may take; none if it has no deadline of its own.
+    /// The deadline for operations named `f`; `None` if the default applies.
     #[must_use]
     pub fn deadline(parameters: &Parameters, f: &str) -> Option<Duration> {
         match f {
@@ -104,7 +102,7 @@ impl MembershipClients {
 #[async_trait]
 impl Clients for MembershipClients {
     fn node_of_thread(&self, _thread: usize) -> Option<Arc<str>> {
-        // Members come and go: a client works on whoever is one.
+        // Membership changes, so a client uses any current member.
         None
     }
 
@@ -174,7 +172,7 @@ impl Client for MembershipClient {
     }
 }
 
-/// How it ended; an error is a completion as well, one that ended it early.
+/// `Err` is a completion that ended the operation early.
 type Done = Result<Completion, Completion>;
 
 impl Shared {
@@ -185,9 +183,9 @@ impl Shared {
             .ok_or_else(|| refused(refusal::NONSENSE, format!("no node is called {name:?}")))
     }
 
-    /// A certain member that answers; looked for before anything is sent that changes something.
+    /// Finds a certain member that responds. Called before any request that has an effect.
     async fn member(&self, eligible: impl Fn(&str) -> bool) -> Result<Chosen, Completion> {
-        let mut last = String::from("nobody is certainly a member");
+        let mut last = String::from("no node is known to be a member");
         let certain = self.group.certain(None).into_iter();
         let asked = certain.filter(|chosen| eligible(chosen.node.name.as_str()));
         for chosen in asked.take(ANSWER_TRIES) {
@@ -236,7 +234,7 @@ impl Shared {
             .membership
             .invite(&via.node, &node, left())
             .await
-            // An invitation changes nothing but tokens, and nobody has used this one.
+            // An invitation only creates a token, and this one is unused.
             .map_err(
                 |(ChangeError::Refused(error) | ChangeError::Unclear(error))| {
                     Completion::Fail(error)
@@ -266,8 +264,8 @@ impl Shared {
         }
     }
 
-    /// A join against an obstacle. That it fails is what it is for; what it leaves nobody knows. One that goes through all the same
-    /// made a member, as any other.
+    /// Runs a join that an obstacle should make fail, leaving the node in doubt. If the join succeeds anyway,
+    /// the node is an ordinary member.
     async fn join_against(
         &self,
         via: &Node,
@@ -281,7 +279,7 @@ impl Shared {
         let joined = membership.join_against(via, &node, obstacle, other, left);
         match joined.await {
             Ok(()) => {
-                // Under another name it is not the member that it says it is.
+                // After a name clash the node is not a member under its own name.
                 if obstacle != FailBy::NameClash {
                     self.group.end(member, Standing::In);
                 }
@@ -296,7 +294,7 @@ impl Shared {
         }
     }
 
-    /// Wipes a node and makes it ready, whatever it was.
+    /// Wipes a node and prepares it to join, regardless of its state.
     async fn stand_by(&self, node: &Node) -> Result<(), Completion> {
         let name = node.name.as_str();
         self.group.begin_wiping(name);
@@ -391,7 +389,7 @@ impl Shared {
         let Some(chosen) = certain.first() else {
             return Err(refused(
                 refusal::NO_MEMBER,
-                "nobody is certainly a member, so nobody is asked",
+                "no node is known to be a member, so no request was sent",
             ));
         };
         let listed = self.needs.membership.list(&chosen.node, deadline).await;
@@ -418,21 +416,21 @@ fn left_meanwhile(chosen: &Chosen) -> Completion {
     Completion::Info(error(
         "member-left",
         format!(
-            "{} was being removed meanwhile, so its answer may be of another cluster",
+            "{} was being removed concurrently, so its response may come from another cluster",
             chosen.node.name
         ),
     ))
 }
 
 impl MembershipClient {
-    /// A data client on a certain member, the same as before if that still is one.
+    /// A data client on a certain member. Reuses the last one if its node is still a member.
     async fn on_a_member(&mut self) -> Result<(Chosen, Box<dyn Client>), Completion> {
         if let Some((chosen, client)) = self.data.take()
             && self.shared.group.stayed(&chosen)
         {
             return Ok((chosen, client));
         }
-        let mut last = String::from("nobody is certainly a member");
+        let mut last = String::from("no node is known to be a member");
         for chosen in self
             .shared
             .group

@@ -1,4 +1,4 @@
-//! Who is a member now, as far as our own operations tell: shared by all clients of a run.
+//! The current members, as far as the harness's own operations show. Shared by all clients of a run.
 
 use std::{
     collections::BTreeMap,
@@ -10,24 +10,23 @@ use std::{
 
 use harness_lab::Node;
 
-/// Where a node stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It certainly is a member.
+    /// Certainly a member.
     In,
-    /// It certainly is none.
+    /// Certainly not a member.
     Out,
-    /// Nobody knows, or a change of it is under way.
+    /// Its last change is indeterminate or in progress.
     InDoubt,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     standing: Standing,
-    /// Whether it was made ready to join, and no join has begun since.
+    /// Prepared to join, and no join has started since.
     ready: bool,
     wipings: u64,
-    /// Grows with every change of it.
+    /// Incremented on every update of the entry.
     generation: u64,
 }
 
@@ -38,7 +37,7 @@ pub struct Group {
     turn: AtomicUsize,
 }
 
-/// A certain member, as it was when it was chosen.
+/// A certain member, with its generation at the time it was chosen.
 #[derive(Clone, Debug)]
 pub struct Chosen {
     pub node: Node,
@@ -77,13 +76,12 @@ impl Group {
         }
     }
 
-    /// The node of that name.
     #[must_use]
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
 
-    /// Where a node stands; one that is none of the lab is out.
+    /// A node that is not in the lab counts as out.
     #[must_use]
     pub fn standing(&self, name: &str) -> Standing {
         self.lock()
@@ -91,19 +89,18 @@ impl Group {
             .map_or(Standing::Out, |entry| entry.standing)
     }
 
-    /// Whether it is ready to join, as nobody touched it since it was made so.
+    /// Whether the node was prepared to join and is untouched since.
     #[must_use]
     pub fn is_ready(&self, name: &str) -> bool {
         self.lock().get(name).is_some_and(|entry| entry.ready)
     }
 
-    /// How often it was wiped so far, also by half.
+    /// The number of wipes of the node, including incomplete ones.
     #[must_use]
     pub fn wipings(&self, name: &str) -> u64 {
         self.lock().get(name).map_or(0, |entry| entry.wipings)
     }
 
-    /// It is about to be wiped.
     pub fn begin_wiping(&self, name: &str) {
         self.change(name, |entry| {
             entry.ready = false;
@@ -111,30 +108,29 @@ impl Group {
         });
     }
 
-    /// It was made ready to join.
     pub fn set_ready(&self, name: &str) {
         self.change(name, |entry| entry.ready = true);
     }
 
-    /// A join or a remove of it begins: gives where it stood.
+    /// Marks the node as in doubt for a join or remove, and returns its previous status.
     pub fn begin(&self, name: &str) -> Standing {
         let before = self.standing(name);
         self.change(name, |entry| entry.standing = Standing::InDoubt);
         before
     }
 
-    /// The same for a join: what is there is from now on no longer what was made ready.
+    /// Like `begin`, and also marks the node as no longer ready.
     pub fn begin_joining(&self, name: &str) -> Standing {
         self.change(name, |entry| entry.ready = false);
         self.begin(name)
     }
 
-    /// A change of it ended.
+    /// Records the node's status after a change.
     pub fn end(&self, name: &str, standing: Standing) {
         self.change(name, |entry| entry.standing = standing);
     }
 
-    /// Certain members but for one, in an order that changes with every call.
+    /// The certain members except `but`, rotated on every call.
     #[must_use]
     pub fn certain(&self, but: Option<&str>) -> Vec<Chosen> {
         let entries = self.lock();
@@ -158,7 +154,7 @@ impl Group {
         certain
     }
 
-    /// Whether it has been a member ever since.
+    /// Whether the node has been a member continuously since it was chosen.
     #[must_use]
     pub fn stayed(&self, chosen: &Chosen) -> bool {
         self.lock()
@@ -193,7 +189,7 @@ mod tests {
         assert_eq!(group.begin("sim2"), Standing::In);
         assert!(!group.stayed(&chosen[0]));
         assert_eq!(group.members(), ["sim1", "sim2"]);
-        // It was refused, so it is a member as before; but what was answered meanwhile is nobody's to trust.
+        // The remove was refused, so sim2 is a member again, but its responses in between are not trusted.
         group.end("sim2", Standing::In);
         assert!(!group.stayed(&chosen[0]));
         assert!(group.stayed(&group.certain(Some("sim1"))[0]));
@@ -209,7 +205,7 @@ mod tests {
         assert!(!group.is_ready("sim3"));
         group.end("sim3", Standing::Out);
         assert!(!group.is_ready("sim3"));
-        // Wiped by half, it is not let in.
+        // A partly wiped node is not ready.
         group.begin_wiping("sim3");
         assert!(!group.is_ready("sim3"));
         assert_eq!(group.wipings("sim3"), 1);

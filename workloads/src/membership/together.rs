@@ -1,4 +1,4 @@
-//! Joins that begin at once: each of a batch waits, its token in hand, until all others have theirs or gave up.
+//! A barrier for parallel joins: each join of a batch waits until all others have a token or have failed.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// How long a join waits for the others of its batch.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(15);
-/// Batches that are remembered; older ones have long begun.
+/// Batches retained; older ones have already started.
 const BATCHES_KEPT: usize = 8;
 
 /// All batches of a run.
@@ -19,7 +19,7 @@ pub struct Together {
     batches: Mutex<BTreeMap<u64, Arc<watch::Sender<usize>>>>,
 }
 
-/// One join of a batch. Counts as there once it waits or is dropped, so that nobody waits for one that failed.
+/// One join of a batch. It arrives when it waits or is dropped, so a failed join does not block the others.
 #[derive(Debug)]
 pub struct Party {
     there: Arc<watch::Sender<usize>>,
@@ -55,12 +55,12 @@ impl Party {
         }
     }
 
-    /// Returns when all of the batch are there, after [`WAIT_LIMIT`] at the latest.
+    /// Waits until the whole batch has arrived, for at most [`WAIT_LIMIT`].
     pub async fn wait(mut self) {
         self.count();
         let mut there = self.there.subscribe();
         let all = there.wait_for(|count| *count >= self.size);
-        // Too late for some, and the sender is ours: either way the join begins.
+        // The join starts even after a timeout. The channel cannot close, as `self` holds the sender.
         let _ = tokio::time::timeout(WAIT_LIMIT, all).await;
     }
 }
@@ -90,7 +90,7 @@ mod tests {
         };
         let first = waiting(together.party(1, 3));
         let second = waiting(together.party(1, 3));
-        // Another batch is none of their business.
+        // Batches are independent.
         waiting(together.party(2, 1)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(begun.load(Ordering::SeqCst), 1);

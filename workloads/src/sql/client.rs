@@ -6,10 +6,11 @@
 //! | rejected before COMMIT | fail | an open transaction has no effect, and COMMIT is not sent afterwards |
 //! | rejected write or COMMIT | as [`dqlite_wire::outcome::RULES`] says for the code, row by row with its reason | |
 //! | cas that changed no row | fail | SQLite says that no row matched; judged as having seen another value |
-//! | transfer without cover | fail | rolled back by us before any change |
-//! | sent, no answer (time-out, closed, garbage) | info | it may take effect now or later, also if it only reads |
+//! | transfer with insufficient funds | fail | the client rolls back before any change |
+//! | sent, no answer (timeout, closed, garbage) | info | it may take effect now or later, also if it only reads |
 //!
-//! `SQLITE_BUSY` is refused before it ran, so the whole transaction is tried again, [`BUSY_RETRIES`] times.
+//! `SQLITE_BUSY` means that the statement did not run, so the transaction is retried, up to
+//! [`BUSY_RETRIES`] times.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,14 +30,13 @@ use crate::{
 
 /// The database that workloads use, apart from the system's own.
 pub const DATABASE: &str = "harness";
-/// How often a transaction that was refused as busy is tried again within one operation.
+/// Retries of a busy transaction within one operation.
 pub const BUSY_RETRIES: u32 = 30;
-/// How long opening a client may take.
 pub const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long making tables may take.
+/// Timeout for creating tables.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How a client on a node comes to the leader's dqlite.
+/// Connects a client on a node to the dqlite leader.
 #[async_trait]
 pub trait Way: Send + Sync {
     /// Connects to the leader for a client that belongs to `node`, within `timeout`.
@@ -48,7 +48,7 @@ pub trait Way: Send + Sync {
     ) -> Result<LeaderConnection<Stream>, DiscoverError>;
 }
 
-/// Makes the workload's tables and first rows.
+/// Creates the workload's tables and initial rows.
 pub async fn prepare(
     way: &dyn Way,
     nodes: &[Node],
@@ -80,7 +80,6 @@ pub struct SqlClients {
 }
 
 impl SqlClients {
-    /// Clients for this workload.
     #[must_use]
     pub fn new(way: Arc<dyn Way>, nodes: &[Node], workload: Arc<dyn Workload>) -> Self {
         Self {
@@ -134,7 +133,7 @@ struct SqlClient {
     connection: Option<Connection<Stream>>,
 }
 
-/// A short word for an error, for tables.
+/// The error's kind in the history.
 fn word(error: &ClientError) -> &'static str {
     match error {
         ClientError::NotSent(_) => "not-sent",
@@ -195,7 +194,7 @@ impl SqlClient {
             .await
             .map_err(|error| {
                 let OpError { kind, message } = op_error(&error);
-                let message = format!("before anything was asked, opening the database: {message}");
+                let message = format!("opening the database, before the operation was sent: {message}");
                 OpError { kind, message }
             })?;
         self.connection = Some(leader.connection);
@@ -242,7 +241,7 @@ impl Client for SqlClient {
             };
             let busy = word(&error) == "busy";
             let completion = completion(&error, sent);
-            // Busy is the one refusal after which the connection is as good as before.
+            // The connection is reused only after a busy error.
             if !busy || self.connection.as_ref().is_none_or(Connection::is_poisoned) {
                 self.connection = None;
             }
@@ -327,7 +326,7 @@ mod tests {
             let (got_kind, got_info) = match got {
                 Completion::Info(error) => (error.kind, true),
                 Completion::Fail(error) => (error.kind, false),
-                Completion::Ok(_) => panic!("{error:?} is no success"),
+                Completion::Ok(_) => panic!("{error:?} must not be ok"),
             };
             assert_eq!(
                 (got_kind.as_str(), got_info),

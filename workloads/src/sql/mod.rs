@@ -1,6 +1,7 @@
-//! SQL over dqlite's wire protocol, for every system that embeds dqlite.
+//! SQL over dqlite's wire protocol, forevery system that embeds dqlite.
 //!
-//! A system supplies a [`Way`] to its leader, a workload its statements, and [`SqlClients`] turns errors into outcomes.
+//! A system supplies a [`Way`] to its leader, a workload its statements, and [`SqlClients`] turns errors into
+//! outcomes.
 
 mod client;
 pub mod session;

@@ -1,5 +1,5 @@
-//! Statements and transactions of one attempt at an operation. Each error records what had been sent, which decides between `fail`
-//! and `info`.
+//! Statements and transactions of one attempt at an operation. Each error records what had been sent, which
+//! decides between `fail` and `info`.
 //!
 //! After an error inside a transaction COMMIT is never sent, so that nothing of it can take effect.
 
@@ -12,14 +12,15 @@ use harness_lab::NodeStream;
 
 use crate::client::Invocation;
 
-/// A connection that leaves from a node.
+/// A connection that originates on a node.
 pub type Stream = Box<dyn NodeStream>;
 
 pub type Row = Vec<Sql>;
 
 /// Why an attempt did not succeed.
 pub enum SqlError {
-    /// The data did not allow it, as with a cas that did not match: the error's kind and message. It had no effect.
+    /// The data did not allow it, as with a cas that did not match: the error's kind and message. It had no
+    /// effect.
     Declined(&'static str, String),
     /// An error, and what had been sent.
     Wire(ClientError, Sent),
@@ -30,7 +31,7 @@ impl SqlError {
     #[must_use]
     pub fn malformed(invocation: &Invocation<'_>) -> Self {
         let Invocation { f, value, .. } = invocation;
-        Self::Declined("malformed", format!("{f} of {value} makes no sense here"))
+        Self::Declined("malformed", format!("{f} with value {value} is not an operation of this workload"))
     }
 }
 
@@ -38,7 +39,7 @@ fn after(sent: Sent) -> impl Fn(ClientError) -> SqlError {
     move |error| SqlError::Wire(error, sent)
 }
 
-/// The integer in a column; none for NULL.
+/// The integer in a column; `None` for NULL.
 #[must_use]
 pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
     row.get(column)?.as_i64()

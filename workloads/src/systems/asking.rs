@@ -1,4 +1,4 @@
-//! Asking every node the same, whatever the system is.
+//! System-independent helpers for querying nodes.
 
 use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -10,10 +10,9 @@ use tokio::task::JoinSet;
 use super::http;
 use crate::client::{Client, Clients, OpenError};
 
-/// The longest answer to a query that is read, in bytes.
 const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
-/// The answer that most of those give who answer within `timeout`, all asked at once; a tie is none.
+/// Runs the queries concurrently and returns the most common answer within `timeout`; `None` on a tie.
 pub(super) async fn most_say<F>(asked: impl Iterator<Item = F>, timeout: Duration) -> Option<String>
 where
     F: Future<Output = Option<String>> + Send + 'static,
@@ -55,7 +54,6 @@ pub(super) async fn get(
     Ok((status.as_u16(), body.to_vec()))
 }
 
-/// A query that was not answered.
 pub(super) fn query_failed(node: &str, detail: &str) -> CapabilityError {
     CapabilityError::Failed {
         what: "a query".to_owned(),
@@ -64,13 +62,12 @@ pub(super) fn query_failed(node: &str, detail: &str) -> CapabilityError {
     }
 }
 
-/// A member's address as a connector gets it.
 pub(super) fn socket_address(text: &str) -> io::Result<SocketAddr> {
     text.parse()
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "not an address and a port"))
 }
 
-/// Clients of which thread `i` works on the `i`-th node.
+/// A client factory that binds thread `i` to node `i`.
 pub(super) struct OnePerNode<F> {
     nodes: Arc<[Node]>,
     client: F,

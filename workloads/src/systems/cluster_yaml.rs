@@ -1,4 +1,4 @@
-//! go-dqlite's `cluster.yaml`: the members that a node last heard of.
+//! go-dqlite's `cluster.yaml`: a node's cached list of members.
 
 use std::path::Path;
 
@@ -16,15 +16,15 @@ use super::raft_disk;
 pub const LABEL: &str = "cluster.yaml";
 const YAML_LIMIT_BYTES: usize = 256 * 1024;
 
-/// One server in `cluster.yaml`. Other fields may come: it is not our file.
+/// One server in `cluster.yaml`. Unknown fields are allowed, since go-dqlite owns the format.
 #[derive(Debug, Deserialize)]
 struct Known {
     #[serde(rename = "Address")]
     address: String,
-    /// 0 until go-dqlite has heard of it: of those that it was told to join.
+    /// 0 for a join address whose id go-dqlite does not know yet.
     #[serde(rename = "ID", default)]
     id: u64,
-    /// As on the wire.
+    /// Numbered as in the wire protocol.
     #[serde(rename = "Role", default)]
     role: Option<u64>,
 }
@@ -39,14 +39,14 @@ fn parse(text: &str) -> Result<Vec<Member>, String> {
             None => None,
             Some(code) => Some(WireRole::from_wire_code(code).ok_or_else(|| {
                 format!(
-                    "{} has the role {code}, which is not known here",
+                    "{} has the unknown role {code}",
                     known.address
                 )
             })?),
         };
         let mut member = raft_disk::member(known.id, &known.address, role);
         if known.id == 0 {
-            // An address to ask at; nothing is known of the node there.
+            // Only a join address: id and role are unknown.
             (member.raft_id, member.role) = (None, None);
         }
         Ok(member)
@@ -105,13 +105,13 @@ mod tests {
             member("10.0.0.3:9001", Some(7), Some(Role::Spare)),
         ];
         assert_eq!(parse(text).unwrap(), expected);
-        // A role that is not given is not taken for a voter's.
+        // A missing role does not default to voter.
         let bare = "- Address: 10.0.0.1:9001\n  ID: 7\n";
         assert_eq!(
             parse(bare).unwrap(),
             [member("10.0.0.1:9001", Some(7), None)]
         );
-        // Whom it was told to join: an address, and no more.
+        // A join address has neither id nor role.
         let told = "- Address: 10.0.0.1:9001\n  ID: 0\n  Role: 0\n";
         assert_eq!(parse(told).unwrap(), [member("10.0.0.1:9001", None, None)]);
         for empty in ["", "[]\n"] {

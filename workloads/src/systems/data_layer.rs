@@ -1,9 +1,9 @@
-//! A layer over a data folder, so that its reads and writes can fail, and what was not synced can be lost.
+//! A FUSE layer over a data folder, which can fail reads and writes and drop unsynced data.
 //!
-//! Laws:
-//! - the program `data.layer/agent` says that the folder `data` beside it has a layer: whoever starts the system makes the layer first, and
-//!   replaces one that has ended, so that a node that was started anew never runs on the folder beneath;
-//! - the program is a copy of its own: it is there after a boot, and when the agent was removed from the node.
+//! Contract:
+//! - if the program `data.layer/agent` exists, every start of the system first mounts the layer on `data`,
+//!   replacing a dead one, so a restarted node never runs on the underlying folder;
+//! - that program is a separate copy of the agent, so it survives a reboot and the agent's removal.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -14,10 +14,9 @@ use super::{
     supervised::script,
 };
 
-/// How long making one may take.
 const MAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Removes it, dead or alive: for before the folder is removed. The layer ends by itself.
+/// A script that unmounts the layer, even a dead one, before the folder is removed. Its process then exits.
 #[must_use]
 pub(super) fn unmount(base: &str) -> String {
     format!(
@@ -27,7 +26,7 @@ pub(super) fn unmount(base: &str) -> String {
     )
 }
 
-/// Gives a node whose system does not run a layer over its data folder.
+/// Installs and mounts the layer. The system must be stopped.
 pub(super) async fn put(node: &Node, base: &str) -> Result<(), CapabilityError> {
     let program = PathBuf::from(format!("{base}/data.layer/agent"));
     node.transport

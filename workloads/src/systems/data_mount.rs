@@ -1,9 +1,9 @@
-//! A data folder of limited size: a file system of its own in a file beside it, so that it can be full, and stand still.
+//! A size-limited data folder: a loop-mounted file system that can be filled or frozen.
 //!
-//! Laws:
-//! - the file `data.img` says that the folder `data` beside it is a mount: whoever starts the program mounts it first, so that a node
-//!   that was started anew never runs on the empty folder beneath;
-//! - log, process id and how processes ended are beside the mount, not in it: they are written while it is full.
+//! Contract:
+//! - if `data.img` exists, every start of the program first mounts it on `data`, so a restarted node never
+//!   runs on the empty mount point;
+//! - the log, pid file and exit records are outside the mount, so they can be written while it is full.
 
 use std::time::Duration;
 
@@ -14,9 +14,8 @@ use super::{
     supervised::script,
 };
 
-/// The smallest size, in bytes: dqlite prepares segments of 8 MiB each before it needs them.
+/// dqlite preallocates several segments of 8 MiB.
 pub const SIZE_MIN_BYTES: u64 = 32 << 20;
-/// The largest size, in bytes.
 pub const SIZE_MAX_BYTES: u64 = 4 << 30;
 
 /// A size such as `64MiB` within those limits, in bytes.
@@ -26,13 +25,12 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         .filter(|bytes| (SIZE_MIN_BYTES..=SIZE_MAX_BYTES).contains(bytes))
         .ok_or_else(|| {
             let (min, max) = (SIZE_MIN_BYTES >> 20, SIZE_MAX_BYTES >> 30);
-            format!("{text:?} is no size between {min} MiB and {max} GiB; write it as in 64MiB")
+            format!("{text:?} is not a size between {min} MiB and {max} GiB; write it as in 64MiB")
         })
 }
-/// How long making one may take.
 const MAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Makes the file system and mounts it; the program does not run, and the folder is empty.
+/// A script that creates and mounts the file system. The program must be stopped and the folder empty.
 fn make(base: &str, size_bytes: u64) -> String {
     format!(
         "base={base}\n{MOUNT_DATA}PATH=\"$PATH:/usr/sbin:/sbin\"\nmkdir -p \"$base/data\" && truncate -s {size_bytes} \"$base/data.img\" \
@@ -41,7 +39,7 @@ fn make(base: &str, size_bytes: u64) -> String {
     )
 }
 
-/// Unmounts it, if it is mounted: for before the folder is removed.
+/// A script that unmounts the file system, if mounted, before the folder is removed.
 #[must_use]
 pub fn unmount(base: &str) -> String {
     format!(
@@ -51,7 +49,7 @@ pub fn unmount(base: &str) -> String {
     )
 }
 
-/// Gives a node whose program does not run, and which has no data, a data folder of that size.
+/// Creates a data folder of that size. The program must be stopped and the node must have no data.
 pub(super) async fn limit(node: &Node, base: &str, size_bytes: u64) -> Result<(), CapabilityError> {
     let what = format!("make a data folder of {size_bytes} bytes (mkfs.ext4 on a loop device)");
     script(node, &what, make(base, size_bytes), MAKE_TIMEOUT)

@@ -1,4 +1,4 @@
-//! What the rest of the harness knows of a system before it runs on nodes.
+//! The static description of a system, available without nodes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,8 +16,8 @@ use crate::{
     workload,
 };
 
-/// A system under test. What depends on its options or its nodes is in [`System`]: capabilities, timing, the crash-point filter,
-/// and what `doctor` looks for.
+/// A system under test. Everything that depends on options or nodes is in [`System`]: capabilities, timing,
+/// the crash-point filter, and the requirements that `doctor` checks.
 pub struct Descriptor {
     /// As in `--system`, and the name of its folder.
     pub name: &'static str,
@@ -26,7 +26,7 @@ pub struct Descriptor {
     /// A simulation needs no lab and takes no faults, and every output says that it is one.
     pub simulated: bool,
     pub options: &'static [OptionSpec],
-    /// What an image can hold of it: one entry for each version, the default first.
+    /// The installable software: one entry for each version, the default first.
     pub software: &'static [Software],
     /// The workloads that it offers; the first is the default.
     pub workloads: &'static [&'static workload::Descriptor],
@@ -34,7 +34,8 @@ pub struct Descriptor {
     pub join_failures: &'static [FailBy],
     /// The share of each node in the default `--sample-interval`; zero if its sources are cheap to read.
     pub sample_interval_per_node: Duration,
-    /// Reads and checks its options, whose declared defaults are set. In a run, the common options are there too.
+    /// Reads and checks its options, whose declared defaults are set. In a run, the common options are there
+    /// too.
     pub configure: fn(&mut Values) -> Result<Configured, OptionError>,
     /// The inverse of [`Configured::stored`], for `lab heal`. It must read what released versions stored.
     pub restore: fn(&Value) -> Option<Configured>,
@@ -58,9 +59,10 @@ type Make = dyn Fn(&[Node], Seed) -> Arc<dyn System> + Send + Sync;
 /// A system with valid options.
 #[derive(Clone)]
 pub struct Configured {
-    /// What the image must hold for these options.
+    /// The software that the image needs for these options.
     pub software: Option<&'static Software>,
-    /// An object whose keys are added to `config` in `meta.json` and in the ledger. Use the system's name as the key.
+    /// An object whose keys are added to `config` in `meta.json` and in the ledger. Use the system's name as
+    /// the key.
     pub stored: Value,
     /// Makes the system on these nodes without touching them. There may be no nodes.
     pub make: Arc<Make>,
@@ -115,7 +117,7 @@ impl Descriptor {
         (self.configure)(values)
     }
 
-    /// The default time between two rounds of the sampler on so many nodes.
+    /// The default interval between sampling rounds for this number of nodes.
     #[must_use]
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);

@@ -1,8 +1,8 @@
-//! A cluster kept as it is, and put back as often as it is wanted: much cheaper than forming it anew.
+//! Saving a cluster and restoring it repeatedly, which is much cheaper than forming it again.
 //!
-//! A **cold copy**: each node's processes are ended at once at a quiet moment, and their data are copied on the node itself. Putting it
-//! back ends what runs, replaces the data and starts again. It needs nothing but a shell on the node, so every provider has it.
-//! Logs and records of how processes ended are not part of it: they go on.
+//! The copy is **cold**: each node's processes are killed at a quiet moment, and the data is copied locally.
+//! Restoring kills the processes, replaces the data and restarts them. This needs only a shell, so it works
+//! with every provider. Logs and exit records are neither saved nor restored.
 
 use async_trait::async_trait;
 use harness_lab::{Exec, Node, capability::CapabilityError};
@@ -13,28 +13,27 @@ use super::{SystemError, scripts, supervised};
 const KEPT: &str = "/srv/harness/fresh";
 /// How long copying one node's data may take.
 const COPY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
-/// Longest stamp, in bytes.
 const STAMP_BYTES: usize = 4096;
 
-/// Keeping and putting back. Laws:
+/// Saves and restores a cluster. Contract:
 /// - nothing is copied while a process of the system runs on the node;
-/// - a copy that was not finished has no stamp, and is none;
-/// - putting back starts the system on the node, whatever ran there before, and leaves nothing of what was there.
+/// - an incomplete copy has no stamp and counts as absent;
+/// - restoring replaces all previous data and starts the system, regardless of what ran before.
 #[async_trait]
 pub trait Fresh: Send + Sync {
-    /// Ends the system on the node at once, and keeps a copy of its data under a stamp. It stays ended.
+    /// Kills the system on the node and saves a copy of its data under a stamp. Does not restart it.
     async fn keep(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError>;
 
-    /// The stamp of the copy that is kept on the node; none if there is none.
+    /// The stamp of the node's saved copy, if any.
     async fn kept(&self, node: &Node) -> Result<Option<String>, CapabilityError>;
 
-    /// Puts the copy back on one node and starts the system there. Does not wait for others: put all nodes back at once.
+    /// Restores the copy and starts the system. Does not wait for other nodes: restore them concurrently.
     async fn put_back(&self, node: &Node) -> Result<(), CapabilityError>;
 
-    /// Waits until the members work together as they did when they were kept.
+    /// Waits until the cluster has settled as it had when it was saved.
     async fn ready(&self, members: &[Node]) -> Result<(), SystemError>;
 
-    /// Makes this member lead, if it can be asked for. Not an error if another one leads in the end.
+    /// Tries to make this member the leader. Best effort: another member may end up leading.
     async fn lead(&self, members: &[Node], wanted: &Node);
 }
 
@@ -67,7 +66,7 @@ pub(super) async fn kept(node: &Node, system: &str) -> Result<Option<String>, Ca
     Ok(output.status.success().then(|| output.stdout_text()))
 }
 
-/// A shell command that puts the copy in a folder's place; the folder must be gone.
+/// A shell command that restores the copy to `folder`, which must not exist.
 pub(super) fn put_back_command(system: &str, folder: &str) -> String {
     format!(
         "mkdir -p \"$(dirname {1})\" && cp -a --reflink=auto --sparse=always {0} {1}",

@@ -1,6 +1,6 @@
-//! One HTTP/1.1 request on a connection of its own, made from a node: for interfaces of systems that speak HTTP.
+//! Sends one HTTP/1.1 request from a node, on a new connection.
 //!
-//! Law: [`HttpError::Connect`] means that no byte of the request left; after any other error it may have been acted on.
+//! [`HttpError::Connect`] means that no byte was sent. After any other error the outcome is indeterminate.
 
 use std::time::Duration;
 
@@ -19,12 +19,10 @@ pub enum HttpError {
     /// Something went wrong after the request may have been sent.
     #[error("the HTTP request was cut off: {0}")]
     Cut(String),
-    /// No answer in time.
     #[error("no answer from the HTTP interface within {} ms", .0.as_millis())]
     TimedOut(Duration),
 }
 
-/// What is asked.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask<'a> {
     pub method: &'a Method,
@@ -33,14 +31,13 @@ pub struct Ask<'a> {
     /// The `Host` header.
     pub host: &'a str,
     pub body: &'a [u8],
-    /// The longest answer that is read, in bytes.
     pub answer_limit_bytes: usize,
 }
 
-/// Sends one request to an address as seen from the node, and gives the status and the body of the answer.
+/// Sends one request from the node, and returns the response's status and body.
 ///
 /// # Errors
-/// See [`HttpError`]; an answer of any status is none.
+/// See [`HttpError`]. An HTTP error status is not an error here.
 pub async fn send(
     node: &Node,
     address: &Address,

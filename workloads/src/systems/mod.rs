@@ -1,11 +1,11 @@
-//! The systems under test: how each is installed, formed, observed and taken apart.
+//! The systems under test: how each is installed, formed, observed and torn down.
 //!
 //! Each is a folder with a [`Descriptor`], listed in [`ALL`]. The other modules here are shared by them.
 //!
-//! Laws:
-//! - a system never decides what is a fault and what a verdict is; it does and it tells;
-//! - what it does not offer is `None`, and a fault that needs it is refused before the run begins;
-//! - data is wiped only after the process is seen gone.
+//! Contract:
+//! - a system only performs actions and reports observations; it never chooses faults or verdicts;
+//! - a missing capability is `None`, and a fault that needs it is refused before the run starts;
+//! - data is wiped only after the process is confirmed gone.
 
 use std::{
     collections::BTreeMap,
@@ -86,40 +86,31 @@ pub fn complete(meta: &mut Meta) {
     }
 }
 
-/// Why a system could not be made ready. Says nothing about its consistency: exit 255, with its logs.
+/// A setup failure. It is not a verdict on consistency: the run exits with 255 and keeps the logs.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SystemError {
-    /// Something on a node did not work.
     #[error(transparent)]
     Capability(#[from] CapabilityError),
-    /// The program is not on the node.
     #[error("{node} has no {program}: {mend}")]
     NotInstalled {
-        /// The node's name.
         node: String,
-        /// What was looked for.
         program: String,
-        /// What to do.
         mend: String,
     },
-    /// The cluster did not come to be in time.
     #[error("the cluster did not form within {} s: {detail}", .waited.as_secs())]
     NotFormed {
-        /// How long was waited.
         waited: Duration,
-        /// The last thing seen.
+        /// The last observed state or error.
         detail: String,
     },
-    /// The workload's tables could not be made.
     #[error("the workload's data could not be set up: {detail}")]
     NotPrepared {
-        /// What was said.
         detail: String,
     },
 }
 
-/// Lines of a package and its version; who has no version is not installed.
+/// Parses `PACKAGE VERSION` lines. A package without a version is not installed.
 fn packages(text: &str) -> BTreeMap<String, String> {
     text.lines()
         .filter_map(|line| line.split_once(' '))
@@ -128,14 +119,14 @@ fn packages(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// How a system's cluster behaves in time, and what it means to look like: from its options, for checkers and waits.
+/// A cluster's timing and target number of voters, derived from its options. Used by checkers and waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// How long after a disturbance its sources of membership may still differ.
     pub settle: Duration,
-    /// Voters that it keeps if it has that many members; none if it keeps to no number.
+    /// The target number of voters, given enough members; `None` if the system has no target.
     pub max_voters: Option<usize>,
-    /// How often it brings its sources in line by itself.
+    /// The interval at which the system reconciles its sources.
     pub heartbeat: Duration,
 }
 
@@ -150,27 +141,27 @@ pub trait System: Send + Sync {
         false
     }
 
-    /// What the nemesis may use.
+    /// The capabilities available to the nemesis.
     fn handles(&self) -> Capabilities;
 
-    /// Whether a function of its program is a place where dying inside a join or a remove may leave something: by its name, and
-    /// the source file that the program's table gives it.
+    /// Whether a crash at this function during a join or remove may leave partial state. `file` is the
+    /// function's source file according to the program's symbol table.
     fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
         let _ = (name, file);
         false
     }
 
-    /// Keeping a cluster as it is and putting it back; none if this system offers no such thing.
+    /// Saving and restoring a cluster, if supported.
     fn fresh(&self) -> Option<Arc<dyn fresh::Fresh>> {
         None
     }
 
-    /// How it behaves in time; none if membership is not judged on it.
+    /// `None` if the system's membership is not checked.
     fn timing(&self) -> Option<Timing> {
         None
     }
 
-    /// What it needs of machines that it is installed on; none if it runs on none.
+    /// Requirements on the machines; `None` if the system needs no machines.
     fn needs(&self) -> Option<SystemNeeds> {
         None
     }
@@ -178,13 +169,14 @@ pub trait System: Send + Sync {
     /// Checks that it is installed, and returns versions by package or program.
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError>;
 
-    /// Ends it and removes its data.
+    /// Kills the system and removes its data.
     async fn wipe(&self, node: &Node) -> Result<(), SystemError>;
 
-    /// Forms a cluster of these nodes (perhaps not all of the lab), the first one first, and waits until roles have settled.
+    /// Forms a cluster of these nodes, bootstrapping the first, and waits until roles have settled.
+    /// The lab may have further nodes.
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError>;
 
-    /// Makes a workload's tables.
+    /// Creates a workload's tables.
     async fn prepare(
         &self,
         nodes: &[Node],
@@ -194,21 +186,19 @@ pub trait System: Send + Sync {
     /// Clients that do a workload's operations.
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
 
-    /// Clients whose one operation, `availability`, is a write through the interface that users of this system use:
-    /// one thread a node, in the order of `nodes`.
+    /// Clients for the `availability` operation, a write through the system's user-facing interface.
+    /// There is one thread per node, in the order of `nodes`.
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients>;
 
-    /// How its processes on a node have ended so far. `expected` is left false; the caller knows the faults.
+    /// The process exits on a node so far. `expected` is left false: only the caller knows the faults.
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError>;
 
-    /// Core dumps of its processes that lie on the node, those of earlier runs too.
+    /// The core dumps on the node, including those of earlier runs.
     async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError>;
 }
 
-/// A core dump on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoreDump {
-    /// Where.
     pub path: PathBuf,
     /// When it was written, nanoseconds since 1970 on the node's clock.
     pub wall_ns: u64,

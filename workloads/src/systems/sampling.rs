@@ -1,15 +1,15 @@
-//! How often the sources where a system keeps its membership are read while a run goes on, and what reading may cost the nodes.
+//! How often the sources of membership are sampled during a run, and the CPU budget for it.
 //!
-//! One law: with the usual interval, reading takes less than [`CORE_SHARE_LIMIT`] of one core, over all nodes together. The tests
-//! `lxd_live` and `dqlite_live` measure it.
+//! At the default interval, sampling must use less than [`CORE_SHARE_LIMIT`] of one CPU, summed over all
+//! nodes. The tests `lxd_live` and `dqlite_live` measure it.
 
 use std::time::Duration;
 
-/// How long between the starts of two rounds at least, if nothing else is chosen.
+/// The minimum default interval between the starts of two rounds.
 pub const INTERVAL: Duration = Duration::from_secs(1);
-/// Costly sources are read in one round of so many.
+/// Costly sources are read once in this many rounds.
 pub const COSTLY_ONE_IN: u64 = 10;
-/// The share of one core that reading may take, over all nodes together.
+/// The fraction of one CPU that sampling may use, summed over all nodes.
 pub const CORE_SHARE_LIMIT: f64 = 0.05;
 
 #[cfg(test)]

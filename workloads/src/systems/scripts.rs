@@ -1,20 +1,20 @@
-//! The scripts that act on a process which the agent's supervisor started, whatever program it is.
+//! Shell scripts that control any process started by the agent's supervisor.
 //!
-//! Each script is for `/bin/sh -c`, needs only dash and coreutils, is idempotent, and tells a
-//! process apart from a later one with the same number by its start time (field 22 of `/proc/PID/stat`).
-//! All take `base`, the folder on the node that holds `pid` (`PID STARTTIME`), `exit.json` (how the last process ended),
-//! `exits.jsonl` (how earlier ones did, one object a line) and the log.
+//! Each script runs under `/bin/sh -c`, needs only dash and coreutils, and is idempotent. It detects pid
+//! reuse by the process's start time (field 22 of `/proc/PID/stat`). All take `base`, the folder on the node
+//! that holds `pid` (`PID STARTTIME`), `exit.json` (the last exit), `exits.jsonl` (earlier exits) and the
+//! log.
 //!
-//! What the scripts print, a word first, is read by [`super::supervised`]:
+//! [`super::supervised`] parses their output:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
 /// How long a killed process may take to vanish.
 pub const KILL_WAIT_S: u32 = 10;
-/// How long SIGSTOP and SIGCONT may take to show.
+/// How long SIGSTOP and SIGCONT may take to change the process state.
 pub const PAUSE_WAIT_S: u32 = 5;
 
-/// `mount_data`: mounts `$base/data.img` on `$base/data` if it is there and is not mounted. Nodes that share a kernel draw loop
-/// devices from one pool and may want the same one, so that it is tried again.
+/// `mount_data`: mounts `$base/data.img` on `$base/data` if it exists and is not mounted. It retries, because
+/// nodes that share a kernel race for loop devices.
 pub(super) const MOUNT_DATA: &str = r#"mount_data() {
   [ -e "$base/data.img" ] || return 0
   PATH="$PATH:/usr/sbin:/sbin"
@@ -37,7 +37,7 @@ pub(super) const MOUNT_DATA: &str = r#"mount_data() {
 }
 "#;
 
-/// `mount_layer`: makes a layer over `$base/data` if there is to be one and none that answers.
+/// `mount_layer`: mounts the layer on `$base/data` if one is installed and none is responding.
 pub(super) const MOUNT_LAYER: &str = r#"mount_layer() {
   [ -e "$base/data.layer/agent" ] || return 0
   [ -e /dev/fuse ] || mknod -m 600 /dev/fuse c 10 229 || return 1
@@ -45,7 +45,7 @@ pub(super) const MOUNT_LAYER: &str = r#"mount_layer() {
 }
 "#;
 
-/// Sets `$pid` to the process that runs now, or to nothing. A zombie does not run.
+/// Reads `$pid` from the pid file and defines `alive`, which is false for a zombie.
 fn find(base: &str) -> String {
     format!(
         r#"
@@ -74,8 +74,8 @@ pub fn probe(base: &str) -> String {
     )
 }
 
-/// Asks the process to end by the command `ask`, waits until it is gone: `gone PID`, `absent` or `alive PID`; then how it
-/// ended, if known. `before` is run first if there is a process.
+/// If the process runs, runs `before` and then the terminating command, and waits for the exit. Prints
+/// `gone PID`, `absent` or `alive PID`, then the exit record if there is one.
 fn end(base: &str, ask: &str, before: &str, wait_s: u32) -> String {
     format!(
         r#"{find}
@@ -98,14 +98,15 @@ cat "$base/exit.json" 2>/dev/null || true
     )
 }
 
-/// Asks it to stop by a command, which finds its process id in `$pid`. Leaves a note that the stop was wanted, so that a
-/// start that comes meanwhile waits for it.
+/// Stops the process with a command that can use `$pid`. Leaves a marker file, so that a concurrent start
+/// waits for the stop.
 #[must_use]
 pub fn stop(base: &str, ask: &str, wait_s: u32) -> String {
     end(base, ask, ": >\"$base/stopping\"", wait_s)
 }
 
-/// A command that waits for an instant of the node's monotonic clock, says how late it is, and asks. What runs it is the agent.
+/// Delays a command until an instant of the node's monotonic clock, and prints the lateness. The shell's
+/// parent must be the agent.
 #[must_use]
 pub fn at_instant(at_ns: i64, ask: &str) -> String {
     format!("\"/proc/$PPID/exe\" wait-until {at_ns} || exit 1\n{ask}")
@@ -124,7 +125,7 @@ pub fn kill(base: &str) -> String {
     end(base, "kill -KILL \"$pid\"", ":", KILL_WAIT_S)
 }
 
-/// SIGSTOP, or SIGCONT: prints `state PID S` once the state is as wanted, `alive PID` if that never came.
+/// Sends SIGSTOP or SIGCONT. Prints `state PID S` once the state has changed, or `alive PID` on timeout.
 fn change_state(base: &str, signal: &str, test: &str) -> String {
     format!(
         r#"{find}
@@ -144,19 +145,19 @@ echo absent
     )
 }
 
-/// SIGSTOP: prints `state PID T` once it is seen, `alive PID` if it never is.
+/// Sends SIGSTOP. Prints `state PID T`, or `alive PID` on timeout.
 #[must_use]
 pub fn pause(base: &str) -> String {
     change_state(base, "STOP", "=")
 }
 
-/// SIGCONT: prints `state PID S` once the state is another than T, `alive PID` if it never is.
+/// Sends SIGCONT. Prints `state PID S` once the state is not T, or `alive PID` on timeout.
 #[must_use]
 pub fn resume(base: &str) -> String {
     change_state(base, "CONT", "!=")
 }
 
-/// Waits for a stop that is under way for at most as long as that may take, and keeps the record of how the last process ended.
+/// Waits up to `stop_wait_s` for a pending stop, mounts the data folder, and archives the last exit record.
 #[must_use]
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
@@ -181,8 +182,8 @@ echo absent
     )
 }
 
-/// Starts the program with nothing but a shell, for the ledger: there is no agent then to supervise it. `choose` is run when it
-/// is known that nothing runs, with the command in `"$@"`; it may add to it, or exit.
+/// Starts the program with only a shell, for the ledger, which cannot rely on the agent. If no process runs,
+/// `choose` runs first with the command in `"$@"`; it may append arguments or exit.
 #[must_use]
 pub fn start(
     base: &str,
@@ -222,10 +223,10 @@ exit 1
     )
 }
 
-/// Ends what runs, at once, runs `release`, and removes all that we put on the node.
+/// Kills the process, runs `release`, and empties `base`.
 #[must_use]
 pub fn wipe(base: &str, release: &str) -> String {
-    // What still runs keeps its data: wiping it under a live process makes failures that are the harness's own.
+    // Wiping the data of a live process would cause failures that are the harness's own.
     format!(
         "said=$({kill})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n{release}\nrm -rf {base}\nmkdir -p {base}\n",
         kill = kill(base),

@@ -1,4 +1,4 @@
-//! What lies under a system's data folder: the node's own disk, a file system of limited size, or a layer that can fail.
+//! The storage behind a data folder: the node's disk, a size-limited file system, or a fault-injecting layer.
 
 use harness_lab::{Node, capability::CapabilityError};
 use serde::{Deserialize, Serialize};
@@ -9,13 +9,13 @@ use crate::options::{OptionError, OptionSpec, Type, Values};
 pub const SIZE_OPTION: OptionSpec = OptionSpec::new(
     "data-size",
     Type::Text("BYTES"),
-    "Give each node's data folder a file system of its own of this size, such as 64MiB, so that it can be full \
-     [default: a folder like any other]",
+    "Give each node's data folder its own file system of this size, such as 64MiB, so that it can fill up \
+     [default: an ordinary folder]",
 );
 pub const LAYER_OPTION: OptionSpec = OptionSpec::new(
     "data-layer",
     Type::Switch,
-    "Put a layer over each node's data folder, which can fail its reads and writes and lose what was not synced, for the \
+    "Put a FUSE layer over each node's data folder, which can fail reads and writes and drop unsynced data, for the \
      faults io-error and lose-writes; not with --data-size",
 )
 .default("false");
@@ -47,7 +47,8 @@ impl Storage {
         self.layer || self.size_bytes.is_some()
     }
 
-    /// Kills the process, runs the script `release`, removes the process's folder, and makes an empty data folder.
+    /// Kills the process, runs the script `release`, removes the process's folder, and makes an empty data
+    /// folder.
     pub async fn wipe(
         self,
         node: &Node,

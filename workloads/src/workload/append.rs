@@ -1,6 +1,6 @@
-//! Transactions of appends to lists and reads of them, after Elle: a read shows the whole order of what was appended.
+//! Elle's list-append workload: each read reveals the order of all appends to its key.
 //!
-//! A key takes a limited number of appends and is then left for a new one, so that lists stay short.
+//! Keys are retired after a limited number of transactions, so that lists stay short.
 //!
 //! | f | invoke | ok |
 //! | --- | --- | --- |
@@ -29,11 +29,10 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     checkers: |_, stale_reads| checkers(stale_reads),
 };
 
-/// Keys that are worked on at a time.
 const ACTIVE_KEYS: u64 = 10;
-/// Transactions until the oldest active key is left for a new one.
+/// Transactions until the oldest active key is retired.
 const TRANSACTIONS_PER_KEY: u64 = 16;
-/// The most micro-operations of a transaction.
+/// Maximum micro-operations per transaction.
 const STEPS_MAX: usize = 4;
 
 const STALE_READS_REMEDY: &str =
@@ -68,7 +67,7 @@ impl Workload for Append {
                         if rng.random_bool(0.5) {
                             json!(["r", key, null])
                         } else {
-                            // Distinct in the whole run: what is read names its writer.
+                            // Unique in the run, so that a read identifies the writer.
                             json!(["append", key, number * STEPS_MAX as u64 + step as u64 + 1])
                         }
                     })
@@ -119,7 +118,7 @@ async fn execute_steps(
                 done.push(json!(["r", key, list]));
             }
             _ => {
-                let message = format!("{step} is no step of a transaction");
+                let message = format!("{step} is not a step of a transaction");
                 return Err(SqlError::Declined("malformed", message));
             }
         }

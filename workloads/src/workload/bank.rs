@@ -43,14 +43,14 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     checkers: |_, _| vec![("bank", Value::Null)],
 };
 
-/// One operation in so many is a read.
+/// One in this many operations is a read.
 const READ_ONE_IN: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Parameters {
     /// How many accounts, numbered from 0.
     pub accounts: i64,
-    /// What each has at first.
+    /// The initial balance of each account.
     pub balance: i64,
     /// The largest transfer.
     pub transfer_max: i64,
@@ -70,7 +70,7 @@ impl Default for Parameters {
 }
 
 impl Parameters {
-    /// Accounts and what each has at first.
+    /// Each account with its initial balance.
     pub fn initial(&self) -> impl Iterator<Item = (i64, i64)> + use<> {
         let balance = self.balance;
         (0..self.accounts).map(move |account| (account, balance))
@@ -102,7 +102,7 @@ async fn read_balance(transaction: &mut Transaction<'_>, account: i64) -> Result
     let rows = transaction.query(select, &[Sql::Integer(account)]).await?;
     let balance = rows.first().and_then(|row| integer(row, 0));
     balance
-        .ok_or_else(|| SqlError::Declined("no-account", format!("account {account} is not there")))
+        .ok_or_else(|| SqlError::Declined("no-account", format!("account {account} does not exist")))
 }
 
 #[async_trait]

@@ -1,5 +1,5 @@
-//! Workloads. Each is one file with a [`Descriptor`] (name, options, checkers) and a [`Workload`] (generator, SQL), and one name in
-//! the list below.
+//! Workloads. Each is one file with a [`Descriptor`] (name, options, checkers) and a [`Workload`] (generator,
+//! SQL), and one name in the list below.
 
 use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ pub static ALL: &[&Descriptor] = &[
     &append::DESCRIPTOR,
 ];
 
-/// Operations a second of a workload on data, unless `--rate` is given.
+/// The default `--rate` of data workloads, in operations per second.
 const DATA_RATE: f64 = 100.0;
 
 /// Names of checkers, each with its options.
@@ -40,7 +40,7 @@ pub type Checkers = Vec<(&'static str, Value)>;
 
 type Configure = fn(&mut Values) -> Result<Arc<dyn Workload>, OptionError>;
 
-/// What is known of a workload before its options are read.
+/// The static description of a workload, independent of its options.
 #[derive(Debug)]
 pub struct Descriptor {
     /// As in `--workload`.
@@ -90,7 +90,7 @@ pub trait Workload: Any + Debug + Send + Sync {
         json!({})
     }
 
-    /// What its checkers need to know: stored as `workload_options` in `meta.json`.
+    /// Options for its checkers, stored as `workload_options` in `meta.json`.
     fn options(&self) -> Value {
         json!({})
     }
@@ -108,7 +108,7 @@ pub trait Workload: Any + Debug + Send + Sync {
         None
     }
 
-    /// Idempotent statements that make its tables and first rows.
+    /// Idempotent statements that create its tables and initial rows.
     fn schema(&self) -> Vec<String>;
 
     /// One attempt at an operation as SQL; returns the value of its `ok`.
@@ -122,22 +122,20 @@ pub trait Workload: Any + Debug + Send + Sync {
 /// The parameters of every generator.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// The run's seed.
     pub seed: Seed,
-    /// Workers.
+    /// The number of worker threads.
     pub concurrency: usize,
     /// Names of the nodes: threads work on node `thread % nodes`.
     pub names: Arc<[Arc<str>]>,
-    /// Operations a second, all workers together; none for as many as they can.
+    /// Operations per second over all workers; `None` for unlimited.
     pub rate: Option<f64>,
-    /// How long load lasts.
     pub time_limit: Duration,
 }
 
-/// How long the last reads may take until one succeeded on every thread.
+/// Time forevery thread to complete one final read.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A load that keeps to its rate and its time.
+/// Applies the load's rate and time limit.
 fn paced(generator: BoxGenerator, load: &Load) -> BoxGenerator {
     let stream = load.seed.stream("workload/stagger");
     match load.rate {

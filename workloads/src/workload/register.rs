@@ -1,8 +1,8 @@
 //! Several registers, each linearizable if the system is: reads, writes and compare-and-sets.
 //!
-//! Every value is written once a key, so that a stale read cannot hide behind an equal value. A key is worked on by a group of
-//! threads that spans the nodes, for a limited number of operations: checking linearizability costs more the longer
-//! a key lives, and what never ended stays open for ever.
+//! Values are unique per key, so that a stale read cannot hide behind an equal value. A group of threads that
+//! spans the nodes uses each key for a limited number of operations, because the cost of checking
+//! linearizability grows with a key's history, and indeterminate operations stay concurrent forever.
 //!
 //! | f | invoke | ok |
 //! | --- | --- | --- |
@@ -36,7 +36,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     options: &[OptionSpec::new(
         "reads",
         Type::Text("HOW"),
-        "How reads are answered: leader (as its users read) or log (through the log)",
+        "How reads are answered: leader (from the leader's own state, as usual) or log (in a transaction that also writes)",
     )
     .default("leader")],
     operations: &["read", "write", "cas"],
@@ -50,7 +50,6 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     checkers,
 };
 
-/// Operations before a key is left for the next one.
 pub const OPERATIONS_PER_KEY: u64 = 200;
 /// How far back a compare-and-set looks for the last value.
 const LOOK_BACK: u64 = 20;
@@ -68,9 +67,7 @@ fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Parameters {
-    /// How reads are answered.
     pub reads: Reads,
-    /// Operations before a key is left for the next one.
     pub operations_per_key: u64,
 }
 
@@ -78,7 +75,7 @@ pub struct Parameters {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reads {
-    /// From the leader, which does not ask a quorum: what the system's users do.
+    /// From the leader's own state, without a quorum. This is how users normally read.
     #[default]
     Leader,
     /// Through the log: with a write in the same transaction, so that a deposed leader cannot answer.
@@ -92,7 +89,7 @@ impl FromStr for Reads {
         match text {
             "leader" => Ok(Self::Leader),
             "log" => Ok(Self::Log),
-            other => Err(format!("{other:?} is no way to read; use leader or log")),
+            other => Err(format!("{other:?} is not a read mode; use leader or log")),
         }
     }
 }
@@ -112,8 +109,8 @@ fn verb(rng: &mut impl Rng) -> Verb {
     }
 }
 
-/// The value that the last plain write before the n-th operation asked for: each asks for its own number plus one. A good
-/// guess of what is there; compare-and-sets are passed over, because most of those that follow one another fail.
+/// Guesses the register's value: that of the last plain write before operation `number`, where operation n
+/// writes n + 1. Compare-and-sets are ignored, because most consecutive ones fail.
 fn last_written(stream: &Stream, number: u64) -> u64 {
     (number.saturating_sub(LOOK_BACK)..number)
         .rev()

@@ -1,6 +1,7 @@
-//! A set that only grows: adds of distinct elements, reads of all, and last reads once all is healed.
+//! A grow-only set: adds of distinct elements, reads of the whole set, and final reads after healing.
 //!
-//! What was acknowledged must be in the last reads; what is there twice, or was never added, is reported too.
+//! The final reads must contain every acknowledged element. Duplicate and unexpected elements are reported
+//! too.
 //!
 //! | f | invoke | ok |
 //! | --- | --- | --- |
@@ -30,7 +31,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     checkers: |_, _| vec![("set-full", Value::Null)],
 };
 
-/// One operation in so many is a read: each carries all elements.
+/// One in this many operations is a read. Reads are rare because each returns all elements.
 const READ_ONE_IN: u32 = 40;
 
 #[derive(Debug)]

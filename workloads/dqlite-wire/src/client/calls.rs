@@ -1,7 +1,7 @@
-//! One method a request.
+//! One method per request type.
 //!
-//! Which of them a follower of 1.11.1 answers: LEADER, CLIENT, OPEN, PREPARE, FINALIZE, INTERRUPT, DUMP,
-//! CLUSTER, DESCRIBE and WEIGHT, from its own state. The others it rejects with
+//! A 1.11.1 follower answers LEADER, CLIENT, OPEN, PREPARE, FINALIZE, INTERRUPT, DUMP, CLUSTER, DESCRIBE
+//! and WEIGHT from its own state. It rejects the others with
 //! [`crate::outcome::NOT_LEADER`].
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -14,10 +14,10 @@ use crate::wire::response::{DumpedFile, Response, Server};
 use crate::wire::role::{ClusterFormat, Role};
 use crate::wire::value::Value;
 
-/// The VFS that clients name when they open a database; servers do not look at it.
+/// The VFS name sent with OPEN; servers ignore it.
 const VFS_NAME: &str = "volatile";
 
-/// A node as LEADER names it.
+/// The node in a response to LEADER.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct NodeAddress {
     /// Its id.
@@ -37,12 +37,12 @@ pub struct Statement {
     pub params: u64,
 }
 
-/// What a statement without rows did.
+/// The result of a statement that returns no rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ExecResult {
-    /// `last_insert_rowid()` of the connection, also if this statement inserted nothing.
+    /// `last_insert_rowid()` of the connection, even if this statement inserted nothing.
     pub last_insert_id: u64,
-    /// `changes()` of the connection, also if this statement is none that counts.
+    /// `changes()` of the connection, even if this statement does not update that counter.
     pub rows_affected: u64,
 }
 
@@ -55,16 +55,16 @@ pub struct ResultSet {
     pub rows: Vec<Vec<Value>>,
 }
 
-/// What a node was told about itself.
+/// A node's settings for role assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Metadata {
-    /// A number for the place that fails together.
+    /// Identifies a group of nodes that may fail together.
     pub failure_domain: u64,
-    /// A number for how little it wants a role.
+    /// Nodes with a lower weight are preferred for promotion.
     pub weight: u64,
 }
 
-/// Takes one kind of answer and gives every other back.
+/// A closure that extracts one kind of response and returns any other as `Err`.
 macro_rules! only {
     ($pattern:pat => $taken:expr) => {
         |response| match response {
@@ -75,7 +75,7 @@ macro_rules! only {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Who leads, as far as this node knows. Only voters know; others answer `None`.
+    /// The leader according to this node. Non-voters return `None`.
     pub async fn leader(
         &mut self,
         deadline: impl Into<Deadline>,
@@ -87,7 +87,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(Some(node).filter(|node| node.id != 0 && !node.address.is_empty()))
     }
 
-    /// Registers the client; gives the heartbeat interval that the server names, in milliseconds.
+    /// Registers the client and returns the server's heartbeat interval, in milliseconds.
     pub async fn register_client(
         &mut self,
         id: u64,
@@ -103,8 +103,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         .await
     }
 
-    /// Opens a database, making it if there is none. A connection has one at most. Followers open
-    /// too, and then reject the statements.
+    /// Opens a database, creating it if needed. A connection has at most one. Followers accept OPEN
+    /// but reject statements.
     pub async fn open(
         &mut self,
         name: &str,
@@ -209,8 +209,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.call_exec(&request, deadline.into()).await
     }
 
-    /// Runs the one statement of a text and collects its rows. Send no writing statement this way
-    /// (INSERT ... RETURNING): 1.11 steps it without handing it to raft.
+    /// Runs a single statement and collects its rows. Never send a write (`INSERT ... RETURNING`) this
+    /// way: 1.11 runs it without passing it to raft.
     pub async fn query_sql(
         &mut self,
         sql: &str,
@@ -226,8 +226,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.call_query(&request, deadline.into()).await
     }
 
-    /// Stops a query whose rows are still coming. As every call reads its answer to the end, there
-    /// is none when this can be called: it asks the server for an EMPTY answer and no more.
+    /// Sends INTERRUPT. Every call reads its whole response, so no query can be running at this point,
+    /// and the server just responds with EMPTY.
     pub async fn interrupt(&mut self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
         let db = u64::from(self.database.unwrap_or(0));
         self.call_empty(&Request::Interrupt { db }, deadline.into())
@@ -282,7 +282,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             .await
     }
 
-    /// Sets the weight that this node names in [`Connection::describe`].
+    /// Sets the weight that this node reports in [`Connection::describe`].
     pub async fn weight(
         &mut self,
         weight: u64,
@@ -319,7 +319,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             .await
     }
 
-    /// What this node was told about itself.
+    /// This node's failure domain and weight.
     pub async fn describe(
         &mut self,
         deadline: impl Into<Deadline>,

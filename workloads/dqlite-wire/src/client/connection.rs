@@ -1,8 +1,7 @@
 //! One stream, one request at a time: sending, receiving, and poisoning.
 //!
-//! Laws: a connection is poisoned from the first byte of a request until its last answer is read, so
-//! that a call whose future is dropped leaves it poisoned; only an answer that was read to its end
-//! makes it usable again.
+//! A connection is poisoned from the first byte of a request until the last response is fully read, so
+//! dropping a call's future leaves it poisoned.
 
 use std::io;
 
@@ -17,20 +16,20 @@ use crate::wire::request::Request;
 use crate::wire::response::{Dialect, Response};
 use crate::wire::role::ClusterFormat;
 
-/// Most rows that a query collects unless told otherwise.
+/// The default limit on the rows of one query.
 pub const DEFAULT_MAX_ROWS: usize = 1_000_000;
 
-/// Bytes that one read asks the stream for.
+/// Size of the read buffer.
 const READ_BYTES: usize = 16 * 1024;
 
-/// What a connection refuses to hold.
+/// Size limits of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Longest message, in bytes with its header; DUMP answers with the whole database in one.
     pub max_message_bytes: u64,
-    /// Most rows that a query collects.
+    /// Maximum number of rows in one query result.
     pub max_rows: usize,
-    /// Most bytes of messages that a query collects.
+    /// Maximum total size of the messages of one query result.
     pub max_result_bytes: u64,
 }
 
@@ -44,7 +43,7 @@ impl Default for Limits {
     }
 }
 
-/// A connection to one node, over any stream. Its calls are in the other modules of this one.
+/// A connection to one node, over any stream.
 #[derive(Debug)]
 pub struct Connection<S> {
     stream: S,
@@ -66,7 +65,7 @@ impl<S> Connection<S> {
         self.poison.get_or_insert(why);
     }
 
-    /// What this connection refuses to hold.
+    /// This connection's size limits.
     pub fn limits(&self) -> Limits {
         self.limits
     }
@@ -78,8 +77,8 @@ impl<S> Connection<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
-    /// Announces the protocol version on a new stream. The server answers nothing to it: whether it
-    /// accepts shows with the first request.
+    /// Sends the protocol version on a new stream. The server does not respond, so a rejection shows only
+    /// on the first request.
     pub async fn handshake(stream: S, deadline: impl Into<Deadline>) -> Result<Self, ClientError> {
         Self::handshake_with(stream, Limits::default(), deadline).await
     }
@@ -110,9 +109,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         })
     }
 
-    /// Sends a request and gives its answer, which is never [`Response::Failure`]. For the requests
-    /// that have no method of their own; of a query it gives the first part only, and poisons the
-    /// connection if more follow.
+    /// Sends any request and returns its response, which is never [`Response::Failure`]. For a query it
+    /// returns only the first part, and poisons the connection if more follow.
     pub async fn request(
         &mut self,
         request: &Request,
@@ -128,7 +126,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(response)
     }
 
-    /// Sends a request and takes the answer apart; an answer that `take` does not want poisons.
+    /// Sends a request and extracts the result. An unexpected response poisons the connection.
     pub(super) async fn call<T>(
         &mut self,
         request: &Request,
@@ -170,7 +168,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         )
     }
 
-    /// The last answer to the request was read: the connection can be used again.
+    /// Marks the connection as usable again, after the last response to a request.
     pub(super) fn settle(&mut self) {
         self.poison = None;
     }
@@ -186,7 +184,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             return not_sent(NotSentCause::Poisoned { why });
         }
         if self.decoder.buffered_bytes() > 0 {
-            let why = "bytes came that no request asked for";
+            let why = "the server sent unsolicited bytes";
             self.poison = Some(why);
             return not_sent(NotSentCause::Poisoned { why });
         }
@@ -225,8 +223,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Reads the next answer, and the bytes it took. FAILURE becomes [`ClientError::Rejected`] and
-    /// ends the request.
+    /// Returns the next response and its size. FAILURE becomes [`ClientError::Rejected`] and ends the
+    /// request.
     pub(super) async fn receive(
         &mut self,
         dialect: Dialect,
@@ -260,7 +258,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
-/// How the answer to a request is read.
+/// The dialect in which to decode the response to a request.
 pub(super) fn dialect(request: &Request) -> Dialect {
     let cluster = match request {
         Request::Cluster { format } => *format,

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// An instant by which a call must be done. A [`Duration`] turns into one, counted from the moment
-/// of the conversion, so a call takes `Duration::from_secs(2)` as well as a deadline that several
-/// calls share.
+/// The instant by which a call must finish. A [`Duration`] converts to a deadline counted from now, so
+/// calls accept either a timeout or a shared deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
 
@@ -16,17 +15,17 @@ impl Deadline {
         Self(Instant::now() + after)
     }
 
-    /// This instant.
+    /// A deadline at this instant.
     pub fn at(instant: Instant) -> Self {
         Self(instant)
     }
 
-    /// The instant.
+    /// The instant at which the deadline expires.
     pub fn instant(self) -> Instant {
         self.0
     }
 
-    /// Whether it is over.
+    /// Whether the deadline has expired.
     pub fn is_over(self) -> bool {
         Instant::now() >= self.0
     }

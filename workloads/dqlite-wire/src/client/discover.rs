@@ -1,12 +1,11 @@
-//! Connecting to a node, and finding the one that leads.
+//! Connecting to a node, and leader discovery.
 //!
-//! How the leader is found: ask each seed in turn who leads; connect to that address; and keep the
-//! connection only if the node there names the same address as the leader, that is itself. A leader
-//! that is cut off from the others names itself for up to an election time-out (3 s by default): what
-//! comes out of this is a node that believes it leads.
+//! Discovery sends LEADER to each seed in turn, connects to the returned address, and keeps the connection
+//! only if that node names itself as leader. The result may be stale: a partitioned leader names itself for
+//! up to an election timeout (3 s by default).
 //!
-//! Laws: every attempt has its own time-out, so that one dead seed does not use up the deadline; each
-//! seed is tried once; what each attempt met is in the error.
+//! Each seed is tried once, with its own timeout, so that a dead one cannot use up the deadline. The error
+//! lists the result of every attempt.
 
 use std::error::Error as _;
 use std::fmt;
@@ -24,10 +23,10 @@ use super::connection::{Connection, Limits};
 use super::deadline::Deadline;
 use super::error::{ClientError, NotSentCause};
 
-/// How long one attempt may take unless told otherwise.
+/// The default timeout of one attempt.
 pub const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Makes streams to nodes: over TCP, through a tunnel, to a server in the same process.
+/// Opens streams to nodes: over TCP, through a tunnel, to a server in the same process.
 pub trait Connector: Sync {
     /// The stream.
     type Stream: AsyncRead + AsyncWrite + Unpin + Send;
@@ -44,7 +43,7 @@ impl<C: Connector> Connector for &C {
     }
 }
 
-/// Connects over TCP, without delaying small packets.
+/// Connects over TCP with `TCP_NODELAY`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TcpConnector;
 
@@ -58,7 +57,7 @@ impl Connector for TcpConnector {
     }
 }
 
-/// Connects to one node and shakes hands.
+/// Connects to one node and sends the handshake.
 pub async fn connect<C: Connector>(
     connector: &C,
     address: &str,
@@ -79,10 +78,10 @@ pub async fn connect<C: Connector>(
     }
 }
 
-/// How to look for the leader.
+/// Options for leader discovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiscoverOptions {
-    /// How long connecting to one node and asking it may take.
+    /// Timeout for connecting to one node and querying it.
     pub attempt_timeout: Duration,
     /// Limits of the connection.
     pub limits: Limits,
@@ -97,7 +96,7 @@ impl Default for DiscoverOptions {
     }
 }
 
-/// A connection to a node that says it leads.
+/// A connection to a node that reports itself as leader.
 #[derive(Debug)]
 pub struct LeaderConnection<S> {
     /// The connection; no database is open on it.
@@ -106,42 +105,42 @@ pub struct LeaderConnection<S> {
     pub node: NodeAddress,
 }
 
-/// What one attempt met.
+/// One failed discovery attempt.
 #[derive(Debug)]
 pub struct Attempt {
     /// The address that was tried.
     pub address: String,
-    /// What was met there.
+    /// Why the attempt failed.
     pub met: Missed,
 }
 
 /// Why an attempt did not find the leader.
 #[derive(Debug, Error)]
 pub enum Missed {
-    /// It could not be asked.
-    #[error("it could not be asked")]
+    /// Connecting or the LEADER request failed.
+    #[error("the leader request failed")]
     Unreachable(#[source] ClientError),
     /// It knows no leader.
     #[error("it knows no leader")]
     NoLeader,
-    /// It was named as the leader, and names another.
-    #[error("it was named as the leader and names {0}")]
+    /// Another node named this one as leader, but this one names a different address.
+    #[error("it was named as the leader but names {0}")]
     NotItself(String),
-    /// The deadline was over before it was asked.
-    #[error("the deadline was over before it was asked")]
+    /// The deadline expired before the attempt.
+    #[error("the deadline expired before the attempt")]
     DeadlineOver,
 }
 
-/// No node was found that says it leads.
+/// No node reported itself as leader.
 #[derive(Debug, Error)]
 pub struct DiscoverError {
-    /// What each attempt met, in order.
+    /// All attempts, in order.
     pub attempts: Vec<Attempt>,
 }
 
 impl fmt::Display for DiscoverError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("no node says that it leads")?;
+        formatter.write_str("no node reports itself as leader")?;
         for (index, Attempt { address, met }) in self.attempts.iter().enumerate() {
             let separator = if index == 0 { ": " } else { ", " };
             write!(formatter, "{separator}{address}: {met}")?;
@@ -190,7 +189,7 @@ pub async fn connect_leader<C: Connector>(
     Err(DiscoverError { attempts })
 }
 
-/// Connects to a node and asks it who leads.
+/// Connects to a node and sends LEADER.
 async fn ask<C: Connector>(
     connector: &C,
     address: &str,

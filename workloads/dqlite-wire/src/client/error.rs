@@ -1,4 +1,4 @@
-//! How a call fails, told apart by whether the request can have had an effect.
+//! Client errors, classified by whether the request may have had an effect.
 
 use std::io;
 
@@ -13,7 +13,7 @@ pub enum ClientError {
     /// No byte of the request was written: it had no effect and will have none.
     #[error("the request was not sent")]
     NotSent(#[source] NotSentCause),
-    /// The server answered FAILURE. The connection can be used further.
+    /// The server answered FAILURE. The connection remains usable.
     #[error("rejected with code {code}: {message}")]
     Rejected {
         /// The code, for [`crate::outcome::classify`].
@@ -21,7 +21,7 @@ pub enum ClientError {
         /// The server's message.
         message: String,
     },
-    /// At least one byte was written and no answer could be had: the outcome is unknown.
+    /// At least one byte was written and no valid response arrived: the outcome is indeterminate.
     #[error("the request was sent and its answer is lost")]
     Lost(#[source] LostCause),
 }
@@ -35,23 +35,23 @@ pub enum NotSentCause {
     Connect {
         /// The address that was tried.
         address: String,
-        /// Why.
+        /// The connector's error.
         #[source]
         source: io::Error,
     },
     /// The connection was not made, or the handshake not written, in time.
     #[error("no connection within the deadline")]
     ConnectTimeout,
-    /// The deadline was over before the first byte was written.
-    #[error("the deadline was over before it was written")]
+    /// The deadline expired before the first byte was written.
+    #[error("the deadline expired before it was written")]
     DeadlineOver,
-    /// The stream took no byte.
-    #[error("the stream took no byte of it")]
+    /// The stream failed before the first byte was written.
+    #[error("the stream failed before the first byte was written")]
     Io(#[source] io::Error),
     /// An earlier request broke the connection.
     #[error("the connection is poisoned: {why}")]
     Poisoned {
-        /// What broke it.
+        /// The reason for the poisoning.
         why: &'static str,
     },
     /// The request cannot be put on the wire.
@@ -69,7 +69,7 @@ pub enum NotSentCause {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LostCause {
-    /// The deadline came before the answer.
+    /// The deadline expired before the response arrived.
     #[error("no answer within the deadline")]
     Timeout,
     /// The stream failed.
@@ -81,15 +81,15 @@ pub enum LostCause {
     /// The answer is not a message of the protocol.
     #[error("the answer cannot be decoded")]
     Decode(#[source] DecodeError),
-    /// The answer is a message that does not answer this request.
-    #[error("a {got} came where a {wanted} was due")]
+    /// The response has the wrong type for the request.
+    #[error("expected {wanted}, got {got}")]
     Unexpected {
-        /// What was due.
+        /// The expected response type.
         wanted: &'static str,
-        /// What came.
+        /// The received response type.
         got: &'static str,
     },
-    /// The rows are more than the connection's limits allow.
+    /// The result exceeds the connection's limits.
     #[error("the result is over the limit of {limit} {unit}")]
     ResultTooLarge {
         /// The limit.
@@ -100,7 +100,7 @@ pub enum LostCause {
 }
 
 impl ClientError {
-    /// What this error proves about what was sent, and why.
+    /// The request's outcome after this error, with the reason.
     pub fn classify(&self, sent: Sent) -> Classification {
         match self {
             Self::NotSent(_) => Classification {
@@ -113,7 +113,7 @@ impl ClientError {
         }
     }
 
-    /// What this error proves about what was sent.
+    /// The request's outcome after this error.
     pub fn outcome(&self, sent: Sent) -> Outcome {
         self.classify(sent).outcome
     }

@@ -1,23 +1,23 @@
-//! An asynchronous client over any stream of bytes, with an answer to "did it take effect?".
+//! An asynchronous client over any byte stream, whose errors show whether a request may have taken effect.
 //!
-//! Laws:
+//! Contract:
 //!
 //! 1. One request is in flight on a connection; every call has a [`Deadline`] and returns by it.
-//! 2. After a time-out, an I/O error, an answer that cannot be read, or a call whose future was
+//! 2. After a timeout, an I/O error, an answer that cannot be read, or a call whose future was
 //!    dropped, the connection is *poisoned*: every later call is [`ClientError::NotSent`]. Its stream
-//!    is in an unknown place, and an answer that is late would be taken for that of the next request.
-//! 3. An error says whether the request can have had an effect: [`ClientError::NotSent`] (no byte of
-//!    it left), [`ClientError::Rejected`] (the server said so; [`crate::outcome`] says what it proves),
-//!    [`ClientError::Lost`] (a byte of it was written, and no answer came).
-//! 4. Nothing is retried. A caller that retries knows what it may repeat.
+//!    position is unknown, and a late response would be mistaken for that of the next request.
+//! 3. An error is [`ClientError::NotSent`] (no byte was written), [`ClientError::Rejected`] (the server
+//!    returned a failure, which [`crate::outcome`] classifies), or [`ClientError::Lost`] (bytes were written
+//!    and no response arrived).
+//! 4. Nothing is retried: only the caller knows which requests are safe to repeat.
 //!
 //! | module | subject |
 //! | --- | --- |
 //! | [`connection`] | sending, receiving, poisoning |
-//! | `calls` | one method a request |
+//! | `calls` | one method per request type |
 //! | [`transaction`] | BEGIN, COMMIT, ROLLBACK, and the failure of each |
 //! | [`discover`] | connecting, and finding the leader |
-//! | [`deadline`], [`error`] | when it must be done, how it can fail |
+//! | [`deadline`], [`error`] | deadlines and errors |
 
 mod calls;
 pub mod connection;

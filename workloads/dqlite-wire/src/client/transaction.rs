@@ -4,11 +4,11 @@
 //! | --- | --- | --- |
 //! | BEGIN | no transaction is open; the connection can be used | poisoned; nothing took effect |
 //! | a statement | the transaction is *doomed*: it can only be rolled back | poisoned; nothing takes effect, as COMMIT can no longer be sent |
-//! | COMMIT | [`Sent::Commit`] says what it proves; ROLLBACK is sent, and the connection poisoned unless that shows that no transaction is open | poisoned; in doubt |
+//! | COMMIT | [`Sent::Commit`] says what it proves; ROLLBACK is sent, and the connection poisoned unless that shows that no transaction is open | poisoned; indeterminate |
 //! | ROLLBACK | poisoned, unless no transaction was open | poisoned; nothing took effect |
 //!
-//! Why a failed statement dooms: SQLite rolls some transactions back by itself, and a server that
-//! stopped leading forgets them; statements sent afterwards would run outside any transaction.
+//! A failed statement dooms the transaction because SQLite rolls some transactions back by itself, and a
+//! deposed leader discards them; later statements would run outside any transaction.
 //! A transaction that is dropped poisons its connection: the server rolls it back when the
 //! connection is dropped too, and holds its locks until then.
 
@@ -21,7 +21,7 @@ use super::error::{ClientError, NotSentCause};
 use crate::outcome::{Outcome, Sent};
 use crate::wire::value::Value;
 
-/// What the server says to ROLLBACK or COMMIT where no transaction is open.
+/// The server's error for ROLLBACK or COMMIT outside a transaction.
 const NO_TRANSACTION: &str = "no transaction is active";
 
 /// When a transaction takes SQLite's write lock.
@@ -78,8 +78,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         })
     }
 
-    /// Runs the steps in one transaction, commits it, and gives what each step gave. After a step
-    /// that fails it rolls back. One deadline covers all of it.
+    /// Runs the steps in one transaction, commits, and returns their results. Rolls back if a step fails.
+    /// One deadline covers the whole transaction.
     pub async fn run_transaction(
         &mut self,
         mode: BeginMode,
@@ -97,7 +97,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             match transaction.step(step, deadline).await {
                 Ok(result) => results.push(result),
                 Err(error) => {
-                    // Its outcome changes nothing: what failed is the step, and COMMIT is not sent.
+                    // A failed rollback does not change the outcome, since COMMIT is never sent.
                     let _ = transaction.rollback(deadline).await;
                     return Err(TransactionError {
                         phase: Phase::Step(index),
@@ -164,7 +164,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
         }
     }
 
-    /// Commits. What an error proves is [`ClientError::classify`] with [`Sent::Commit`].
+    /// Commits. Classify an error with [`ClientError::classify`] and [`Sent::Commit`].
     pub async fn commit(mut self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
         let deadline = deadline.into();
         self.refuse_doomed()?;
@@ -174,7 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
                 Ok(())
             }
             Err(error @ ClientError::Rejected { .. }) => {
-                // The error of COMMIT is what counts; a ROLLBACK that fails poisons.
+                // Return the error of COMMIT. A failed ROLLBACK poisons the connection.
                 let _ = self.end(deadline).await;
                 Err(error)
             }
@@ -182,7 +182,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
         }
     }
 
-    /// Rolls back. Also fine if the server did so already.
+    /// Rolls back. Succeeds if the server has already done so.
     pub async fn rollback(mut self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
         self.end(deadline.into()).await
     }
@@ -210,7 +210,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
 pub struct Step {
     /// One statement.
     pub sql: String,
-    /// What to bind, in order.
+    /// The parameters to bind, in order.
     pub params: Vec<Value>,
     /// Whether it yields rows (a SELECT).
     pub yields_rows: bool,
@@ -236,12 +236,12 @@ impl Step {
     }
 }
 
-/// What a step gave.
+/// The result of a step.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StepResult {
-    /// Of a statement without rows.
+    /// The result of a statement without rows.
     Done(ExecResult),
-    /// Of a statement with rows.
+    /// The rows of a query.
     Rows(ResultSet),
 }
 
@@ -266,13 +266,13 @@ impl std::fmt::Display for Phase {
     }
 }
 
-/// Why a transaction was not committed, or is in doubt.
+/// Why a transaction failed or is indeterminate.
 #[derive(Debug, thiserror::Error)]
 #[error("the transaction failed at {phase}")]
 pub struct TransactionError {
-    /// Where.
+    /// The phase that failed.
     pub phase: Phase,
-    /// Why.
+    /// The error in that phase.
     #[source]
     pub error: ClientError,
 }

@@ -1,4 +1,4 @@
-//! A configuration of raft: who the servers are, and what each does.
+//! A raft configuration: the servers and their roles.
 //!
 //! A byte (format 1), the count in eight bytes, then each server: eight bytes of id, the address up
 //! to a zero, a byte for the role; zeros to a whole word. No field is aligned.
@@ -7,8 +7,8 @@
 //! 01 0100000000000000 be55318c8571c12d "127.0.0.1:27191" 00 01 00000000000000    one voter
 //! ```
 //!
-//! Law: what decodes is a configuration that raft accepts: ids are not zero, ids and addresses are
-//! each used once, roles are known. (An address that is not UTF-8 is refused here, not by raft.)
+//! Only configurations that raft accepts are decoded: ids are non-zero, ids and addresses are unique, and
+//! roles are known. Unlike raft, the decoder also rejects an address that is not UTF-8.
 
 use std::collections::BTreeSet;
 use std::fmt::{Display, Formatter};
@@ -33,7 +33,7 @@ pub struct Server {
     pub id: u64,
     /// Its address, such as `10.0.0.1:9001`.
     pub address: String,
-    /// What it does.
+    /// Its role.
     pub role: Role,
 }
 
@@ -51,11 +51,11 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    /// Reads a configuration as it stands in an entry or in a snapshot's metadata.
+    /// Decodes the configuration in a log entry or in a snapshot's metadata.
     ///
     /// # Errors
     ///
-    /// The faults of [`FileFault`] that speak of configurations, servers, addresses and roles.
+    /// A [`FileFault`] if the configuration is truncated or has an invalid format, server, address or role.
     pub fn decode(bytes: &[u8]) -> Result<Self, FileFault> {
         Self::decode_at(&Content::whole(bytes), 0)
     }
@@ -117,7 +117,7 @@ fn server_at(content: &Content<'_>, at: usize) -> Result<(Server, usize), FileFa
     let end = content
         .find_zero(start)
         .ok_or(FileFault::AddressUnterminated)?;
-    // Everything before the zero was given: what was not given is zero.
+    // The address lies within the supplied bytes, because all implied bytes are zero.
     let address = std::str::from_utf8(content.given(start, end - start))
         .map_err(|_| FileFault::AddressNotUtf8)?
         .to_owned();

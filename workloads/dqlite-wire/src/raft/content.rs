@@ -1,17 +1,16 @@
-//! The content of one file, of which the caller may hold only the beginning.
+//! The content of a file, of which the caller may supply only a prefix.
 //!
-//! An open segment is allocated in full (8 MiB) before it is filled, so nearly all of it is zeros
-//! that nobody wants to copy from node to node. A [`Content`] therefore has bytes and a size: what
-//! lies between reads as zero. A batch can end inside it: the payload of a barrier *is* zeros.
+//! An open segment is preallocated (8 MiB) and mostly zeros, which are not worth transferring. A [`Content`]
+//! therefore has a prefix and a size, and the remainder reads as zero. A batch can extend into that
+//! remainder, because a barrier's payload is all zeros.
 //!
-//! Laws: nothing outside the size is read; reading past it is an error that says what raft would
-//! say; the zeros are never allocated.
+//! Reading past the size is an error with raft's own message. The zeros are never allocated.
 
 use super::crc;
 use super::problem::FileFault;
 
-/// Zeros that are believed without having been given: what raft preallocates, with room for
-/// segments of another configured size. It bounds the time that a checksum over them takes.
+/// The limit on implied zeros, which bounds the time to checksum them. It covers raft's preallocation, with
+/// room for larger configured segment sizes.
 const MAX_IMPLIED_ZERO_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The bytes of a file, followed by zeros up to its size.
@@ -22,7 +21,7 @@ pub(super) struct Content<'a> {
 }
 
 impl<'a> Content<'a> {
-    /// A file of `size_bytes` that begins with `bytes` and goes on with zeros.
+    /// A file of `size_bytes`: `bytes`, followed by zeros.
     pub(super) fn new(bytes: &'a [u8], size_bytes: u64) -> Self {
         let given = bytes.len() as u64;
         let size = size_bytes.clamp(given, given.saturating_add(MAX_IMPLIED_ZERO_BYTES));
@@ -44,7 +43,7 @@ impl<'a> Content<'a> {
         self.size
     }
 
-    /// Refuses `wanted` bytes at `at` that the file does not have.
+    /// Fails unless the file has `wanted` bytes at offset `at`.
     pub(super) fn need(&self, at: usize, wanted: u64) -> Result<(), FileFault> {
         let left = self.size.saturating_sub(at);
         if wanted > left as u64 {
@@ -101,7 +100,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Those of the `length` bytes at `at` that were given.
+    /// The part of that range that lies within the supplied prefix.
     pub(super) fn given(&self, at: usize, length: usize) -> &'a [u8] {
         let start = at.min(self.bytes.len());
         let end = at.saturating_add(length).min(self.bytes.len());

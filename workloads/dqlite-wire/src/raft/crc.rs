@@ -1,8 +1,7 @@
 //! The checksum of raft's files: CRC-32 with the polynomial 0x04c11db7, most significant bit first,
 //! starting from zero, without a final inversion.
 //!
-//! Law: it can be continued, `crc(crc(0, a), b) == crc(0, a ++ b)`; raft does that where a checksum
-//! covers parts that do not lie side by side.
+//! It is incremental: `crc(crc(0, a), b) == crc(0, a ++ b)`. Raft uses this for non-contiguous data.
 //!
 //! This is neither the CRC-32 of zip (reflected, inverted) nor that of POSIX `cksum` (which adds the
 //! length). Checked against files that raft wrote.
@@ -10,7 +9,7 @@
 /// The generator polynomial, its highest power left out.
 const POLYNOMIAL: u32 = 0x04c1_1db7;
 
-/// The remainder of each byte in the highest place.
+/// The remainder for each value of the most significant byte.
 const TABLE: [u32; 256] = table();
 
 const fn table() -> [u32; 256] {
@@ -48,7 +47,7 @@ mod tests {
     fn agrees_with_division_by_hand() {
         // One byte 1 leaves the polynomial itself.
         assert_eq!(continued(0, [1]), POLYNOMIAL);
-        // The published check value of CRC-32/MPEG-2, which is the same with another start.
+        // The published check value of CRC-32/MPEG-2, which differs only in its initial value.
         assert_eq!(continued(u32::MAX, *b"123456789"), 0x0376_e6e7);
         assert_eq!(continued(0, [0; 9]), 0);
     }

@@ -1,4 +1,4 @@
-//! A whole data folder: what raft would know after reading it.
+//! A whole data folder, and the state that raft would load from it.
 //!
 //! ```text
 //! files ─ names ─┬─ metadata1|2 ── the newer ─────────────────┐
@@ -6,17 +6,17 @@
 //!                └─ segments ─── log ──────────┴─ entries ────┴── configurations, last index
 //! ```
 //!
-//! Laws:
+//! Contract:
 //!
 //! 1. The newest configuration is the last change in the log, committed or not, else the newest
-//!    snapshot's: that is the one a node acts by, and the one with which it answers CLUSTER.
-//! 2. A configuration is `known_committed` if raft itself would take it to be: it is in a snapshot or
-//!    not after one, it is entry 1, or a later change follows it in the log. Of the last change
-//!    nothing can be said from one folder. Nor of a snapshot's configuration that
-//!    the log contradicts: raft 0.15 writes a newer, uncommitted one under the index of the committed
-//!    one (seen on followers of 1.11.1), and [`ProblemKind::SnapshotConfiguration`] tells where the
-//!    log still has that entry. Where it has not, it goes unnoticed.
-//! 3. If raft would refuse, the folder still shows what could be read; [`Folder::refusal`] tells.
+//!    snapshot's. It is the node's active configuration, which CLUSTER returns.
+//! 2. A configuration is `known_committed` if raft would assume so: a snapshot holds or covers it, it is
+//!    entry 1, or a later change follows it. One folder cannot prove this for the last change, or for a
+//!    snapshot's configuration that the log contradicts: raft 0.15 (dqlite 1.11.1) can write a newer,
+//!    uncommitted one under the committed index. [`ProblemKind::SnapshotConfiguration`] reports that, but
+//!    only while the log still has the entry.
+//! 3. If raft would refuse to start, the readable parts are still decoded; [`Folder::refusal`] has the
+//!    reason.
 //!
 //! Source: raft's `uv.c` (loading) and `start.c` (which configuration is restored).
 
@@ -35,7 +35,7 @@ use super::snapshot::{Snapshot, SnapshotData, SnapshotMeta};
 pub struct File<'a> {
     /// Its name, without the folder.
     pub name: &'a str,
-    /// Its bytes, or the first of them: see [`File::beginning`].
+    /// Its bytes, or a prefix of them: see [`File::beginning`].
     pub bytes: &'a [u8],
     /// Its size in the folder.
     pub size_bytes: u64,
@@ -52,7 +52,7 @@ impl<'a> File<'a> {
         }
     }
 
-    /// A file of `size_bytes` of which only the first are given: an *open segment* whose other bytes
+    /// A prefix of a file of `size_bytes`. This suits an *open segment* whose other bytes
     /// are zero, or the data of a snapshot, of which
     /// [a few](super::snapshot::DATA_HEADER_BYTES) are enough. Other files are needed whole.
     pub fn beginning(name: &'a str, bytes: &'a [u8], size_bytes: u64) -> Self {
@@ -68,20 +68,20 @@ impl<'a> File<'a> {
     }
 }
 
-/// What a data folder holds.
+/// The decoded contents of a data folder.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Folder {
-    /// The newer of the two that is valid; `None` if there is none, or both are of one version.
+    /// The newest valid metadata; `None` if there is none, or both files have the same version.
     pub metadata: Option<Metadata>,
-    /// Those with both files, the oldest first; raft uses the last.
+    /// The snapshots that have both files, oldest first; raft uses the last.
     pub snapshots: Vec<Snapshot>,
     /// All segments, closed ones first, in the order of the log.
     pub segments: Vec<Segment>,
-    /// What is wrong, in the order in which raft would meet it.
+    /// The problems, in the order in which raft would encounter them.
     pub problems: Vec<Problem>,
 }
 
-/// A configuration and where it stands.
+/// A configuration and its position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConfigurationAt<'a> {
     /// Index of the entry that set it.
@@ -90,9 +90,9 @@ pub struct ConfigurationAt<'a> {
     pub term: Option<u64>,
     /// Where it was read.
     pub origin: Origin,
-    /// Whether it is committed as far as this folder proves: see the laws of [this module](self).
+    /// Whether this folder proves that it is committed: see [this module](self).
     pub known_committed: bool,
-    /// Who the servers are.
+    /// The servers and their roles.
     pub configuration: &'a Configuration,
 }
 
@@ -106,13 +106,13 @@ pub enum Origin {
 }
 
 impl Folder {
-    /// Reads a folder from its files, in any order. Files that are not raft's are passed over.
+    /// Reads a folder from its files, in any order. Files that are not raft's are skipped.
     pub fn read(files: &[File<'_>]) -> Self {
         Self::with_segments(files, Vec::new())
     }
 
-    /// The same, with segments that were [decoded](Segment::decode) before and are not among the files: a closed segment
-    /// never changes, so whoever reads a folder again and again need not read it twice.
+    /// Like `read`, with [decoded](Segment::decode) segments that are not among the files. Closed segments
+    /// are immutable, so a caller can cache them between reads.
     pub fn with_segments(files: &[File<'_>], decoded: Vec<Segment>) -> Self {
         let mut problems = Problems::default();
         let files = Listed::new(files, &mut problems);
@@ -134,8 +134,8 @@ impl Folder {
         folder
     }
 
-    /// Why raft would refuse to start, in its own words; `None` if it would start, be it without
-    /// segments that its auto-recovery sets aside.
+    /// Why raft would refuse to start, with its own message; `None` if it would start, possibly after
+    /// auto-recovery sets segments aside.
     pub fn refusal(&self) -> Option<&Problem> {
         let is_refusal = |problem: &&Problem| problem.severity == Severity::Refusal;
         self.problems.iter().find(is_refusal)
@@ -194,7 +194,7 @@ impl Folder {
         all
     }
 
-    /// The configuration that the node acts by.
+    /// The node's active configuration.
     pub fn newest_configuration(&self) -> Option<ConfigurationAt<'_>> {
         self.configurations().pop()
     }
@@ -229,12 +229,12 @@ impl Folder {
         }
     }
 
-    /// What the newest snapshot says of the configuration, if it can be read.
+    /// The newest snapshot's metadata, if it can be decoded.
     fn snapshot_meta(&self) -> Option<&SnapshotMeta> {
         self.snapshots.last()?.meta.as_ref().ok()
     }
 
-    /// Looks at what the entries say: configurations and terms.
+    /// Checks the entries' configurations and terms.
     fn check_log(&self, problems: &mut Problems) {
         let last_change = self.entries().filter(|(_, entry)| is_change(entry)).last();
         let last_change = last_change.map(|(index, _)| index);
@@ -276,7 +276,7 @@ impl Folder {
         self.check_snapshot_configuration(problems);
     }
 
-    /// One index, one configuration, also between the snapshot and the log.
+    /// Checks that the snapshot and the log agree on the configuration at one index.
     fn check_snapshot_configuration(&self, problems: &mut Problems) {
         let (Some(snapshot), Some(meta)) = (self.snapshots.last(), self.snapshot_meta()) else {
             return;
@@ -301,7 +301,7 @@ fn is_change(entry: &Entry) -> bool {
     )
 }
 
-/// The files by what they are, each name once.
+/// The files with their parsed names, without duplicates.
 struct Listed<'a>(Vec<(FileName<'a>, File<'a>)>);
 
 impl<'a> Listed<'a> {
@@ -424,7 +424,7 @@ impl<'a> Listed<'a> {
     }
 }
 
-/// Whether the beginning of a file is not enough.
+/// Whether a prefix of the file is not enough.
 fn needs_all(name: FileName<'_>) -> bool {
     matches!(
         name,

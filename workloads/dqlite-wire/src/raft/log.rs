@@ -1,19 +1,19 @@
 //! Which segments make up the log, in which order, and from which index on.
 //!
-//! Raft chooses by names before it reads: closed segments in the order of their indices, then open
-//! ones in the order of their numbers. A snapshot makes it pass over what lies behind:
+//! Raft selects segments by name before reading them: closed ones by index, then open ones by counter.
+//! With a snapshot it skips segments before a gap:
 //!
 //! ```text
 //! snapshot up to 100:   1-40    [gap]   61-90   91-120   open-3
-//!                       passed over     taken   taken    taken, from 121 on
+//!                       skipped         loaded  loaded   loaded, from 121 on
 //! ```
 //!
-//! Laws: without a snapshot a gap is a refusal; with one, the longest unbroken run of the newest
-//! closed segments is taken, and it must reach back to the snapshot. If all closed ones end before
-//! the snapshot and nothing is open, none is taken, and the log goes on after the snapshot.
+//! Without a snapshot, a gap makes raft refuse to start. With one, raft loads the newest contiguous run of
+//! closed segments, which must reach back to the snapshot. If all closed segments end before the snapshot
+//! and there is no open one, none is loaded, and the log continues after the snapshot.
 //!
-//! Where raft refuses and stops, this goes on, and believes the names of closed segments: a gap in
-//! the indices stays a gap, it does not shift the entries behind it.
+//! Where raft would stop, this module continues and trusts the names of closed segments, so a gap does not
+//! shift the indices of later entries.
 
 use super::problem::{ProblemKind, Problems, Severity};
 use super::segment::{EntryKind, Segment, SegmentRange, SegmentUse, Tail};
@@ -27,7 +27,7 @@ pub(super) fn sort(segments: &mut [Segment]) {
     });
 }
 
-/// Gives the sorted segments their use and their first index, and says what is wrong with them.
+/// Sets each sorted segment's usage and first index, and records the problems.
 pub(super) fn arrange(
     segments: &mut [Segment],
     snapshot: Option<&Snapshot>,
@@ -101,7 +101,7 @@ fn last_closed(segments: &[Segment]) -> Option<usize> {
     segments.iter().rposition(|segment| !is_open(segment))
 }
 
-/// Passes over the closed segments that a snapshot makes superfluous.
+/// Discards the closed segments that a snapshot makes redundant.
 fn discard(segments: &mut [Segment], snapshot: &Snapshot, problems: &mut Problems) {
     let Some(last) = last_closed(segments) else {
         return;
@@ -141,7 +141,7 @@ fn discard(segments: &mut [Segment], snapshot: &Snapshot, problems: &mut Problem
     }
 }
 
-/// Checks a closed segment that is taken and should begin at `next`.
+/// Checks a loaded closed segment, which should start at index `next`.
 fn closed(segment: &Segment, next: u64, recoverable: bool, problems: &mut Problems) {
     let file = segment.name.clone();
     if segment.first_index != Some(next) {
@@ -153,7 +153,7 @@ fn closed(segment: &Segment, next: u64, recoverable: bool, problems: &mut Proble
     }
 }
 
-/// What becomes of a segment that does not load.
+/// The severity of a segment that fails to load.
 fn refusal(is_recoverable: bool) -> Severity {
     if is_recoverable {
         Severity::AutoRecovery
@@ -162,7 +162,7 @@ fn refusal(is_recoverable: bool) -> Severity {
     }
 }
 
-/// Checks an open segment; `torn` is the name of one before it that ended in half a batch.
+/// Checks an open segment. `torn` names an earlier one that ended in a torn batch.
 fn open(segment: &Segment, torn: &mut Option<String>, problems: &mut Problems) {
     let file = segment.name.clone();
     if let Some(torn) = torn.clone().filter(|_| !segment.entries.is_empty()) {
@@ -189,7 +189,7 @@ fn open(segment: &Segment, torn: &mut Option<String>, problems: &mut Problems) {
     }
 }
 
-/// The log that was taken must reach the snapshot.
+/// Checks that the loaded log reaches the snapshot's index.
 fn behind(segments: &[Segment], snapshot: &Snapshot, last: u64, problems: &mut Problems) {
     let snapshot = snapshot.id.index;
     if segments.iter().any(is_taken) && last < snapshot {
@@ -199,7 +199,7 @@ fn behind(segments: &[Segment], snapshot: &Snapshot, last: u64, problems: &mut P
     }
 }
 
-/// Without a snapshot the log begins with the configuration of the bootstrap.
+/// Without a snapshot, the log must start with the bootstrap configuration.
 fn first_entry(segments: &[Segment], problems: &mut Problems) {
     if let Some((1, first)) = entries(segments).next() {
         let is_change = matches!(

@@ -1,15 +1,15 @@
 //! `metadata1` and `metadata2`: the node's term and its vote.
 //!
-//! Four little-endian words: format, version, term, vote. Each write takes the next version and goes
-//! to the file of its parity, so that the one before it is never in danger.
+//! Four little-endian words: format, version, term, vote. Each write increments the version and alternates
+//! between the files, so a torn write cannot damage the previous version.
 //!
 //! ```text
 //! 0100000000000000 0500000000000000 0300000000000000 be55318c8571c12d
 //! format 1         version 5        term 3           voted for 3297041220608546238
 //! ```
 //!
-//! Laws: a file that is too short was being written when the node died and does not count; one that
-//! is too long or of another format makes raft refuse; two of one version make it refuse.
+//! A short file is a torn write and is ignored. Raft refuses to start if a file is too long or has another
+//! format, or if both have the same version.
 
 use super::DISK_FORMAT;
 use super::content::Content;
@@ -18,7 +18,7 @@ use super::problem::{FileFault, ProblemKind, Problems, Severity};
 /// Size of a metadata file.
 pub const METADATA_BYTES: u64 = 32;
 
-/// What a node must not forget between two runs.
+/// A node's persistent term and vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Metadata {
     /// Grows by one with each write; never 0.
@@ -53,7 +53,7 @@ impl Metadata {
     }
 }
 
-/// One of the two files in its folder, with what is to be said about it.
+/// Decodes one of the two files and records its problems.
 pub(super) fn load(file: &str, bytes: &[u8], problems: &mut Problems) -> Option<Metadata> {
     let file = file.to_owned();
     let size = bytes.len() as u64;
@@ -75,7 +75,7 @@ pub(super) fn load(file: &str, bytes: &[u8], problems: &mut Problems) -> Option<
     }
 }
 
-/// The one of both that counts.
+/// Selects the metadata with the higher version.
 pub(super) fn newest(both: [Option<Metadata>; 2], problems: &mut Problems) -> Option<Metadata> {
     let [Some(one), Some(two)] = both else {
         return both.into_iter().flatten().next();

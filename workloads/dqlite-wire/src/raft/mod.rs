@@ -1,8 +1,7 @@
 //! The files of a raft data folder: bytes in, metadata, log and configurations out. Read-only, no I/O.
 //!
-//! What a node believes about its cluster outlives it on disk. This module reads it there, also when
-//! the node is stopped or refuses to start: who the members were at which index, in which term the
-//! node was, for whom it voted, and what is wrong with its files.
+//! This module reads a node's persistent state even if the node is stopped or refuses to start: the members
+//! at each index, the term, the vote, and any problems with the files.
 //!
 //! ```text
 //! metadata1, metadata2                   term and vote; written in turn, the higher version counts
@@ -32,14 +31,13 @@
 //! assert_eq!(folder.last_index(), 1);
 //! ```
 //!
-//! # Laws
+//! # Contract
 //!
-//! 1. No bytes and no names make it panic; what it allocates is a small multiple of the bytes given.
-//! 2. It reads as raft reads when it starts: the same files in the same order, the same checks. Where
-//!    raft would refuse, [`Problem`] says so in the words of raft's own message, and what can still
-//!    be read is read, so that a dead node can be judged too.
-//! 3. It changes nothing. Raft itself deletes and renames while it reads (torn metadata, orphaned
-//!    snapshots, corrupt segments): evidence that is gone once a node was started again.
+//! 1. No input causes a panic, and allocation is bounded by a small multiple of the input.
+//! 2. It follows raft's startup: the same files, order and checks. Where raft would refuse, [`Problem`] has
+//!    raft's own message, and decoding continues, so that a dead node can be checked too.
+//! 3. It modifies nothing. Raft deletes and renames files at startup (torn metadata, orphaned snapshots,
+//!    corrupt segments), so restarting a node destroys that evidence.
 //!
 //! # A folder in use
 //!
@@ -48,25 +46,25 @@
 //! no entry seems to come from a future term. A batch that is being written looks torn
 //! ([`Tail::Torn`]); its entries are not in the log yet.
 //!
-//! # What is left to the caller
+//! # Out of scope
 //!
 //! go-dqlite adds `info.yaml` and `cluster.yaml`, and a file `join` while a join is under way. They
 //! are YAML, the caller has their bytes, and this crate has no parser for them: [`FileName::parse`]
-//! tells which they are. A snapshot's databases are not looked into; DUMP gives them from a live node.
+//! identifies them. A snapshot's databases are not decoded; DUMP returns them from a live node.
 //!
 //! # Source
 //!
 //! The behaviour of raft 0.15 to 0.18 (`uv_metadata.c`, `uv_segment.c`, `uv_snapshot.c`, `uv_list.c`,
 //! `uv.c`, `configuration.c`) and of the copy inside dqlite 1.17 and 1.18. The format is the same in
-//! all: disk format 1, configuration format 1, snapshot format 1. Proven on folders of dqlite 1.11.1
+//! all: disk format 1, configuration format 1, snapshot format 1. Tested on folders of dqlite 1.11.1
 //! and 1.18.1 (`tests/fixtures`).
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | [`name`] | which file is what |
+//! | [`name`] | file names |
 //! | [`metadata`], [`segment`], [`snapshot`], [`configuration`] | one file each |
 //! | [`folder`] | the files together |
-//! | [`problem`] | what is wrong |
+//! | [`problem`] | problems and their severity |
 
 pub mod configuration;
 mod content;

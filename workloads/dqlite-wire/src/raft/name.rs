@@ -1,18 +1,18 @@
-//! Which file is what, by its name.
+//! Classifies files by name.
 //!
-//! Law: a name that raft would not take for one of its files is not one here either. Numbers are
+//! A name that raft would not recognize is not recognized here either. Numbers are
 //! decimal; those of closed segments have sixteen digits, because raft reads no more.
 //!
 //! Source: raft's `uv_list.c`, `uv_segment.c`, `uv_snapshot.c`, `uv_fs.c`; go-dqlite's `app` package;
 //! dqlite 1.16.5 and newer for the lock.
 
-/// Raft passes over names of this many bytes or more.
+/// Raft skips names of this many bytes or more.
 pub const MAX_NAME_BYTES: usize = 128;
 
 /// Digits that raft reads of an index in a closed segment's name.
 const INDEX_DIGITS: usize = 16;
 
-/// What a file of the data folder is.
+/// The kind of a file in the data folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FileName<'a> {
@@ -30,7 +30,7 @@ pub enum FileName<'a> {
     },
     /// `open-N`: entries whose index is known from what precedes them.
     Open {
-        /// Raft's running number; segments are filled in its order.
+        /// Raft's sequence number; segments are filled in this order.
         counter: u64,
     },
     /// `snapshot-TERM-INDEX-TIMESTAMP`: the data.
@@ -41,25 +41,25 @@ pub enum FileName<'a> {
     Temporary,
     /// `corrupt-NANOSECONDS-SEGMENT`: put aside by raft's auto-recovery, its entries with it.
     Corrupt {
-        /// What the segment was called.
+        /// The segment's original name.
         segment: &'a str,
     },
-    /// `info.yaml` of go-dqlite: this node's id, address and role. YAML; the caller's to read.
+    /// go-dqlite's `info.yaml`: this node's id, address and role. Not decoded by this crate.
     Info,
-    /// `cluster.yaml` of go-dqlite: the members that it last heard of. YAML; the caller's to read.
+    /// go-dqlite's `cluster.yaml`: the cached members. Not decoded by this crate.
     Cluster,
-    /// `join` of go-dqlite: it is there while a join has not been completed.
+    /// go-dqlite's `join`, which exists while a join is incomplete.
     Join,
     /// `dqlite-lock` of dqlite 1.16.5 and newer.
     Lock,
-    /// Not a file of raft, dqlite or go-dqlite that is known here.
+    /// Any other file.
     Other,
 }
 
-/// What the name of a snapshot says.
+/// The fields of a snapshot's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SnapshotId {
-    // The order of the fields is the order of age by which raft chooses.
+    // The field order makes `Ord` match raft's choice of the newest snapshot.
     /// Term of the last entry that it covers.
     pub term: u64,
     /// Index of the last entry that it covers.
@@ -81,7 +81,7 @@ impl std::fmt::Display for SnapshotId {
 }
 
 impl<'a> FileName<'a> {
-    /// What the file called `name` is.
+    /// Classifies a file name.
     pub fn parse(name: &'a str) -> Self {
         if name.len() >= MAX_NAME_BYTES {
             return Self::Other;

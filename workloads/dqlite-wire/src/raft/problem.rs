@@ -1,11 +1,10 @@
-//! What can be wrong with the files of a data folder, in raft's own words.
+//! Problems with the files of a data folder.
 //!
-//! Laws: where raft has a message for a fault, the text here is that message, so that a line of a
-//! node's log and a finding in its folder can be laid side by side; what raft passes over in silence
-//! has a text of ours. The problems of a folder stand in the order in which raft would meet them: the
-//! first that is a [`Severity::Refusal`] is what it reports.
+//! Where raft has a message for a problem, the same text is used here, so that a finding can be matched
+//! with a node's log. Problems that raft ignores have their own texts. Problems are listed in the order in
+//! which raft would encounter them, so the first [`Severity::Refusal`] is the one that raft reports.
 //!
-//! A worked example. A node whose closed segment was cut short by a word says, in 1.11.1 and in 1.18.1:
+//! For example, a node of 1.11.1 or 1.18.1 whose closed segment is truncated by one word prints:
 //!
 //! ```text
 //! Error: start node: raft_start(): io: load closed segment 0000000000010241-0000000000010255: entries
@@ -22,19 +21,19 @@ use super::segment::BatchFault;
 /// How bad a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Severity {
-    /// Raft expects it and cleans it up: half a file of a node that was killed.
+    /// Raft expects it and cleans it up, such as a partial file after a kill.
     Note,
-    /// Raft does not look, yet it contradicts raft's own rules.
+    /// It violates raft's invariants, but raft does not check for it.
     Odd,
-    /// Raft carries on, without something that was on this disk before.
+    /// Raft starts, but without data that was once on this disk.
     Loss,
     /// Corruption that raft's auto-recovery gets past by starting without some entries: it renames the
-    /// segment and the open ones after it to `corrupt-…`, or passes over those that a snapshot covers.
-    /// It is on unless switched off; then raft refuses.
+    /// segment and the open ones after it to `corrupt-…`, or skips those that a snapshot covers.
+    /// Auto-recovery is on by default; without it, raft refuses to start.
     AutoRecovery,
     /// Raft refuses to start.
     Refusal,
-    /// Not a fault of the folder: it was not handed over whole, so nothing can be said.
+    /// The caller's input was incomplete or ambiguous, so the folder cannot be judged.
     Unread,
 }
 
@@ -44,11 +43,11 @@ pub enum Severity {
 pub struct Problem {
     /// How bad it is.
     pub severity: Severity,
-    /// What it is.
+    /// The problem itself.
     pub kind: ProblemKind,
 }
 
-/// What is wrong. `file` is a name in the folder.
+/// The kinds of problems. `file` is a name in the folder.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 #[expect(
@@ -59,22 +58,22 @@ pub enum ProblemKind {
     /// A metadata file that raft cannot decode.
     #[error("decode content of {file}: {fault}")]
     Metadata { file: String, fault: FileFault },
-    /// A metadata file that is longer than one.
+    /// A metadata file that is too long.
     #[error("{file} has size {bytes} instead of {METADATA_BYTES}")]
     MetadataSize { file: String, bytes: u64 },
     /// A metadata file that was not written to its end; raft deletes it and uses the other.
     #[error("{file} has only {bytes} bytes")]
     MetadataTorn { file: String, bytes: u64 },
-    /// No file can be preferred.
+    /// Both metadata files have the same version.
     #[error("metadata1 and metadata2 are both at version {version}")]
     MetadataVersions { version: u64 },
     /// A log or a snapshot without a term and a vote.
     #[error("there is a log or a snapshot, and no metadata")]
     MetadataMissing,
     /// A snapshot that lacks one of its two files; raft deletes the other.
-    #[error("{file} is without its other half")]
+    #[error("{file} lacks the other file of its snapshot")]
     SnapshotOrphan { file: String },
-    /// A snapshot whose data is empty; raft passes over it.
+    /// A snapshot whose data is empty; raft skips it.
     #[error("{file} is empty")]
     SnapshotEmpty { file: String },
     /// Metadata of a snapshot that raft cannot read.
@@ -83,14 +82,14 @@ pub enum ProblemKind {
     /// Data of a snapshot that dqlite cannot restore.
     #[error("restore {file}: {fault}")]
     SnapshotData { file: String, fault: FileFault },
-    /// One index, two configurations. Raft 0.15 can write it: its snapshots take the configuration in
-    /// force, committed or not, and the index of the committed one.
+    /// Snapshot and log disagree on the configuration at one index. Raft 0.15 causes this by storing the
+    /// active configuration, committed or not, under the index of the committed one.
     #[error("the log's configuration at index {index} is not the one in {file}")]
     SnapshotConfiguration { file: String, index: u64 },
     /// A closed segment without the entries that its name promises.
     #[error("load closed segment {file}: {fault}")]
     ClosedSegment { file: String, fault: SegmentFault },
-    /// An open segment that raft does not get through.
+    /// An open segment that raft cannot load.
     #[error("load open segment {file}: {fault}")]
     OpenSegment { file: String, fault: SegmentFault },
     /// An open segment that ends in half a batch; raft cuts it off. On a live node it is being written.
@@ -102,7 +101,7 @@ pub enum ProblemKind {
         at_bytes: usize,
         batch: u32,
     },
-    /// A later segment goes on after half a batch: raft gives its entries the indices of those that were lost.
+    /// Entries follow a torn batch, so raft gives them the indices of the lost entries.
     #[error("{file} has entries, though {torn} before it was cut off")]
     EntriesAfterTornBatch { file: String, torn: String },
     /// Entries are missing before a closed segment.
@@ -116,23 +115,23 @@ pub enum ProblemKind {
         "last entry on disk has index {last}, which is behind last snapshot's index {snapshot}"
     )]
     BehindSnapshot { last: u64, snapshot: u64 },
-    /// Closed segments end before the snapshot does; raft passes over them all.
+    /// Closed segments end before the snapshot does; raft skips them all.
     #[error("discarding all closed segments, since most recent is behind last snapshot")]
     SegmentsBehindSnapshot,
-    /// A closed segment before a gap that the snapshot covers; raft passes over it.
+    /// A closed segment before a gap that the snapshot covers; raft skips it.
     #[error("discarding non contiguous segment {file}")]
     NotContiguous { file: String },
-    /// A log from the beginning that does not begin with a configuration. Raft asserts that it does;
+    /// Entry 1 is not a configuration. Raft asserts that it is;
     /// Debian's 0.15 is built without assertions and goes on.
     #[error("entry 1 is not a configuration")]
     FirstEntry,
-    /// A change of configuration that cannot be decoded. Raft fails on the last one only, without a text.
+    /// A change of configuration that cannot be decoded. Raft fails on the last one only, without a message.
     #[error("the configuration at index {index} is malformed: {fault}")]
     Change { index: u64, fault: FileFault },
-    /// Terms grow along a log. A recovery (`reconfigure`) does this too: raft writes it with term 1.
+    /// The term decreases along the log. A recovery (`reconfigure`) also causes this, as it writes term 1.
     #[error("entry {index} has term {term} after term {before}")]
     TermGoesBack { index: u64, term: u64, before: u64 },
-    /// A node that has an entry of a term has been in that term.
+    /// An entry's term is higher than the node's current term.
     #[error("entry {index} has term {term}, beyond the metadata's term {metadata}")]
     TermBeyondMetadata {
         index: u64,
@@ -145,8 +144,8 @@ pub enum ProblemKind {
     /// A file that was being written when the node died; raft deletes it.
     #[error("{file} is left over")]
     Temporary { file: String },
-    /// A file of which the caller gave only the beginning, where all of it matters.
-    #[error("{file} was given without its end")]
+    /// The caller supplied only a prefix of a file that is needed in full.
+    #[error("{file} was supplied only in part")]
     NotReadWhole { file: String },
     /// A name that was given twice; the first counts.
     #[error("{file} was given twice")]
@@ -174,7 +173,7 @@ impl SegmentFault {
     }
 }
 
-/// What is wrong with the content of one file.
+/// A defect in the content of one file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FileFault {
@@ -196,7 +195,7 @@ pub enum FileFault {
         /// Bytes that the part takes.
         wanted: u64,
     },
-    /// A closed segment of no bytes.
+    /// An empty closed segment.
     #[error("file is empty")]
     Empty,
     /// A segment too short for its format version.
@@ -211,33 +210,33 @@ pub enum FileFault {
         /// The version that it has.
         format: u64,
     },
-    /// A batch of no entries.
+    /// A batch with no entries.
     #[error("entries count in preamble is zero")]
     NoEntries,
     /// A batch of more entries than fit in a segment.
     #[error("entries count {count} in preamble is too high")]
     TooManyEntries {
-        /// The count as it stands in the file.
+        /// The count as found in the file.
         count: u64,
     },
-    /// The header of a batch is not what was written.
+    /// A batch's header fails its checksum.
     #[error("header checksum mismatch")]
     HeaderChecksum,
-    /// The payloads of a batch are not what was written.
+    /// A batch's payloads fail their checksum.
     #[error("data checksum mismatch")]
     DataChecksum,
-    /// An entry of a type that raft does not have. Raft says nothing.
+    /// An entry of an unknown type. Raft has no message for this.
     #[error("unknown entry type {code}")]
     EntryType {
         /// The code in the header of the batch.
         code: u8,
     },
-    /// A closed segment with another number of entries than its name says.
+    /// A closed segment whose entry count does not match its name.
     #[error("found {found} entries (expected {expected})")]
     EntryCount {
         /// Entries in the file.
         found: usize,
-        /// Entries by its name, in the 32 bits in which raft counts them.
+        /// The count that its name implies, truncated to 32 bits as in raft.
         expected: u32,
     },
     /// Metadata of another format.
@@ -264,7 +263,7 @@ pub enum FileFault {
     /// A snapshot without a configuration.
     #[error("no configuration data")]
     NoConfiguration,
-    /// Metadata of a snapshot is not what was written.
+    /// A snapshot's metadata fails its checksum.
     #[error("checksum mismatch")]
     SnapshotChecksum,
     /// A configuration of another format.
@@ -276,33 +275,33 @@ pub enum FileFault {
     /// More servers than fit in the configuration.
     #[error("a count of {count} servers where at most {most} fit")]
     ServerCount {
-        /// The count as it stands in the file.
+        /// The count as found in the file.
         count: u64,
-        /// How many of the least size fit.
+        /// The largest count that could fit.
         most: u64,
     },
     /// An address without its terminating zero.
     #[error("an address without its terminating zero")]
     AddressUnterminated,
-    /// An address that is not UTF-8. Raft would take it.
+    /// An address that is not UTF-8. Raft would accept it.
     #[error("an address that is not utf-8")]
     AddressNotUtf8,
-    /// A server of id zero, which means none.
-    #[error("a server of id 0")]
+    /// A server with the reserved id 0.
+    #[error("a server with id 0")]
     ServerId,
-    /// Two servers of one id.
-    #[error("two servers of id {id}")]
+    /// Two servers with the same id.
+    #[error("two servers with id {id}")]
     DuplicateId {
         /// The id.
         id: u64,
     },
-    /// Two servers of one address.
-    #[error("two servers of one address")]
+    /// Two servers with the same address.
+    #[error("two servers with the same address")]
     DuplicateAddress,
     /// A role that raft does not have.
     #[error("unknown role {code}")]
     UnknownRole {
-        /// The code as it stands on disk.
+        /// The code as found on disk.
         code: u8,
     },
 }

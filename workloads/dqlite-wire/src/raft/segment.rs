@@ -1,4 +1,4 @@
-//! Segments: the log in pieces, in batches as they were written.
+//! Segments: the files that hold the log, as batches of entries.
 //!
 //! A word of format, then batches without a gap between them. A batch is what one write persisted:
 //!
@@ -10,13 +10,11 @@
 //! the payloads one after the other, each padded to a word     01 0100000000000000 …
 //! ```
 //!
-//! A *closed* segment ends with its last batch and carries its indices in its name. An *open* one was
-//! allocated in full beforehand, goes on with zeros, and its first index is one more than whatever
-//! precedes it in the folder.
+//! A *closed* segment ends with its last batch and has its indices in its name. An *open* one is
+//! preallocated and ends in zeros; its first index follows the preceding segment or snapshot.
 //!
-//! Laws: a batch is taken whole or not at all, as raft does; payloads of commands are skipped, not
-//! copied; an entry takes at least sixteen bytes of the file, so what is allocated is bounded by what
-//! was given.
+//! As in raft, a batch is loaded entirely or not at all. Command payloads are skipped, not copied. An entry
+//! occupies at least 16 bytes of the file, so allocation is bounded by the input.
 
 use thiserror::Error;
 
@@ -25,7 +23,7 @@ use super::configuration::Configuration;
 use super::content::Content;
 use super::problem::{FileFault, SegmentFault};
 
-/// Entries that raft believes in one batch: 8 MiB of segment over four words of entry.
+/// Raft's limit on the entries of a batch: an 8 MiB segment divided by four words per entry.
 pub const MAX_BATCH_ENTRIES: u64 = 262_144;
 
 const WORD_BYTES: usize = 8;
@@ -43,11 +41,11 @@ const TYPE_CHANGE: u8 = 3;
 pub struct Entry {
     /// Term of the leader that made it.
     pub term: u64,
-    /// What it is.
+    /// Its type and content.
     pub kind: EntryKind,
 }
 
-/// What an entry is.
+/// The type and content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntryKind {
     /// A command for dqlite: pages of a database, an undo, a checkpoint.
@@ -66,16 +64,16 @@ pub enum EntryKind {
 /// Which entries a segment holds, by its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SegmentRange {
-    /// Those from `first` to `end`, both included.
+    /// The entries from `first` to `end`, inclusive.
     Closed {
         /// Index of the first entry.
         first: u64,
         /// Index of the last entry.
         end: u64,
     },
-    /// Those that follow on what precedes it.
+    /// The entries after the preceding segment or snapshot.
     Open {
-        /// Raft's running number.
+        /// Raft's sequence number.
         counter: u64,
     },
 }
@@ -85,9 +83,9 @@ pub enum SegmentRange {
 pub enum Tail {
     /// With its last batch.
     End,
-    /// With zeros that were allocated and not used; of a segment that was never used, all of it.
+    /// With preallocated zeros. An unused segment is all zeros.
     Zeros,
-    /// With bytes that are not a batch: half a write, or damage.
+    /// With bytes that are not a batch: a torn write, or damage.
     Torn(BatchFault),
     /// It could not be read at all.
     Unreadable(FileFault),
@@ -99,18 +97,18 @@ pub enum Tail {
 pub struct BatchFault {
     /// Its number in the segment, from 1.
     pub batch: u32,
-    /// Where raft says it starts. (Where only the checksums are there, raft says eight bytes more.)
+    /// Its offset as raft reports it, which is 8 bytes too high if only the checksums are present.
     pub at_bytes: usize,
-    /// What is wrong with it.
+    /// The defect.
     pub fault: FileFault,
 }
 
-/// Whether raft takes the entries of a segment.
+/// Whether raft loads the entries of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SegmentUse {
     /// They are part of the log (or would be, if nothing made raft refuse).
     Log,
-    /// It passes over them, because a snapshot is newer or covers a gap after them.
+    /// It skips them, because a snapshot is newer or covers a gap after them.
     Discarded,
 }
 
@@ -119,27 +117,26 @@ pub enum SegmentUse {
 pub struct Segment {
     /// The name of the file.
     pub name: String,
-    /// What the name says.
+    /// The range in the file's name.
     pub range: SegmentRange,
-    /// Index of the first entry; of an open segment that is discarded, nothing is known.
+    /// Index of the first entry; unknown for a discarded open segment.
     pub first_index: Option<u64>,
     /// The entries of all whole batches.
     pub entries: Vec<Entry>,
-    /// How many batches these are.
+    /// The number of complete batches.
     pub batches: u32,
     /// The bytes up to the end of the last whole batch, the format included.
     pub used_bytes: usize,
-    /// What follows on them.
+    /// How the file continues after those bytes.
     pub tail: Tail,
-    /// Whether raft takes the entries.
+    /// Whether raft loads the entries.
     pub usage: SegmentUse,
 }
 
 impl Segment {
-    /// Reads a segment. Of `size_bytes` what lies beyond `bytes` is zeros; that is for open segments,
-    /// a closed one has none.
+    /// Decodes a segment. For an open segment `bytes` may be a prefix; the rest of `size_bytes` is zeros.
     ///
-    /// An open segment has no index until it stands in a [folder](super::Folder).
+    /// An open segment has no index until it is part of a [folder](super::Folder).
     pub fn decode(name: &str, range: SegmentRange, bytes: &[u8], size_bytes: u64) -> Self {
         let first_index = match range {
             SegmentRange::Closed { first, .. } => Some(first),
@@ -160,7 +157,7 @@ impl Segment {
         segment
     }
 
-    /// Takes the batches of `content` and says how it ends.
+    /// Decodes the batches of `content` and returns how it ends.
     fn fill(&mut self, content: &Content<'_>) -> Tail {
         let is_open = matches!(self.range, SegmentRange::Open { .. });
         if content.size() == 0 {
@@ -218,7 +215,7 @@ impl Segment {
         }
     }
 
-    /// The entries of a closed segment are as many as its name says, counted as raft counts them.
+    /// Checks a closed segment's entry count against its name, with raft's 32-bit arithmetic.
     fn count_fault(&self) -> Option<FileFault> {
         let SegmentRange::Closed { first, end } = self.range else {
             return None;
@@ -229,10 +226,10 @@ impl Segment {
     }
 }
 
-/// How far the batches of an open segment reach, by their headers alone, for a reader that fetches it piece by piece.
+/// Finds the end of an open segment's batches from their headers, for callers that fetch it incrementally.
 ///
-/// `from` is 0 or what an earlier call gave for fewer bytes of the same file. Returns where the next batch begins, as far as
-/// `bytes` show it, and whether zeros are seen there: then no more needs to be fetched. Checksums are not looked at.
+/// `from` is 0, or the offset returned for a shorter prefix of the same file. Returns the offset of the next
+/// batch, and whether it holds zeros, in which case nothing more needs fetching. Ignores checksums.
 ///
 /// ```
 /// use dqlite_wire::raft::segment::reach;
@@ -269,8 +266,8 @@ pub fn reach(bytes: &[u8], from: usize) -> (usize, bool) {
     (at, false)
 }
 
-/// Adds the entries of the batch at `at`; its end. On an error nothing is added, and where raft
-/// says that the batch starts comes with it.
+/// Appends the entries of the batch at `at` and returns its end. An error appends nothing, and includes the
+/// batch's offset as raft reports it.
 fn batch(
     content: &Content<'_>,
     at: usize,

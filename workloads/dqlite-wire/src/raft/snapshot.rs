@@ -10,7 +10,7 @@
 //! format 1         checksum         index 11264      112 bytes: 01 0400000000000000 be55318c8571c12d …
 //! ```
 //!
-//! Law: of the data only the header is looked at, so the first [`DATA_HEADER_BYTES`] are enough.
+//! Only the data file's header is decoded, so its first [`DATA_HEADER_BYTES`] are enough.
 //!
 //! Source: raft's `uv_snapshot.c` and `compress.c`, dqlite's `fsm.c`, the LZ4 frame format.
 
@@ -23,7 +23,7 @@ use super::problem::FileFault;
 /// The longest configuration that raft accepts in a snapshot.
 pub const MAX_CONFIGURATION_BYTES: u64 = 1024 * 1024;
 
-/// Bytes of the data that are looked at.
+/// The number of bytes decoded from the data file.
 pub const DATA_HEADER_BYTES: usize = 16;
 
 /// Format, checksum, configuration index, configuration length.
@@ -40,34 +40,34 @@ const LZ4_CONTENT_SIZE: u8 = 1 << 3;
 /// A snapshot that has both its files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
-    /// What the name says: the index and the term of the last entry that it covers.
+    /// The fields of its name, including the index and term of the last entry that it covers.
     pub id: SnapshotId,
     /// The configuration, or why it cannot be read.
     pub meta: Result<SnapshotMeta, FileFault>,
-    /// What the data is, or why dqlite cannot restore it.
+    /// The data file's header, or why dqlite cannot restore it.
     pub data: Result<SnapshotData, FileFault>,
     /// The size of the data file.
     pub data_bytes: u64,
 }
 
-/// What a `.meta` file says.
+/// The contents of a `.meta` file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// The index of the entry that set the configuration.
     pub configuration_index: u64,
-    /// The configuration in force.
+    /// The active configuration.
     pub configuration: Configuration,
 }
 
-/// What the data of a snapshot is.
+/// The encoding of a snapshot's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SnapshotData {
     /// Compressed.
     Lz4 {
-        /// What it comes to when it is not, where the frame says so.
+        /// The uncompressed size, if the frame includes it.
         content_bytes: Option<u64>,
     },
-    /// As it is.
+    /// Uncompressed.
     Plain {
         /// How many databases it holds.
         databases: u64,
@@ -75,7 +75,7 @@ pub enum SnapshotData {
 }
 
 impl SnapshotMeta {
-    /// Reads a `.meta` file. Bytes after the configuration are passed over, as raft does.
+    /// Reads a `.meta` file. Bytes after the configuration are skipped, as raft does.
     ///
     /// # Errors
     ///

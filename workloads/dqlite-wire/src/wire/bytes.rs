@@ -1,9 +1,8 @@
 //! Reading and writing the primitive fields: little-endian integers, texts, blobs, padding.
 //!
-//! Laws: a reader never goes past its body and never panics; an allocation is made only for bytes
-//! that are really there; a text is NUL-terminated and padded to a word; a blob is a length, the
-//! data, and padding to a word. Padding is written as zeros and not looked at when read, because
-//! 1.11.1 leaves old memory behind blobs.
+//! A reader never reads past its body, never panics, and allocates only for bytes that are present. A text
+//! is NUL-terminated and padded to a word; a blob is a length, the data, and padding to a word. Padding is
+//! written as zeros and ignored when read, because 1.11.1 pads blobs with uninitialized memory.
 //!
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol, "Field types".
 
@@ -93,7 +92,7 @@ impl<'a> Reader<'a> {
         Ok(f64::from_bits(self.u64()?))
     }
 
-    /// The word at the cursor, without going past it.
+    /// The word at the cursor, without advancing.
     pub(crate) fn peek_word(&self) -> Option<u64> {
         self.clone().u64().ok()
     }
@@ -118,8 +117,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A text in which bytes that are not UTF-8 are replaced: for messages that people read,
-    /// where the code beside it matters more than a letter.
+    /// Reads a text, replacing invalid UTF-8. For error messages, where a bad byte must not hide the code.
     pub(crate) fn text_lossy(&mut self) -> Result<String, DecodeError> {
         Ok(String::from_utf8_lossy(self.text_bytes()?).into_owned())
     }

@@ -1,6 +1,6 @@
-//! What can be wrong with bytes that are decoded and with values that are encoded.
+//! Decoding and encoding errors.
 //!
-//! Laws: a decode error names the message, the byte (counted from the first byte of the message's
+//! Contract: a decode error names the message, the byte (counted from the first byte of the message's
 //! header) and the fault; no error repeats the text of its source; nothing here allocates in
 //! proportion to what the peer claims.
 
@@ -14,7 +14,7 @@ pub struct DecodeError {
     pub message: &'static str,
     /// Bytes from the first byte of the message's header to the fault.
     pub offset: usize,
-    /// What is wrong there.
+    /// The defect at that offset.
     pub fault: Fault,
 }
 
@@ -57,21 +57,21 @@ pub enum Fault {
     /// A role code that the protocol does not define.
     #[error("the unknown role {code}")]
     UnknownRole {
-        /// The code as it stands on the wire.
+        /// The code as found on the wire.
         code: u64,
     },
     /// A format code that the request does not have.
     #[error("the unknown format {code}")]
     UnknownFormat {
-        /// The code as it stands on the wire.
+        /// The code as found on the wire.
         code: u64,
     },
     /// A count of elements that cannot fit in what is left of the body.
     #[error("a count of {count} elements where at most {most} fit")]
     CountTooLarge {
-        /// The count as it stands on the wire.
+        /// The count as found on the wire.
         count: u64,
-        /// How many elements of the least size fit.
+        /// The largest count that could fit.
         most: u64,
     },
     /// A message longer than the decoder's limit.
@@ -88,7 +88,7 @@ pub enum Fault {
     /// Bytes after the last field.
     #[error("{bytes} bytes after the last field")]
     Trailing {
-        /// How many.
+        /// The number of trailing bytes.
         bytes: usize,
     },
 }
@@ -105,8 +105,8 @@ pub enum EncodeError {
         /// Byte offset inside the text.
         at: usize,
     },
-    /// The body is longer than its length field can say.
-    #[error("a body of {bytes} bytes is longer than a header can say")]
+    /// The body's size overflows the header's length field.
+    #[error("a body of {bytes} bytes overflows the header's length field")]
     TooLong {
         /// Size of the body.
         bytes: usize,
@@ -116,7 +116,7 @@ pub enum EncodeError {
     TooManyParams {
         /// How many were given.
         count: usize,
-        /// How many there may be.
+        /// The limit.
         most: usize,
     },
     /// A row whose length is not the number of columns.

@@ -1,23 +1,22 @@
-//! Cutting a stream of bytes into messages, as they come.
+//! Incrementally splits a byte stream into messages.
 //!
-//! Laws: bytes may come in pieces of any size, and the messages are the same; nothing is allocated
-//! on the word of a header, only for bytes that came; a message longer than the limit is an error as
-//! soon as its header is there; after an error the decoder gives that error for ever, because the
-//! boundaries in a stream are lost with the first bad header.
+//! The messages do not depend on how the input is chunked. Memory is allocated only for received bytes,
+//! never for the size that a header claims. An oversized message is an error as soon as its header arrives.
+//! Errors are permanent, because message boundaries are lost after a bad header.
 
 use super::error::{DecodeError, Fault};
 use super::header::{HANDSHAKE_BYTES, HEADER_BYTES, Header};
 use super::request::Request;
 use super::response::{Dialect, Response};
 
-/// Longest message that a decoder takes unless told otherwise, in bytes with the header. Answers to
+/// The default limit on a message's size, including its header. Responses to
 /// DUMP hold a whole database; all others are far smaller.
 pub const DEFAULT_MAX_MESSAGE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Consumed bytes are given back once there are this many of them, or once all are consumed.
+/// The buffer is compacted once this many bytes, or all of them, are consumed.
 const COMPACT_BYTES: usize = 64 * 1024;
 
-/// A message that is cut out of the stream and not decoded yet.
+/// A complete message that is not yet decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
     /// Its header.
@@ -27,18 +26,18 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Decodes it as a request: what a server does.
+    /// Decodes the frame as a request.
     pub fn request(&self) -> Result<Request, DecodeError> {
         Request::decode(self.header, &self.body)
     }
 
-    /// Decodes it as a response: what a client does. What was asked decides how some are read.
+    /// Decodes the frame as a response. Some layouts depend on the request, which `dialect` describes.
     pub fn response(&self, dialect: Dialect) -> Result<Response, DecodeError> {
         Response::decode(self.header, &self.body, dialect)
     }
 }
 
-/// Takes bytes in and gives messages out.
+/// Buffers bytes and yields complete frames.
 ///
 /// ```
 /// use dqlite_wire::{FrameDecoder, Request};
@@ -81,20 +80,20 @@ impl FrameDecoder {
         }
     }
 
-    /// Takes the next bytes of the stream. Draw the messages out between pushes: what is pushed is
-    /// kept until it is drawn. Bytes after an error are dropped.
+    /// Appends bytes from the stream. They stay buffered until their frames are read, so drain the frames
+    /// between pushes. Bytes after an error are dropped.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.failed.is_none() {
             self.buffer.extend_from_slice(bytes);
         }
     }
 
-    /// How many bytes were pushed and not drawn yet.
+    /// The number of bytes pushed and not yet consumed.
     pub fn buffered_bytes(&self) -> usize {
         self.buffer.len() - self.consumed
     }
 
-    /// The eight bytes of the handshake, if they came: what a server draws first.
+    /// The eight bytes of the handshake, once they have arrived. A server reads them first.
     pub fn next_handshake(&mut self) -> Option<[u8; HANDSHAKE_BYTES]> {
         let bytes = self.rest().first_chunk().copied()?;
         self.consume(HANDSHAKE_BYTES);

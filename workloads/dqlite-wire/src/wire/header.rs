@@ -1,4 +1,4 @@
-//! The eight bytes before every body, and the eight bytes before the first message.
+//! The message header and the handshake, eight bytes each.
 //!
 //! ```text
 //! 02 00 00 00  01  00  00 00     two words follow, type 1, schema 0, unused
@@ -24,7 +24,7 @@ pub enum Version {
     /// Version 1, spoken by every release since 1.0.
     #[default]
     One,
-    /// What releases before 1.0 spoke: the answer to LEADER is an address without an id.
+    /// The protocol before 1.0, whose response to LEADER has an address but no id.
     Legacy,
 }
 
@@ -38,7 +38,7 @@ impl Version {
         number.to_le_bytes()
     }
 
-    /// The version that the bytes announce, or the number that is none.
+    /// Decodes a handshake. The error is the unknown version number.
     pub fn decode(bytes: [u8; HANDSHAKE_BYTES]) -> Result<Self, u64> {
         [Self::One, Self::Legacy]
             .into_iter()
@@ -59,7 +59,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Takes a header apart. Every eight bytes are a header; the last two are not looked at.
+    /// Decodes a header. Any eight bytes are valid; the last two are ignored.
     pub fn decode(bytes: [u8; HEADER_BYTES]) -> Self {
         let [w0, w1, w2, w3, kind, schema, _, _] = bytes;
         Self {

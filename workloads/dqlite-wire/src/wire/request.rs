@@ -1,4 +1,4 @@
-//! What a client asks: the requests, in both directions.
+//! Encoding and decoding of requests.
 //!
 //! | code | request | answer |
 //! | --- | --- | --- |
@@ -17,7 +17,7 @@
 //! Any of them may be answered by FAILURE. Code 2 (HEARTBEAT) is served by neither 1.11 nor
 //! 1.18 and is not decoded. Servers handle one request at a time on a connection.
 //!
-//! A worked example, LEADER: `01 00 00 00 00 00 00 00` (one word, type 0), then one word of zeros.
+//! An example, LEADER: `01 00 00 00 00 00 00 00` (one word, type 0), then one word of zeros.
 //!
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol; `request.h` of 1.11 and 1.18.
 
@@ -33,7 +33,7 @@ const DESCRIBE_FORMAT_0: u64 = 0;
 /// A request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// Who leads? (0)
+    /// Requests the leader's id and address (0).
     Leader,
     /// Registers the client (1).
     Client {
@@ -65,7 +65,7 @@ pub enum Request {
         db: u32,
         /// The statement.
         stmt: u32,
-        /// What to bind, in order.
+        /// The parameters to bind, in order.
         params: Vec<Value>,
     },
     /// Runs a prepared statement that yields rows (6).
@@ -74,7 +74,7 @@ pub enum Request {
         db: u32,
         /// The statement.
         stmt: u32,
-        /// What to bind, in order.
+        /// The parameters to bind, in order.
         params: Vec<Value>,
     },
     /// Drops a prepared statement (7).
@@ -84,13 +84,13 @@ pub enum Request {
         /// The statement.
         stmt: u32,
     },
-    /// Runs the statements of a text, each after the other (8).
+    /// Runs the statements of a text in order (8).
     ExecSql {
         /// The database, 0.
         db: u64,
         /// One statement or several.
         sql: String,
-        /// What to bind to the first statement.
+        /// The parameters of the first statement.
         params: Vec<Value>,
     },
     /// Runs the one statement of a text and yields its rows (9).
@@ -99,7 +99,7 @@ pub enum Request {
         db: u64,
         /// One statement.
         sql: String,
-        /// What to bind, in order.
+        /// The parameters to bind, in order.
         params: Vec<Value>,
     },
     /// Stops a query whose rows are still coming (10).
@@ -107,7 +107,7 @@ pub enum Request {
         /// The database, 0.
         db: u64,
     },
-    /// Turns the stream into one of raft's (11): what nodes send each other.
+    /// Switches the stream to raft's protocol; sent between nodes (11).
     Connect {
         /// Id of the node that connects.
         id: u64,
@@ -133,12 +133,12 @@ pub enum Request {
         /// Its id.
         id: u64,
     },
-    /// Asks for the files of a database, as this node has them (15).
+    /// Requests the files of a database, as this node has them (15).
     Dump {
         /// Name of the database.
         name: String,
     },
-    /// Asks for the configuration of the cluster, as this node has it (16).
+    /// Requests the configuration of the cluster, as this node has it (16).
     Cluster {
         /// With or without roles.
         format: ClusterFormat,
@@ -148,7 +148,7 @@ pub enum Request {
         /// Its id; 0 lets the leader choose.
         id: u64,
     },
-    /// Asks for this node's failure domain and weight (18).
+    /// Requests this node's failure domain and weight (18).
     Describe,
     /// Sets this node's weight (19).
     Weight {

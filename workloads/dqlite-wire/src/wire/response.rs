@@ -1,18 +1,17 @@
-//! What a server answers: the responses, in both directions.
+//! Encoding and decoding of responses.
 //!
-//! Two answers cannot be read without knowing what was asked: SERVERS (the list has roles only if
-//! CLUSTER asked for them) and SERVER (before 1.0 it held an address and no id). [`Dialect`] says it.
+//! Two responses need a [`Dialect`] to decode: SERVERS has roles only if CLUSTER requested them, and SERVER
+//! has no id before 1.0.
 //!
 //! ROWS may come several times for one query: each part repeats the columns, and ends with a word of
 //! `ff` if it is the last or of `ee` if more follow. Servers end a part when it has filled a page of
 //! memory (4 KiB).
 //!
-//! A query that fails while it runs is answered by FAILURE, and 1.11.1 (seen)
-//! leaves the columns and rows that it had already written *in front of* its code and message: read
-//! plainly, the number of columns is the code and the first column's name is the message. The
-//! decoder finds the failure behind them.
+//! If a query fails midway, 1.11.1 leaves the columns and rows already written *in front of* the FAILURE's
+//! code and message. A naive decoder would read the column count as the code and the first column's name as
+//! the message. This decoder skips to the real failure.
 //!
-//! A worked example, ROWS with one column `n` and one row holding 7:
+//! An example, ROWS with one column `n` and one row holding 7:
 //!
 //! ```text
 //! 06 00 00 00 07 00 00 00   six words, type 7
@@ -38,13 +37,13 @@ const ROWS_DONE: u64 = 0xffff_ffff_ffff_ffff;
 /// The word that ends a part of rows when another follows.
 const ROWS_MORE: u64 = 0xeeee_eeee_eeee_eeee;
 
-/// Least bytes of a text on the wire.
+/// Minimum size of a text on the wire.
 const LEAST_TEXT_BYTES: u64 = WORD_BYTES as u64;
 
-/// Most bytes of a failure that is looked for behind rows: servers keep messages below a page.
+/// Maximum size of a failure that follows rows: servers keep messages below a page.
 const MOST_FAILURE_BYTES: usize = 4096;
 
-/// What was asked, as far as it decides how an answer is read.
+/// The context needed to decode a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Dialect {
     /// The version that the handshake announced.
@@ -87,14 +86,14 @@ pub struct DumpedFile {
 /// A response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Response {
-    /// The request was not done, or it is not known whether it was: see [`crate::outcome`] (0).
+    /// The request failed or is indeterminate: see [`crate::outcome`] (0).
     Failure {
         /// A code of SQLite, extended with dqlite's own.
         code: u64,
-        /// What people read.
+        /// A human-readable message.
         message: String,
     },
-    /// Who leads, as far as this node knows (1).
+    /// The leader according to this node (1).
     Server {
         /// Id of the leader; 0 if none is known, and always 0 before 1.0.
         id: u64,
@@ -103,7 +102,7 @@ pub enum Response {
     },
     /// The client is registered (2).
     Welcome {
-        /// How often the server wants to hear from it, in milliseconds; servers do not insist.
+        /// The heartbeat interval in milliseconds; servers do not enforce it.
         heartbeat_ms: u64,
     },
     /// The configuration of the cluster (3).
@@ -121,7 +120,7 @@ pub enum Response {
         id: u32,
         /// How many parameters it has.
         params: u64,
-        /// Byte of the text at which the rest begins; `None` unless it was asked for (schema 1).
+        /// Offset of the text after the first statement; `None` unless requested (schema 1).
         tail_offset: Option<u64>,
     },
     /// A statement was run (6).
@@ -133,15 +132,15 @@ pub enum Response {
     },
     /// Rows (7).
     Rows(RowsPart),
-    /// Done, with nothing to say (8).
+    /// Success without a result (8).
     Empty,
     /// The files of a database (9).
     Files(Vec<DumpedFile>),
-    /// What the node was told about itself (10).
+    /// The node's settings for role assignment (10).
     Metadata {
-        /// A number for the place that fails together.
+        /// Identifies a group of nodes that may fail together.
         failure_domain: u64,
-        /// A number for how little it wants a role.
+        /// Nodes with a lower weight are preferred for promotion.
         weight: u64,
     },
 }
@@ -220,7 +219,7 @@ impl Response {
         frame_bytes(self.code(), schema, &writer.into_body())
     }
 
-    /// Decodes the body that came after `header`, as an answer to what `dialect` says was asked.
+    /// Decodes the body that follows `header`, in the given dialect.
     pub fn decode(header: Header, body: &[u8], dialect: Dialect) -> Result<Self, DecodeError> {
         let Header { kind, schema, .. } = header;
         let Some(message) = name(kind) else {
@@ -305,7 +304,7 @@ fn decode_body(
     })
 }
 
-/// Reads a failure, also one that stands behind the rows that came before it.
+/// Reads a failure, which may follow partial rows.
 fn decode_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
     let mut plain = reader.clone();
     let decoded = plain_failure(&mut plain)
@@ -333,7 +332,7 @@ fn failure_behind_rows(reader: &mut Reader<'_>) -> Option<Response> {
     }
 }
 
-/// Reads a failure that is all there is.
+/// Reads a failure that fills the rest of the body.
 fn plain_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
     let failure = Response::Failure {
         code: reader.u64()?,

@@ -1,6 +1,6 @@
 //! The role of a server in raft's configuration, and the formats that carry it.
 
-/// What a server does in the cluster.
+/// A server's role in the cluster.
 ///
 /// Two numberings exist: on the *wire* voter 0, standby 1, spare 2; on *disk* and in raft's traces
 /// standby 0, voter 1, spare 2.

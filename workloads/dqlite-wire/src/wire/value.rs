@@ -1,15 +1,15 @@
 //! Database values, and the two kinds of tuples that carry them.
 //!
-//! A *params* tuple begins with a count (one byte in schema 0, four in schema 1), then one byte of
-//! type code a value, padded to a word counting the count, then the values. A *row* tuple has no
-//! count: four bits of type code a value, low half first, padded to a word, then the values.
+//! A *params* tuple has a count (one byte in schema 0, four in schema 1) and one type byte per value,
+//! together padded to a word, then the values. A *row* tuple has no count: four type bits per value, low
+//! nibble first, padded to a word, then the values.
 //!
 //! ```text
 //! 02 01 03 00 00 00 00 00                          two values: an integer, a text
 //! 07 00 00 00 00 00 00 00  68 69 00 00 00 00 00 00 7, "hi"
 //! ```
 //!
-//! Things that servers do with values (seen on 1.11.1, read in its `query.c` and `tuple.c`):
+//! How servers treat values (1.11.1; see its `query.c` and `tuple.c`):
 //!
 //! - a column declared `DATETIME`, `DATE` or `TIMESTAMP` answers [`Value::UnixTime`] for integers and
 //!   [`Value::Iso8601`] otherwise, with *empty text for NULL*; one declared `BOOLEAN` answers
@@ -24,14 +24,14 @@
 use super::bytes::{Reader, Writer, padded_bytes};
 use super::error::{DecodeError, EncodeError, Fault};
 
-/// Most parameters that a request with a one-byte count can carry; more make the encoder take the
-/// four-byte count of schema 1, which servers know since 1.15.
+/// The maximum number of parameters with a one-byte count. For more, the encoder uses the four-byte count
+/// of schema 1, which servers support since 1.15.
 pub const MAX_SCHEMA_0_PARAMS: usize = 255;
 
-/// Most parameters that a request may carry: what SQLite lets a statement have by default.
+/// The maximum number of parameters in a request: SQLite's default limit.
 pub const MAX_PARAMS: usize = 32_766;
 
-/// Least bytes that a value takes in a tuple, without its type code.
+/// Minimum size of a value in a tuple, without its type code.
 const LEAST_VALUE_BYTES: u64 = 8;
 
 /// One value of the database.
@@ -51,7 +51,7 @@ pub enum Value {
     UnixTime(i64),
     /// A date and time as text in the form of ISO 8601, as the database holds it (code 10).
     Iso8601(String),
-    /// A truth value (code 11).
+    /// A boolean (code 11).
     Boolean(bool),
 }
 
@@ -70,7 +70,7 @@ impl Value {
         }
     }
 
-    /// The integer, if it is one; times and truth values are not integers here.
+    /// The integer, if it is one; times and booleans are not integers here.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Self::Integer(integer) => Some(*integer),
@@ -189,7 +189,7 @@ pub(crate) fn encode_params(writer: &mut Writer, params: &[Value]) -> Result<(),
     params.iter().try_for_each(|value| value.encode(writer))
 }
 
-/// Reads a params tuple up to its last value; a body that is over has none.
+/// Reads a params tuple. An exhausted body means no parameters.
 pub(crate) fn decode_params(
     reader: &mut Reader<'_>,
     schema: u8,
@@ -222,7 +222,7 @@ pub(crate) fn encode_row(writer: &mut Writer, row: &[Value]) -> Result<(), Encod
     row.iter().try_for_each(|value| value.encode(writer))
 }
 
-/// Reads a row tuple of `columns` values, of which there must be one at least.
+/// Reads a row tuple. `columns` must be at least 1.
 pub(crate) fn decode_row(
     reader: &mut Reader<'_>,
     columns: usize,

@@ -1,9 +1,9 @@
-//! What is wrong with a folder is found, graded, and called what raft calls it.
+//! Problems in a folder are detected, graded, and reported with raft's own messages.
 //!
-//! The first two tables are what real nodes did: folders of theirs were damaged like this, and
-//! `dqlite-demo` of bookworm (1.11.1) and of trixie (1.18.1) was started on them. The texts are what
-//! both printed after `io: `; where nothing is printed they started, and what they did to the folder is in
-//! the grade. (On bad metadata 1.11.1 dies of SIGSEGV before it prints; those texts are 1.18.1's.)
+//! The first two tables record the behaviour of `dqlite-demo` 1.11.1 (bookworm) and 1.18.1 (trixie) on
+//! folders with this damage. The messages are what both print after `io: `. Where they start instead, the
+//! severity reflects what they do to the folder. On bad metadata 1.11.1 dies of SIGSEGV before it prints, so
+//! those messages come from 1.18.1.
 
 use dqlite_wire::Role;
 use dqlite_wire::raft::{Configuration, File, Folder, Origin, SegmentUse, Server, Severity};
@@ -359,7 +359,7 @@ fn a_change_that_cannot_be_decoded() {
     let twice = change(2, &members(&[1, 1]));
     let mut files = bootstrapped();
     files.put(&closed_name(4, 4), segment(&[std::slice::from_ref(&twice)]));
-    let text = "the configuration at index 4 is malformed: two servers of id 1";
+    let text = "the configuration at index 4 is malformed: two servers with id 1";
     let folder = found(&files, &[(Refusal, text)]);
     assert_eq!(folder.newest_configuration().unwrap().index, 1);
     // Raft decodes the last one only.
@@ -400,8 +400,8 @@ fn what_is_left_lying_about() {
                 "corrupt-1795326338053523809-open-4 was put aside by raft's auto-recovery",
             ),
             (Note, "tmp-metadata2 is left over"),
-            (Note, "snapshot-2-3-10.meta is without its other half"),
-            (Note, "snapshot-2-3-11 is without its other half"),
+            (Note, "snapshot-2-3-10.meta lacks the other file of its snapshot"),
+            (Note, "snapshot-2-3-11 lacks the other file of its snapshot"),
             (Note, "snapshot-2-3-12 is empty"),
         ],
     );
@@ -432,7 +432,7 @@ fn what_was_not_given_is_not_judged() {
         .map(|p| (p.severity, p.to_string()))
         .collect();
     let expected = [
-        (Unread, "metadata1 was given without its end".to_owned()),
+        (Unread, "metadata1 was supplied only in part".to_owned()),
         (Unread, "open-1 was given twice".to_owned()),
     ];
     assert_eq!(problems, expected);

@@ -1,5 +1,4 @@
-//! Raft's files written by hand, so that tests can say exactly what stands in them; and the
-//! committed folders of real nodes.
+//! Builders for raft files with exact contents, and a loader for the fixtures from real nodes.
 
 use std::fs;
 use std::path::PathBuf;
@@ -49,7 +48,7 @@ impl Files {
     }
 }
 
-/// A committed folder, and what its node answered to CLUSTER.
+/// A fixture folder, and its node's response to CLUSTER.
 pub fn fixture(name: &str) -> (Files, String) {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures/raft")
@@ -72,7 +71,7 @@ pub fn words(words: &[u64]) -> Vec<u8> {
     words.iter().flat_map(|word| word.to_le_bytes()).collect()
 }
 
-/// The checksum by long division, bit by bit: nothing in common with the table of the decoder.
+/// A bitwise CRC, independent of the decoder's table.
 pub fn crc(parts: &[&[u8]]) -> u32 {
     let mut remainder: u32 = 0;
     for byte in parts.concat() {

@@ -1,4 +1,4 @@
-//! Folders of real nodes decode to what the nodes themselves said.
+//! Folders of real nodes decode to the configurations that the nodes reported.
 
 use dqlite_wire::Role;
 use dqlite_wire::raft::{EntryKind, FileName, Folder, Origin, SegmentRange, SnapshotData, Tail};
@@ -131,8 +131,7 @@ fn every_file_of_a_real_folder_is_known() {
     }
 }
 
-/// Two nodes of 1.11.1, one index, two configurations: what a follower put into its snapshot was the
-/// entry after it.
+/// On 1.11.1 a follower's snapshot can hold the next configuration under the index of the previous one.
 #[test]
 fn raft_0_15_mispairs_index_and_configuration() {
     let (follower, leader) = (folder("bookworm-mispaired"), folder("bookworm-live"));

@@ -1,5 +1,5 @@
-//! Properties: what is written by hand reads back; no bytes and no names make the decoder panic or
-//! hold much; what is torn off a log takes only its last batch with it.
+//! Properties: generated files decode to their input; no bytes or names cause a panic or a large allocation;
+//! a torn write loses only the last batch.
 
 use dqlite_wire::Role;
 use dqlite_wire::raft::{Configuration, EntryKind, File, Folder, Metadata, Server, SnapshotMeta};
@@ -68,7 +68,7 @@ fn one() -> Configuration {
     }
 }
 
-/// What a folder holds in memory, in items that were allocated for it.
+/// The number of items allocated for a folder.
 fn items(folder: &Folder) -> usize {
     let servers = |configuration: &Configuration| configuration.servers.len();
     let entries = folder.segments.iter().flat_map(|segment| &segment.entries);

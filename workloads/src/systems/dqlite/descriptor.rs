@@ -76,11 +76,11 @@ a quorum, so a leader that was cut off goes on answering, with old values, until
 /// Observed on go-dqlite 1.11.5.
 const LONELY_RESTART: &str = "A go-dqlite node keeps the addresses of the others in cluster.yaml, which it refreshes every 30 s. \
 One that is stopped before the first refresh and has handed over its role asks only the nodes that it knew when it was made: the first node asks \
-nobody but itself, and finds no leader (its log says: no known leader).";
+only itself, and finds no leader (its log says: no known leader).";
 
 /// In raft 0.15, loading a snapshot succeeds without reading anything if there is none yet.
 const RAFT_MISSING_SNAPSHOT: &str = "A raft 0.15 leader whose own write failed drops the entry from its log, finds that a follower needs what it no longer has, and \
-sends a snapshot instead. Where it has none yet it sends memory that nobody has filled, and dies of SIGSEGV (libraft, sendSnapshotGetCb).";
+sends a snapshot instead. Where it has none yet it sends uninitialized memory, and dies of SIGSEGV (libraft, sendSnapshotGetCb).";
 
 /// The package and version of raft with that defect.
 const RAFT_WITHOUT_CHECK: (&str, &str) = ("libraft2", "0.15.");

@@ -1,7 +1,7 @@
-//! `dqlite-demo`'s own HTTP interface, reached from the node itself: what its users would use.
+//! `dqlite-demo`'s user-facing HTTP interface, accessed from the node itself.
 //!
-//! Every answer has status 200. The body is `done` after a `PUT`, the value after a `GET`, or begins with `Error:`.
-//! An answer of `Error:` to a `PUT` proves nothing about whether the write took effect.
+//! Every answer has status 200. The body is `done` after a `PUT`, the value after a `GET`, or begins with
+//! `Error:`. An answer of `Error:` to a `PUT` proves nothing about whether the write took effect.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,16 +18,12 @@ use crate::{
     systems::{asking::OnePerNode, http},
 };
 
-/// The longest answer that is read, in bytes.
 const BODY_LIMIT_BYTES: usize = 64 * 1024;
 
-/// Why a request did not succeed.
 #[derive(Debug, Error)]
 pub enum HttpError {
-    /// There is no answer.
     #[error(transparent)]
     Unanswered(#[from] http::HttpError),
-    /// It answered with an error.
     #[error("the HTTP interface answered {0:?}")]
     Answer(String),
 }
@@ -49,7 +45,7 @@ pub async fn put(node: &Node, key: &str, value: &str, timeout: Duration) -> Resu
     }
 }
 
-/// One client a node that writes through the node's own interface: operation `availability`.
+/// One `availability` client per node, which writes through that node's interface.
 pub(super) fn probes(nodes: &[Node]) -> Arc<dyn Clients> {
     Arc::new(OnePerNode::new(nodes, |node, process| {
         Box::new(Probe { node, process })
@@ -82,7 +78,7 @@ impl Client for Probe {
                     kind: kind.to_owned(),
                     message,
                 };
-                // Only a request that never left is proven not to have taken effect.
+                // Only a request that was never sent certainly had no effect.
                 if kind == "refused" {
                     Completion::Fail(error)
                 } else {

@@ -1,18 +1,18 @@
 //! Joining and removing members of a cluster of `dqlite-demo`, as its operators would.
 //!
-//! - A join is the start of the program with `--join` and the addresses of all members. It generates an id, is added by the
-//!   leader as a spare, gives itself a role if one is free, and only then serves its HTTP interface. That, and its id in the
-//!   leader's list, is the end of the join.
-//! - A remove is REMOVE of the raft id at the leader, as go-dqlite's shell does (`.remove`), while the member runs; one that
-//!   leads hands leadership over first (dqlite #324: a leader that is told to remove itself can crash). Then the program is
-//!   stopped on the removed node, which is the application's part, and nothing starts it again. By `force` the member is
-//!   never contacted: what runs there runs on.
-//! - Roles are not our business here: the leader's go-dqlite gives away the vote of who was removed at its next look.
+//! - A join starts the program with `--join` and the addresses of all members. The joiner generates an id, is
+//!   added by the leader as a spare, takes a role if one is free, and then serves HTTP. The join is complete
+//!   when it serves HTTP and the leader lists its id.
+//! - A remove sends REMOVE to the leader while the member runs, like `.remove` in go-dqlite's shell. A leader
+//!   transfers leadership first, because removing itself can crash it (dqlite #324). The harness then stops
+//!   the removed node permanently, as an application would. With `force` the member is never contacted and
+//!   keeps running.
+//! - The leader's go-dqlite replaces a removed voter at its next role adjustment.
 //!
-//! What a removed node does that runs on (seen, 1.11.5): nothing tells it. It keeps the old configuration, is not replicated
-//! to, does not add itself again; and its HTTP interface goes on reading and writing the cluster's data, because it is a
-//! client of the leader like any other, and dqlite without TLS asks nobody who they are. A joiner that was killed after its ADD
-//! and before it had deleted its file `join` asks to be added again when it is started: for ever while its id is there.
+//! In 1.11.5 a removed node that keeps running is not notified. It keeps the old configuration, receives no
+//! entries and does not add itself again. Its HTTP interface still reads and writes the cluster's data as an
+//! ordinary client, since dqlite without TLS has no authentication. A joiner killed between its ADD and the
+//! deletion of its `join` file repeats the ADD after a restart, for as long as its id is in the cluster.
 
 use std::{
     collections::BTreeSet,
@@ -38,29 +38,27 @@ use super::{
     session::{self, FromNode},
 };
 
-/// How often something is looked at again while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How often a joiner's process and log are looked at, which costs its node a few processes.
+/// Interval between checks of a joiner's process and log; each check spawns a few processes on the node.
 const LOG_INTERVAL: Duration = Duration::from_millis(750);
-/// Pause before a change that was refused for the moment is asked for again.
+/// Pause before retrying a change after a transient refusal.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long one answer of the HTTP interface is waited for during a join.
+/// Timeout for one HTTP request during a join.
 const SERVES_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a stop is waited for at least, seconds: a deadline that is nearly over still lets it show.
+/// The minimum wait for a stop, so that it can be observed even close to the deadline.
 const STOP_WAIT_LEAST_S: u64 = 1;
 /// How much of a joiner's log is read, in bytes.
 const LOG_LIMIT_BYTES: usize = 256 * 1024;
 
-/// What is on a node of an earlier life.
+/// The state that earlier processes left on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Past {
-    /// Its raft id by `info.yaml`; none if there is no such file.
+    /// The raft id in `info.yaml`, if that file exists.
     id: Option<u64>,
-    /// Whether a join was begun and not completed.
+    /// Whether a join was started and not completed.
     is_joining: bool,
-    /// Length of its log, in bytes.
     log_bytes: u64,
 }
 
@@ -90,7 +88,7 @@ impl Dqlite {
     async fn past(&self, node: &Node) -> Result<Past, CapabilityError> {
         let text = supervised::script(
             node,
-            "look for an earlier life of dqlite-demo",
+            "inspect the existing data of dqlite-demo",
             paths::look_script(node),
             SCRIPT_TIMEOUT,
         )
@@ -98,7 +96,7 @@ impl Dqlite {
         Ok(Past::read(&text))
     }
 
-    /// What a joiner's process and log say while its join is waited for: an error ends the join.
+    /// Checks a joiner's process and log. An error ends the join.
     async fn watch(&self, member: &Node, log_from: u64) -> Result<(), ChangeError> {
         let log = member
             .transport
@@ -114,13 +112,13 @@ impl Dqlite {
                 let message = format!("its process ended while it joined; {words}");
                 Err(outcome::unclear("ended", message))
             }
-            // What could not be looked at is no reason to give up.
+            // A failed check is no reason to abort the join.
             Ok(true) | Err(_) => Ok(()),
         }
     }
 
-    /// A joiner whose address another id has would ask for ever. It is ended and cleared; that nothing came of it is
-    /// proven if the other id still has the address then.
+    /// Kills a joiner whose address belongs to another id, since it would retry forever. If the other id
+    /// still has the address afterwards, the join had no effect and the joiner's data is removed.
     async fn give_up(
         &self,
         via: &Node,
@@ -184,7 +182,7 @@ impl Dqlite {
         if target.id == leader.node.id {
             if force {
                 let message = format!(
-                    "{} leads, and by force it is not contacted; stop it, or remove it without force",
+                    "{} is the leader, and a forced removal does not contact it; stop it, or remove it without force",
                     member.name
                 );
                 return Err(outcome::refused("leads", message));
@@ -199,7 +197,7 @@ impl Dqlite {
         }
     }
 
-    /// Whether its own dqlite socket serves data: what only a leader does.
+    /// Whether the node's own dqlite socket answers queries, which only a leader does.
     async fn serves_by_socket(&self, node: &Node, deadline: Deadline) -> Result<bool, ChangeError> {
         let connector = FromNode::new(node, left(deadline));
         let told = async {
@@ -228,7 +226,7 @@ impl Membership for Dqlite {
         self.end_and_clear(node).await
     }
 
-    /// `dqlite-demo --join` started again goes on where it was.
+    /// A restarted `dqlite-demo --join` resumes its join.
     fn joins_unwiped(&self) -> bool {
         true
     }
@@ -239,8 +237,8 @@ impl Membership for Dqlite {
         _member: &Node,
         deadline: Duration,
     ) -> Result<Invitation, ChangeError> {
-        // dqlite has no tokens. That `via` is a member is all that can be said beforehand.
-        // It is asked of the leader: whoever has just joined does not list itself yet (seen).
+        // dqlite has no tokens, so this only checks that `via` is a member. It queries the leader, because a
+        // node that has just joined does not list itself yet.
         let deadline = Deadline::after(deadline);
         let mut leader = session::leader_via(via, deadline).await?;
         let members = session::members(&mut leader, deadline).await?;
@@ -259,14 +257,14 @@ impl Membership for Dqlite {
         let mut leader = session::leader_via(via, deadline).await?;
         let members = session::members(&mut leader, deadline).await?;
         drop(leader);
-        // Nothing was begun until the process is started: what fails before proves that.
+        // An error before the process starts proves that the join had no effect.
         let not_begun =
             |error: CapabilityError| outcome::refused("not-begun", outcome::with_sources(&error));
         let past = self.past(member).await.map_err(not_begun)?;
         let known = listed(&members, member).ok().map(|found| found.id);
         if past.id.is_some() && past.id != known && !past.is_joining {
             let message = format!(
-                "{} has the data of an earlier membership; let it stand by first",
+                "{} has the data of an earlier membership; wipe it first",
                 member.name
             );
             return Err(outcome::refused("not-wiped", message));
@@ -309,7 +307,7 @@ impl Membership for Dqlite {
             Ok(_) => Ok(()),
             Err(error) => {
                 let message = format!(
-                    "it is removed, and was not seen to stop: {}",
+                    "the member was removed, but its stop was not observed: {}",
                     outcome::with_sources(&error)
                 );
                 Err(outcome::unclear("not-stopped", message))
@@ -330,8 +328,8 @@ impl Membership for Dqlite {
             .collect())
     }
 
-    /// Whether its own dqlite serves. `dqlite-demo` without TLS lets anybody who knows the addresses write to the cluster as a
-    /// client, also a removed node that runs on (seen on three suites): being a client is not being a member.
+    /// Whether the node's own dqlite answers queries. HTTP proves nothing: without TLS, a removed node can
+    /// still write to the cluster as a client.
     async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         let deadline = Deadline::after(deadline);
         let not_told = |message: String| Err(outcome::unclear("not-told", message));
@@ -352,14 +350,14 @@ impl Dqlite {
         log_from: u64,
         deadline: Deadline,
     ) -> Result<(), ChangeError> {
-        let mut last = String::from("it was not asked");
+        let mut last = String::from("no request was sent");
         let mut watched = Instant::now();
         while !deadline.is_over() {
             let wait = SERVES_TIMEOUT.min(left(deadline));
             match http::put(member, "harness-joined", member.name.as_str(), wait).await {
                 Ok(()) => match self.is_listed(via, member, deadline).await {
                     Ok(true) => return Ok(()),
-                    Ok(false) => last = "it serves, and the leader does not list it".to_owned(),
+                    Ok(false) => last = "it serves HTTP, but the leader does not list it".to_owned(),
                     Err(error) => last = error.to_string(),
                 },
                 Err(error) => last = outcome::with_sources(&error),
@@ -371,13 +369,13 @@ impl Dqlite {
             tokio::time::sleep(POLL_INTERVAL.min(left(deadline))).await;
         }
         let message = format!(
-            "{} was not seen to have joined in time: {last}",
+            "{} was not observed to join in time: {last}",
             member.name
         );
         Err(outcome::unclear("timeout", message))
     }
 
-    /// Whether the leader lists the member under the id that it has.
+    /// Whether the leader lists the member under its current id.
     async fn is_listed(
         &self,
         via: &Node,
@@ -389,7 +387,7 @@ impl Dqlite {
             .await
             .map_err(|error| outcome::of_node(&error))?
             .id;
-        // Who was asked to let it in may have left since; the member knows the leader as well.
+        // `via` may have left by now; the new member can find the leader too.
         let soon = Deadline::after(SERVES_TIMEOUT.min(left(deadline)));
         let mut leader = match session::leader_via(via, soon).await {
             Ok(leader) => leader,

@@ -1,8 +1,8 @@
 //! dqlite, as Debian's `dqlite-demo` runs it: a small application on go-dqlite with an HTTP interface.
 //!
-//! What was seen of it (bookworm's 1.11.5):
+//! Behaviour of bookworm's 1.11.5:
 //! - the HTTP interface answers 200 to everything; the body says `done`, or begins with `Error:`;
-//! - it listens only once a leader was found and its table was made;
+//! - it listens only after it has found a leader and created its table;
 //! - SIGTERM hands the role over, which takes up to a minute when there is no leader;
 //! - of five nodes the first three become voters, the others stand-bys (or spares for a while).
 
@@ -43,27 +43,26 @@ pub use descriptor::DESCRIPTOR;
 
 /// How long a cluster may take to form and its roles to settle.
 pub const FORM_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often something is looked at again while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How many voters go-dqlite keeps.
 pub const VOTER_TARGET: usize = 3;
-/// How often each node of go-dqlite looks at the cluster: it rewrites its `cluster.yaml`, and the one that leads
-/// mends the roles. `dqlite-demo` keeps go-dqlite's default in 1.11.5, 2.0.0 and 3.0.4.
+/// The interval at which each node rewrites its `cluster.yaml` and the leader adjusts roles. `dqlite-demo`
+/// uses go-dqlite's default in 1.11.5, 2.0.0 and 3.0.4.
 pub const ROLES_PERIOD: Duration = Duration::from_secs(30);
-/// How long go-dqlite waits for one server while it looks for the leader: one that vanished without a word delays a look by as much.
+/// go-dqlite's timeout per server during leader discovery. A silent server delays a refresh by this much.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
-/// After this long without a disturbance every node has looked at the cluster once.
+/// After this long without a disturbance, every node has refreshed its view of the cluster.
 pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
 
-/// What can be chosen about it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Options {
     /// `LIBRAFT_TRACE` and `LIBDQLITE_TRACE`: large logs with terms and states.
     pub trace: bool,
-    /// A data folder of that many bytes on each node, a file system of its own; none: a folder like any other.
+    /// The size of a separate file system for each node's data folder; `None` for an ordinary folder.
     pub data_size_bytes: Option<u64>,
-    /// A layer over each node's data folder, which can fail its reads and writes and lose what was not synced.
+    /// A layer over each node's data folder, which can fail its reads and writes and lose what was not
+    /// synced.
     pub data_layer: bool,
 }
 
@@ -76,7 +75,7 @@ pub struct Dqlite {
 }
 
 impl Dqlite {
-    /// dqlite on these nodes, which are all of the lab; who is in the cluster is told to [`System::form`].
+    /// `nodes` are all nodes of the lab; [`System::form`] receives the initial members.
     #[must_use]
     pub fn new(nodes: &[Node], options: Options) -> Self {
         Self {
@@ -86,7 +85,7 @@ impl Dqlite {
         }
     }
 
-    /// Program and arguments, but for whom to join: see [`origin::Origin`].
+    /// The program and its arguments, without `--join`: see [`origin::Origin`].
     fn arguments(&self, node: &Node) -> Vec<String> {
         [
             paths::PROGRAM,
@@ -195,7 +194,7 @@ impl System for Dqlite {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
                 program: paths::PROGRAM.to_owned(),
-                mend: "apt-get install go-dqlite there; harness doctor --lab lab.yaml says of every machine what it lacks".to_owned(),
+                mend: "apt-get install go-dqlite there; harness doctor --lab lab.yaml lists what each machine lacks".to_owned(),
             });
         }
         Ok(packages(&output.stdout_text()))
@@ -217,7 +216,7 @@ impl System for Dqlite {
             origin = Origin::Join(vec![paths::db_address(&nodes[0])]);
         }
         let wanted = VOTER_TARGET.min(nodes.len());
-        let mut last = String::from("nobody was asked");
+        let mut last = String::from("no node was queried");
         while Instant::now() < until {
             match session::cluster(nodes).await {
                 Ok(members) => {

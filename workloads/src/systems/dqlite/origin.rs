@@ -1,19 +1,18 @@
-//! How a node came, or is to come, into a cluster, and with which arguments it is therefore started.
+//! Whether a node bootstraps or joins a cluster, and the resulting arguments.
 //!
-//! go-dqlite looks at `--join` only while its folder has no data: then it joins those, or bootstraps a cluster of its own if
-//! there is nobody to join. Afterwards `info.yaml` and `cluster.yaml` say who it is, and `--join` is not looked at (read in
-//! 1.11.5, 2.0.0 and 3.0.4). A first node that was removed and wiped must join like any other; so each node keeps a file that
-//! says which it is, and one without that file is not started at all.
+//! go-dqlite (1.11.5, 2.0.0, 3.0.4) reads `--join` only while its folder is empty, and bootstraps a new
+//! cluster if the flag is missing. Afterwards it relies on `info.yaml` and `cluster.yaml`. A first node that
+//! was removed and wiped must join like any other, so each node has a file that records its mode. A node
+//! without that file is never started.
 //!
-//! A node joins by the addresses of all members, not of one: a stand-by or spare does not know who leads, and a node that was
-//! given only such an address asks it for ever (seen: `WARN: attempt 5: server 10.89.0.14:9001: no known leader`).
+//! A joiner gets the addresses of all members. A stand-by or spare does not know the leader, so a joiner with
+//! only such an address would retry forever with `no known leader`.
 
 /// How a node came into a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// It made the cluster.
     Bootstrap,
-    /// It joined these addresses, the one that was asked for first.
+    /// The addresses to join, the preferred member first.
     Join(Vec<String>),
 }
 
@@ -25,7 +24,7 @@ impl Origin {
     /// The flag of `dqlite-demo`.
     pub const JOIN_FLAG: &'static str = "--join";
 
-    /// As it stands in the file, without the newline: `bootstrap`, or `join 10.0.0.1:9001,10.0.0.2:9001`.
+    /// The file's contents without the newline: `bootstrap`, or `join 10.0.0.1:9001,10.0.0.2:9001`.
     #[must_use]
     pub fn encode(&self) -> String {
         match self {
@@ -34,7 +33,7 @@ impl Origin {
         }
     }
 
-    /// Reads it; none if nothing stands there, or nothing that was written here.
+    /// Returns `None` for empty or malformed text.
     #[must_use]
     pub fn decode(text: &str) -> Option<Self> {
         let text = text.trim();
@@ -50,7 +49,7 @@ impl Origin {
         is_whole.then_some(Self::Join(addresses))
     }
 
-    /// What is added to the program's arguments.
+    /// Additional arguments for the program.
     #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         match self {

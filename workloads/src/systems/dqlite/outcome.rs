@@ -1,18 +1,20 @@
-//! What an answer to a change of the membership proves: refused, or unclear.
+//! Classifies errors of membership changes as refused or indeterminate.
 //!
-//! The codes of the wire and their reasons are [`dqlite_wire::outcome::RULES`]; here they get the words of a history. What was
-//! never sent is proven not to have taken effect, as is every question that only reads.
+//! [`dqlite_wire::outcome::RULES`] classifies the wire codes; this module adds error kinds for the history.
+//! Unsent and read-only requests certainly had no effect.
 //!
-//! | asked | answer | means | |
+//! | request | response | outcome | confirmed on |
 //! | --- | --- | --- | --- |
-//! | ADD of an address that another id has, in the log of the joiner | `server address already in use`, each second for ever | refused, once the joiner is gone | seen: bookworm, trixie, forky |
-//! | ADD of an id that is there, in the log of a joiner that was killed between its ADD and the end of its join | `server ID already in use`, each second for ever | unclear: it is in raft, and will never serve | seen: bookworm |
-//! | ASSIGN of the role that it has | code 1, `server role is not valid` | refused | seen: bookworm, trixie, forky |
-//! | anything, of a node where nobody listens | the connection is refused | refused | seen: bookworm, trixie, forky |
-//! | REMOVE of an id that is not there | code 1, `server ID is not valid` | refused | by the rules of the wire |
-//! | ADD, ASSIGN, REMOVE while another change goes on | code 5 | refused | by the rules of the wire |
-//! | any of them sent to another than the leader | code 10250 | refused | by the rules of the wire |
-//! | no answer in time, a connection that breaks | | unclear | |
+//! | ADD of another id's address | `server address already in use` | refused once the joiner is dead | all suites |
+//! | ADD repeated after a kill | `server ID already in use` | indeterminate: in raft, never serves | bookworm |
+//! | ASSIGN of the current role | code 1, `server role is not valid` | refused | all suites |
+//! | any, with no listener | connection refused | refused | all suites |
+//! | REMOVE of an unknown id | code 1, `server ID is not valid` | refused | |
+//! | ADD, ASSIGN, REMOVE during another change | code 5 | refused | |
+//! | ADD, ASSIGN, REMOVE on a follower | code 10250 | refused | |
+//! | any | timeout or broken connection | indeterminate | |
+//!
+//! The first two responses appear in the joiner's log, once a second, forever.
 
 use dqlite_wire::{
     client::{ClientError, DiscoverError, LostCause, NotSentCause},
@@ -21,15 +23,14 @@ use dqlite_wire::{
 use harness_core::event::OpError;
 use harness_lab::capability::{CapabilityError, ChangeError};
 
-/// In the log of a joiner: an application of go-dqlite could not be added.
+/// Marks a failed ADD in a joiner's log.
 const JOIN_WARNING: &str = "join cluster: ";
-/// What raft says of an address that another id has.
+/// Raft's error for an address that belongs to another id.
 const ADDRESS_IN_USE: &str = "address already in use";
 
-/// What raft says of an id that is added twice.
+/// Raft's error for an id that is added twice.
 const ID_IN_USE: &str = "ID already in use";
 
-/// An error of an operation.
 pub fn op_error(kind: &str, message: impl Into<String>) -> OpError {
     OpError {
         kind: kind.to_owned(),
@@ -37,7 +38,7 @@ pub fn op_error(kind: &str, message: impl Into<String>) -> OpError {
     }
 }
 
-/// It took no effect, and it is proven.
+/// The change certainly had no effect.
 pub fn refused(kind: &str, message: impl Into<String>) -> ChangeError {
     ChangeError::Refused(op_error(kind, message))
 }
@@ -47,7 +48,7 @@ pub fn unclear(kind: &str, message: impl Into<String>) -> ChangeError {
     ChangeError::Unclear(op_error(kind, message))
 }
 
-/// An error with what caused it, for people.
+/// Formats an error with its chain of causes.
 pub fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -58,7 +59,6 @@ pub fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Whether nobody listens at the address that was asked.
 pub fn is_no_listener(error: &ClientError) -> bool {
     matches!(
         error,
@@ -67,7 +67,7 @@ pub fn is_no_listener(error: &ClientError) -> bool {
     )
 }
 
-/// A short stable word for what went wrong on the wire.
+/// The error's kind in the history.
 fn word(error: &ClientError) -> &'static str {
     match error {
         error if is_no_listener(error) => "not-running",
@@ -83,7 +83,6 @@ fn word(error: &ClientError) -> &'static str {
     }
 }
 
-/// What an error of the wire proves about what was sent.
 pub fn of_wire(error: &ClientError, sent: Sent) -> ChangeError {
     let said = op_error(word(error), with_sources(error));
     match error.outcome(sent) {
@@ -97,12 +96,12 @@ pub fn of_discovery(error: &DiscoverError) -> ChangeError {
     refused("no-leader", error.to_string())
 }
 
-/// Something on a node did not work, and what it began may go on.
+/// A command on a node failed, but anything it started may still run.
 pub fn of_node(error: &CapabilityError) -> ChangeError {
     unclear("node", with_sources(error))
 }
 
-/// Whether the same may be asked once more: it is proven that nothing came of it, and the next answer may be another.
+/// Whether a retry is safe and useful: the request had no effect, and the cause is transient.
 pub fn is_passing(error: &ChangeError) -> bool {
     match error {
         ChangeError::Refused(said) => {
@@ -115,7 +114,7 @@ pub fn is_passing(error: &ChangeError) -> bool {
     }
 }
 
-/// What a joiner's log says of an ADD that is refused and will be for as long as the cluster is as it is: why the join ends.
+/// Searches a joiner's log for an ADD that will be refused until the cluster changes.
 pub fn lasting_refusal(log: &str) -> Option<ChangeError> {
     log.lines()
         .rev()
@@ -220,7 +219,7 @@ mod tests {
             let (ChangeError::Refused(said) | ChangeError::Unclear(said)) = change;
             assert_eq!(said.kind, kind, "{error:?}");
         }
-        // A question has no effect that could be in doubt.
+        // A read-only request is never indeterminate.
         let asked = of_wire(&ClientError::Lost(LostCause::Timeout), Sent::ReadOnly);
         assert!(matches!(asked, ChangeError::Refused(_)));
     }

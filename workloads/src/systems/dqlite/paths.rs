@@ -1,7 +1,7 @@
-//! Where things are on a node that runs `dqlite-demo`, and the scripts that only it needs.
+//! Paths, ports and scripts specific to `dqlite-demo`.
 //!
-//! The file `origin` says how the node came, or is to come, into a cluster: `bootstrap`, or `join ADDRESS,…`. go-dqlite
-//! bootstraps whenever it finds no data and is given nobody to join: so what has no such file stands by, and is never started.
+//! The file `origin` holds `bootstrap` or `join ADDRESS,…`. go-dqlite bootstraps whenever it has neither data
+//! nor join addresses, so a node without that file stands by and is never started.
 
 use std::{net::SocketAddr, path::PathBuf};
 
@@ -10,7 +10,7 @@ use harness_lab::Node;
 use super::origin::Origin;
 use crate::systems::{scripts, supervised::Supervised};
 
-/// The folder of everything that we put on a node for this system.
+/// Holds everything that the harness puts on a node for this system.
 pub const BASE: &str = "/srv/harness/dqlite";
 /// The TCP port of dqlite's wire protocol and of raft, between nodes and for clients.
 pub const DB_PORT: u16 = 9001;
@@ -22,10 +22,10 @@ pub const PROGRAM: &str = "dqlite-demo";
 /// The database of `dqlite-demo`.
 pub const DATABASE: &str = "demo";
 
-/// How long a graceful stop is waited for, in seconds. go-dqlite's handover gives up after a minute without a leader.
+/// How long a graceful stop is waited for, in seconds. go-dqlite's handover gives up after a minute without a
+/// leader.
 pub const STOP_WAIT_S: u32 = 75;
 
-/// Its process.
 pub const PROCESS: Supervised = Supervised {
     program: PROGRAM,
     base: BASE,
@@ -63,8 +63,8 @@ pub fn api_address(node: &Node) -> String {
     SocketAddr::new(node.address, API_PORT).to_string()
 }
 
-/// For a start without us: adds to the words of the command what the origin asks for, or ends there, because what stands
-/// by is left alone.
+/// Part of the start script: appends the arguments that the file `origin` implies, or exits if the node
+/// stands by.
 #[must_use]
 pub fn choose_origin() -> String {
     format!(
@@ -81,7 +81,7 @@ esac"#,
     )
 }
 
-/// Ends what runs, at once, and removes its data: the node stands by. How its processes ended, and what they logged, stays.
+/// Kills the process and removes its data, so that the node stands by. Keeps the log and exit records.
 #[must_use]
 pub fn clear_script() -> String {
     format!(
@@ -93,7 +93,7 @@ pub fn clear_script() -> String {
     )
 }
 
-/// SIGTERM, and once the process is gone the node stands by: nothing starts it again, its data stay.
+/// Stops the process with SIGTERM and prevents restarts. Keeps its data.
 #[must_use]
 pub fn retire_script(wait_s: u32) -> String {
     format!(
@@ -106,8 +106,8 @@ pub fn retire_script(wait_s: u32) -> String {
 /// Asks it to stop; see [`scripts::stop`].
 pub const TERM: &str = "kill -TERM \"$pid\"";
 
-/// What is on the node of an earlier life, after what [`scripts::probe`] prints: `identity ID` of go-dqlite's `info.yaml`,
-/// `joining` if a join was not completed, and `log BYTES`.
+/// Prints the output of [`scripts::probe`], then `identity ID` from go-dqlite's `info.yaml`, `joining` if a
+/// join is incomplete, and `log BYTES`.
 #[must_use]
 pub fn look_script(node: &Node) -> String {
     format!(
@@ -138,7 +138,7 @@ mod tests {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// By a real shell, on a real process.
+    /// Uses a real shell and a real process.
     #[test]
     fn what_stands_by_is_not_started_and_what_is_cleared_stands_by() {
         let base = tempfile::tempdir().unwrap();

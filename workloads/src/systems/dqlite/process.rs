@@ -1,4 +1,4 @@
-//! The process of `dqlite-demo` on a node: what [`super::super::supervised`] does, for this program.
+//! Process control for `dqlite-demo`, built on [`super::super::supervised`].
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use super::{Dqlite, origin::Origin, paths};
 use crate::systems::{scripts, supervised};
 
 impl Dqlite {
-    /// Starts a node that is to come into its cluster this way.
+    /// Records whether the node bootstraps or joins, and starts it.
     pub(super) async fn start_as(
         &self,
         node: &Node,
@@ -25,14 +25,14 @@ impl Dqlite {
         self.start(node).await
     }
 
-    /// Ends the process at once and removes its data.
+    /// Kills the process and removes its data.
     pub(super) async fn end_and_clear(&self, node: &Node) -> Result<Seen, CapabilityError> {
         paths::PROCESS
             .end(node, "SIGKILL", paths::clear_script(), scripts::KILL_WAIT_S)
             .await
     }
 
-    /// Stops it within `wait_s` seconds, and lets nothing start it again.
+    /// Stops the process within `wait_s` seconds and prevents restarts.
     pub(super) async fn retire(&self, node: &Node, wait_s: u32) -> Result<Seen, CapabilityError> {
         paths::PROCESS
             .end(node, "SIGTERM", paths::retire_script(wait_s), wait_s)
@@ -46,7 +46,7 @@ impl Start for Dqlite {
         if let Some(running) = paths::PROCESS.prepare_start(node).await? {
             return Ok(running);
         }
-        // Only now: a stop that was waited for may have been for good.
+        // Read after waiting, because a pending stop may have retired the node.
         let origin = supervised::read_if_there(node, &paths::origin_file()).await?;
         let Some(origin) = origin.as_deref().and_then(Origin::decode) else {
             return Ok(Seen {
@@ -116,7 +116,7 @@ impl Wipe for Dqlite {
     }
 
     fn wipe_script(&self, _node: &Node) -> String {
-        // What still runs keeps its data, and then the script has failed.
+        // If the process survives, the script keeps its data and fails.
         format!(
             "said=$(\n{}\n)\ncase \"$said\" in *alive*) echo \"$said\" >&2; exit 1 ;; esac\n",
             paths::clear_script()

@@ -1,4 +1,4 @@
-//! Asking dqlite: SQL on the workload's database over its wire protocol, and GET on `dqlite-demo`'s own interface.
+//! Queries: SQL on the workload's database over the wire protocol, and GET on `dqlite-demo`'s interface.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl Query for Dqlite {
         let until = Deadline::after(deadline);
         let first = nodes
             .first()
-            .ok_or_else(|| query_failed("no node", "nobody is asked"))?;
+            .ok_or_else(|| query_failed("no node", "there is no node to query"))?;
         let leader = session::to_leader(first, nodes, deadline).await;
         let mut leader =
             leader.map_err(|error| query_failed(first.name.as_str(), &error.to_string()))?;

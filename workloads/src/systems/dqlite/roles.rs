@@ -1,6 +1,6 @@
 //! Roles and leadership over the wire: ASSIGN and TRANSFER, as an application sends them to the leader.
 //!
-//! go-dqlite's own loop on the leader mends roles every [`super::ROLES_PERIOD`]: what is assigned here may be undone then.
+//! go-dqlite's leader adjusts roles every [`super::ROLES_PERIOD`], which may undo an assignment made here.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -16,14 +16,15 @@ use super::{
     session::{self, Member},
 };
 
-/// How long one hand-over of leadership may take: raft itself gives up after an election time-out, which is 3 s.
+/// Raft itself abandons a leadership transfer after an election timeout (3 s).
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dqlite {
-    /// Gives `member` a role, asked for on `via`; returns once the change is committed.
+    /// Assigns a role to `member` through `via`, and waits until the change is committed.
     ///
     /// # Errors
-    /// [`ChangeError::Refused`] if it is no member, has that role already, or the leader refused; else unclear.
+    /// [`ChangeError::Refused`] if the node is not a member, already has that role, or the leader refuses;
+    /// otherwise indeterminate.
     pub async fn assign_role(
         &self,
         via: &Node,
@@ -42,11 +43,11 @@ impl Dqlite {
             .map_err(|error| outcome::of_wire(&error, Sent::Membership))
     }
 
-    /// Hands leadership to `to`, or to whichever other voter takes it, asked for on `via`. Returns the address of the new
-    /// leader once that one says that it leads.
+    /// Transfers leadership to `to`, or to any other voter, through `via`. Returns the new leader's address
+    /// once that node reports itself as leader.
     ///
     /// # Errors
-    /// [`ChangeError::Refused`] if there is no such voter or no leader; else unclear.
+    /// [`ChangeError::Refused`] if there is no such voter or no leader; otherwise indeterminate.
     pub async fn transfer_leadership(
         &self,
         via: &Node,
@@ -87,8 +88,8 @@ impl Dqlite {
         Ok(now.node.address)
     }
 
-    /// One try at making another member the leader, for a leader that is to be removed: a voter if there is one, else the
-    /// best of the others, who is made a voter first. `tried` are ids that did not take it.
+    /// Tries once to move leadership away from a leader that is to be removed. Prefers a voter, and otherwise
+    /// promotes a member first. `tried` collects the ids for which this failed.
     pub(super) async fn make_another_lead(
         &self,
         leader: &mut session::Leading,
@@ -116,12 +117,12 @@ impl Dqlite {
         if handed.is_err() {
             tried.insert(heir.id);
         }
-        // Who leads now is asked anew: an answer that is lost may have been a yes.
+        // The caller finds the leader again, since a transfer may succeed although its response is lost.
         Ok(())
     }
 }
 
-/// How long a hand-over may take, with looking for the leader before and after it.
+/// Timeout for a transfer, including leader discovery before and after it.
 const HAND_OVER_LIMIT: Duration = Duration::from_secs(15);
 
 #[async_trait]
@@ -135,7 +136,7 @@ impl Transfer for Dqlite {
                 let detail = format!("{} leads ({address})", to.name);
                 return Ok(Seen { pid: None, detail });
             }
-            Ok(address) => format!("then {address} led"),
+            Ok(address) => format!("{address} became the leader instead"),
             Err(error) => error.to_string(),
         };
         Err(CapabilityError::Failed {
@@ -146,7 +147,6 @@ impl Transfer for Dqlite {
     }
 }
 
-/// The member of a node.
 pub(super) fn listed<'a>(members: &'a [Member], node: &Node) -> Result<&'a Member, ChangeError> {
     let address = paths::db_address(node);
     members
@@ -158,7 +158,7 @@ pub(super) fn listed<'a>(members: &'a [Member], node: &Node) -> Result<&'a Membe
         })
 }
 
-/// Who could lead instead of `leader`: voters first, then stand-bys, then spares, each in raft's order.
+/// Candidates to succeed `leader`: voters, then stand-bys, then spares, each in raft's order.
 fn heirs<'a>(members: &'a [Member], leader: u64, tried: &BTreeSet<u64>) -> Vec<&'a Member> {
     let mut heirs: Vec<&Member> = members
         .iter()

@@ -1,8 +1,8 @@
 //! Connections to dqlite's wire protocol, made from a node.
 //!
-//! A client belongs to a node, as an application on that node would: its connections leave from
-//! there, so that a partition of the node cuts its clients off as well. Stand-bys and spares do not
-//! know who leads (they answer with nobody), so the own node is asked first and then the others.
+//! A client's connections originate on its node, like an application's, so partitioning the node cuts off its
+//! clients too. Leader discovery starts at that node and continues with the others, because stand-bys and
+//! spares do not know the leader.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -24,12 +24,12 @@ use crate::{
     systems::asking::{most_say, socket_address},
 };
 
-/// How long one node is asked when many are.
+/// Timeout per node when querying several.
 const ASK_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long connecting to one node and asking it may take while a client looks for the leader.
+/// Timeout per node during leader discovery.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Pause between two looks for a leader.
+/// Pause between rounds of leader discovery.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 /// dqlite's own port, over TCP from the client's node.
@@ -54,7 +54,6 @@ pub struct FromNode<'a> {
 }
 
 impl<'a> FromNode<'a> {
-    /// Connections leave from this node.
     #[must_use]
     pub fn new(node: &'a Node, timeout: Duration) -> Self {
         Self { node, timeout }
@@ -99,7 +98,6 @@ impl From<Server> for Member {
 }
 
 impl Member {
-    /// Whether it votes.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.role == Some(Role::Voter)
@@ -113,7 +111,7 @@ pub async fn to_leader(
     timeout: Duration,
 ) -> Result<LeaderConnection<Stream>, DiscoverError> {
     let mut seeds = vec![paths::db_address(node)];
-    // From the next one on, so that clients do not all ask the same node first.
+    // Start at the next node, so that clients do not all query the same one first.
     let others = nodes
         .iter()
         .cycle()
@@ -134,10 +132,9 @@ pub async fn to_leader(
     .await
 }
 
-/// A connection to the one that leads.
 pub type Leading = LeaderConnection<Stream>;
 
-/// The members as one node lists them, which answers from its own configuration, committed or not.
+/// The members in one node's own configuration, committed or not.
 pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<Member>, ClientError> {
     let deadline = deadline.within(ATTEMPT_TIMEOUT);
     let connector = FromNode::new(node, ATTEMPT_TIMEOUT);
@@ -150,7 +147,7 @@ pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<Member>, 
 /// The members as the leader lists them.
 ///
 /// # Errors
-/// A refusal: a question has no effect.
+/// Always a refusal, since the request is read-only.
 pub async fn members(leader: &mut Leading, deadline: Deadline) -> Result<Vec<Member>, ChangeError> {
     let servers = leader
         .connection
@@ -160,10 +157,10 @@ pub async fn members(leader: &mut Leading, deadline: Deadline) -> Result<Vec<Mem
     Ok(servers.into_iter().map(Member::from).collect())
 }
 
-/// Connects from `via` to the leader of the cluster that it belongs to, looking for one until the deadline, as go-dqlite does.
+/// Connects from `via` to its cluster's leader, retrying until the deadline as go-dqlite does.
 ///
 /// # Errors
-/// A refusal: nothing was sent that changes anything.
+/// Always a refusal, since all requests are read-only.
 pub async fn leader_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError> {
     loop {
         let last = match look_via(via, deadline).await {
@@ -182,11 +179,11 @@ async fn look_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError
     let mut members = members_at(via, deadline)
         .await
         .map_err(|error| outcome::of_wire(&error, Sent::ReadOnly))?;
-    // Only voters know who leads.
+    // Only voters know the leader.
     members.sort_by_key(|member| !member.is_voter());
     let mut seeds = vec![paths::db_address(via)];
     seeds.extend(members.into_iter().map(|member| member.address));
-    // A spare is not replicated to, so its own list is old or empty: its application keeps the members in a file.
+    // A spare receives no entries, so its configuration is stale or empty; `cluster.yaml` has the members.
     let told = sources::cluster_yaml_of(via).await.unwrap_or_default();
     seeds.extend(told.into_iter().filter_map(|member| member.address));
     let mut seen = BTreeSet::new();
@@ -205,7 +202,7 @@ async fn look_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError
     .map_err(|error| outcome::of_discovery(&error))
 }
 
-/// Whom a node itself calls the leader.
+/// The leader's address according to one node.
 async fn leader_by(node: &Node) -> Option<String> {
     let connector = FromNode::new(node, ASK_TIMEOUT);
     let deadline = Deadline::after(ASK_TIMEOUT);
@@ -221,7 +218,7 @@ async fn leader_by(node: &Node) -> Option<String> {
     Some(leader.address)
 }
 
-/// The address that most of the nodes that answer call the leader; a tie is nobody.
+/// The leader's address according to most of the responding nodes; `None` on a tie.
 pub async fn leader_address(nodes: &[Node]) -> Option<String> {
     let asked = nodes.iter().map(|node| {
         let node = node.clone();
@@ -252,16 +249,13 @@ async fn cluster_from(node: &Node, nodes: &[Node]) -> Result<Vec<Member>, Cluste
 /// Why the members could not be listed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// There is no node to ask.
     #[error("there is no node to ask")]
     Nobody,
     /// No leader was found.
     #[error(transparent)]
     Leader(#[from] DiscoverError),
-    /// The leader did not answer as it should.
     #[error("the leader did not list the members")]
     Asked(#[from] ClientError),
-    /// It took too long.
     #[error("no node listed the members in time")]
     TimedOut,
 }

@@ -1,16 +1,17 @@
-//! Where `dqlite-demo` keeps its membership: raft's configuration, as it answers and as it lies on disk, and `cluster.yaml`.
+//! The sources of membership in `dqlite-demo`: raft's configuration, live and on disk, and `cluster.yaml`.
 //!
-//! | source | label | what | of a stopped node |
+//! | source | label | read from | on a stopped node |
 //! | --- | --- | --- | --- |
-//! | `raft` | `socket` | CLUSTER, asked of the node's own listener from the node itself | `stopped` |
+//! | `raft` | `socket` | a CLUSTER request from the node to its own listener | `stopped` |
 //! | `raft` | `disk`, `log` | its data folder: see [`raft_disk`] | read |
-//! | `cache` | `cluster.yaml` | the members of which go-dqlite last heard, refreshed every [`super::ROLES_PERIOD`] | read |
+//! | `cache` | `cluster.yaml` | go-dqlite's cached members, refreshed every [`super::ROLES_PERIOD`] | read |
 //!
-//! CLUSTER tells neither index nor term. The term is taken from the metadata files, read before and after: raft writes a
-//! new term there before it acts in it, so if both say the same, the answers in between are of that term. **The leader is
-//! told only by itself.** A follower that has heard of a new term goes on naming the leader of the old one until the new
-//! one speaks to it; its answer with its term would make two leaders of one term where there is one. It is kept apart
-//! ([`RaftPosition::follows`]).
+//! CLUSTER returns neither index nor term, so the term is read from the metadata files before and after it.
+//! Raft persists a term before acting in it: if both reads agree, the responses belong to that term.
+//!
+//! **A leader is recorded only if it names itself.** A follower in a new term names the old leader until the
+//! new one contacts it, which would falsely show two leaders in one term. A follower's answer is therefore
+//! stored separately, in [`RaftPosition::follows`].
 
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ const PLACES: [Place; 3] = [
     },
 ];
 
-/// The term that two metadata files tell: that of the newer one that is whole.
+/// The term in the newest valid metadata file.
 fn term_in(files: [&[u8]; 2]) -> Option<u64> {
     let whole = files
         .into_iter()
@@ -155,7 +156,7 @@ impl Dqlite {
     }
 }
 
-/// The members in a node's `cluster.yaml`, or why they could not be read. A node that stands by knows nobody.
+/// The members in a node's `cluster.yaml`; empty for a node that stands by.
 pub(super) async fn cluster_yaml_of(node: &Node) -> Result<Vec<Member>, String> {
     cluster_yaml::read(node, &paths::data_folder(node)).await
 }

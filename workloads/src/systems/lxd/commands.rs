@@ -1,6 +1,6 @@
-//! LXD's own programs, run on a node: what its users and operators use.
+//! Runs LXD's command-line programs on a node.
 //!
-//! The recovery commands here are for members that can do nothing else; each says what must hold before it is used.
+//! The recovery commands are a last resort; each documents its preconditions.
 
 use std::time::Duration;
 
@@ -9,12 +9,10 @@ use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, capability::Ca
 use super::Lxd;
 use crate::systems::rest_daemon::Product;
 
-/// Time for a command of an operator.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-/// What precedes the words of an error that LXD's programs print.
 const ERROR_PREFIX: &str = "Error: ";
 
-/// The words of the error that LXD's program printed: the last line that says so, else all of it.
+/// The message of the last `Error: ` line, or all of stderr if there is none.
 #[must_use]
 pub fn error_words(stderr: &str) -> &str {
     stderr
@@ -58,8 +56,8 @@ impl Lxd {
         node.transport.exec(exec).await
     }
 
-    /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works whether or
-    /// not the daemon runs.
+    /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works
+    /// whether or not the daemon runs.
     ///
     /// # Errors
     /// If the command cannot be run, or does not succeed.
@@ -70,12 +68,11 @@ impl Lxd {
         Ok(table_column(&output.stdout_text()))
     }
 
-    /// Takes an address out of raft's configuration, as the way out for a server in raft that no list shows:
-    /// `lxd cluster remove-raft-node -q ADDRESS`, on the member that leads.
+    /// Runs `lxd cluster remove-raft-node -q ADDRESS`, the repair for a server that is only in raft's
+    /// configuration. `node` must be the leader.
     ///
     /// # Errors
-    /// If the command cannot be run, or does not succeed: `Not leader` on another member (seen on bookworm's), and if raft
-    /// has no such address.
+    /// If the command cannot be run or fails: on a follower (`Not leader`), or if raft has no such address.
     pub async fn remove_raft_node(
         &self,
         node: &Node,
@@ -86,8 +83,8 @@ impl Lxd {
         succeeded(node, "lxd cluster remove-raft-node", output).map(drop)
     }
 
-    /// Makes this node the only voter of its cluster: `lxd cluster recover-from-quorum-loss -q`. Its daemon must be
-    /// stopped, and no other old member may ever start again with its old data.
+    /// Makes this node the only voter of its cluster: `lxd cluster recover-from-quorum-loss -q`. Its daemon
+    /// must be stopped, and no other old member may ever start again with its old data.
     ///
     /// # Errors
     /// If the command cannot be run, or does not succeed.
@@ -98,7 +95,7 @@ impl Lxd {
     }
 }
 
-/// What a command left, if it succeeded.
+/// Returns the output of a successful command, or its error.
 pub(super) fn succeeded(
     node: &Node,
     what: &str,
@@ -120,7 +117,7 @@ pub(super) fn succeeded(
     })
 }
 
-/// The first column of a table drawn with `|`, without its head.
+/// The first column of a table drawn with `|`, without its header.
 fn table_column(table: &str) -> Vec<String> {
     let cells = table
         .lines()

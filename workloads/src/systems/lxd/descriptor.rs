@@ -58,7 +58,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "max-voters",
         Type::Count("N"),
-        "LXD's cluster.max_voters, odd and 3 at least [default: LXD's own]",
+        "LXD's cluster.max_voters, odd and at least 3 [default: LXD's own]",
     ),
     OptionSpec::new(
         "max-standby",

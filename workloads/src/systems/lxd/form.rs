@@ -68,7 +68,7 @@ impl Product for Options {
     async fn wait_ready(lxd: &Lxd, node: &Node) -> Result<(), CapabilityError> {
         let timeout_s = STEP_TIMEOUT.as_secs().to_string();
         let arguments = ["waitready", "--timeout", &timeout_s];
-        // The program's own time-out must come first: its message says why.
+        // The program's own timeout must come first: its message says why.
         let timeout = STEP_TIMEOUT + Duration::from_secs(5);
         let output = lxd.lxd(node, &arguments, "", timeout).await?;
         commands::succeeded(node, "lxd waitready", output).map(drop)

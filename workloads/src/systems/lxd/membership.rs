@@ -18,12 +18,11 @@ use crate::systems::rest_daemon::{
     rest::{RestError, op_error},
 };
 
-/// What LXD keeps as the address of a daemon that is in no cluster.
+/// The address that LXD stores for an unclustered daemon.
 pub(super) const NO_ADDRESS: &str = "0.0.0.0";
-/// What LXD answers where a cluster is asked about and there is none.
+/// Part of LXD's error for a cluster request to an unclustered daemon.
 const NOT_CLUSTERED: &str = "not clustered";
 
-/// Whether LXD says that there is no cluster.
 pub(super) fn not_clustered(error: &RestError) -> bool {
     error.says(NOT_CLUSTERED)
 }
@@ -40,10 +39,9 @@ impl Lxd {
         match listed {
             Value::Array(members) => Ok(members),
             Value::Null => Ok(Vec::new()),
-            _ => Err(RestError::Nonsense("the list is no list".to_owned())),
+            _ => Err(RestError::Nonsense("the member list is not an array".to_owned())),
         }
     }
-    /// A token for a name.
     async fn token(
         &self,
         via: &Node,
@@ -58,12 +56,11 @@ impl Lxd {
         token::parse(&output.stdout_text(), name).map_err(|detail| {
             ChangeError::Unclear(op_error(
                 "nonsense",
-                format!("what was printed as a token: {detail}"),
+                format!("invalid join token: {detail}"),
             ))
         })
     }
 
-    /// A node joins under a name, at an address.
     async fn join_as(
         &self,
         member: &Node,
@@ -105,8 +102,7 @@ impl Membership for Lxd {
         Ok(Invitation { token: Some(token) })
     }
 
-    /// `via` is in the token: LXD puts the addresses of all members that are online into it, and the joiner takes the
-    /// first that answers.
+    /// `via` is unused: the token lists all online members, and the joiner uses the first that responds.
     async fn join(
         &self,
         _via: &Node,
@@ -118,14 +114,14 @@ impl Membership for Lxd {
         let token = invitation
             .token
             .as_deref()
-            .ok_or_else(|| refused("LXD wants a token to join with".to_owned()))?;
+            .ok_or_else(|| refused("LXD needs a token to join".to_owned()))?;
         let name = member.name.as_str();
         self.join_as(member, name, &self.address(member), token, deadline)
             .await
     }
 
-    /// A token can be had for a name that is taken; the join with it gets as far as the request to be accepted. So does one at the
-    /// address of a member, and one that is cut off from the leader: the member that it asks sends it on to the leader.
+    /// Each of these joins gets as far as the accept request. LXD issues tokens even for names in use, and
+    /// redirects a joiner to the leader even if the joiner is cut off from it.
     async fn join_against(
         &self,
         via: &Node,
@@ -189,9 +185,9 @@ impl Membership for Lxd {
             .ok_or_else(|| ChangeError::Unclear(op_error("nonsense", "a member without a name")))
     }
 
-    /// Whether its daemon still reads, through the leader, a table of members that names others. A daemon that does not
-    /// run takes no part, nor one that says itself that it cannot read, nor one that gives no answer while members refuse
-    /// its certificate: a removed one that was started anew accepts requests, waits for the database and hangs up, for ever.
+    /// Whether the daemon can still read, through the leader, a member table that lists other nodes. False if
+    /// it is stopped, returns an error, or does not respond while members reject its certificate. The last
+    /// case is a removed daemon after a restart: it accepts requests, waits for the database and disconnects.
     async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         let half = deadline / 2;
         let query = "SELECT name, address FROM nodes";
@@ -204,7 +200,7 @@ impl Membership for Lxd {
     }
 }
 
-/// Whether a row of members is of somebody else than this node, and of a cluster.
+/// Whether the row describes a cluster member other than this node.
 fn names_another(row: &[Value], node: &Node) -> bool {
     let is = |column: usize, text: &str| row.get(column).and_then(Value::as_str) == Some(text);
     !is(0, node.name.as_str()) && !is(1, NO_ADDRESS)

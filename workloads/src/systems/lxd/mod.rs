@@ -1,25 +1,26 @@
 //! LXD: real daemons from Debian's packages, without systemd, under the agent's supervisor.
 //!
-//! What was seen of them (bookworm's 5.0.2, trixie's 5.0.2+git20231211; the same on both unless said):
-//! - `cluster.offline_threshold` set before there is a cluster makes the handler panic: the client sees `EOF`, the value
-//!   is stored all the same, and every later PUT of settings ends that way; so it is set after the bootstrap;
-//! - a token can be had for any name, also for one that is taken. The join with it fails with "already has a member with
-//!   name", and leaves the joiner's certificate in the truststore, under that name (see [`refusals`]);
-//! - trixie's wants `server_name` in a joiner's preseed, bookworm's takes it from the token; both take it there;
-//! - a member that is removed resets itself and could join again without being wiped;
-//! - one that is removed by force while it runs is not told: it goes on to read and to write the cluster's database, on
-//!   connections that it has (37 s later still), though it is in none of the others' sources. Started anew it never
-//!   gets ready, and the others log `Invalid client certificate`;
-//! - without a leader `lxc cluster list` and whatever else needs the global database waits, and the local one answers;
+//! Behaviour of bookworm's 5.0.2 and trixie's 5.0.2+git20231211:
+//! - setting `cluster.offline_threshold` before the bootstrap makes the handler panic. The client sees `EOF`,
+//!   the value is stored anyway, and every later PUT of settings fails the same way, so it is set afterwards;
+//! - LXD issues a token even for a name in use. The join fails with "already has a member with name", and
+//!   leaves the joiner's certificate in the truststore under that name (see [`refusals`]);
+//! - trixie's requires `server_name` in a joiner's preseed; bookworm's accepts it but reads it from the
+//!   token;
+//! - a removed member resets itself and can rejoin without a wipe;
+//! - a running member that is removed by force is not notified. It keeps reading and writing the database
+//!   over its open connections, although no other node lists it. After a restart it never becomes ready, and
+//!   the others log `Invalid client certificate`;
+//! - without a leader, users of the global database such as `lxc cluster list` block; the local one works;
 //! - stopping (`lxd shutdown`) takes a second, in which a voter's role goes to a stand-by.
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | [`options`] | what can be chosen, and the preseeds |
-//! | [`rest`], [`commands`] | asking a daemon; running LXD's programs, recovery |
+//! | [`options`] | options and preseeds |
+//! | [`rest`], [`commands`] | REST requests; running LXD's programs, recovery |
 //! | `form` | starting a daemon, forming a cluster |
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
-//! | `sources`, `rows` | the places where membership is kept, and what they say in each version |
+//! | `sources`, `rows` | the sources of membership, and their format in each version |
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -56,7 +57,7 @@ pub mod token;
 pub use descriptor::DESCRIPTOR;
 pub use options::{FieldError, Options};
 
-/// The folder of everything that we put on a node for this system.
+/// Holds everything that the harness puts on a node for this system.
 pub const BASE: &str = "/srv/harness/lxd";
 /// The daemon's process. A handover gives up after a minute without a leader.
 pub const PROCESS: Supervised = Supervised {
@@ -73,7 +74,7 @@ impl Lxd {
     /// LXD on these nodes.
     ///
     /// # Errors
-    /// If the options are not what LXD takes.
+    /// If LXD would reject the options.
     pub fn new(nodes: &[Node], options: Options) -> Result<Self, FieldError> {
         options.check()?;
         Ok(Self::on(nodes, options))
@@ -111,7 +112,7 @@ impl System for Lxd {
             name: self.name().to_owned(),
             programs: vec![self.options.lxd.clone(), self.options.lxc.clone()],
             install:
-                "apt-get install lxd lxd-client; or name programs that are there by --lxd-options"
+                "apt-get install lxd lxd-client; or name existing programs with --lxd-options"
                     .to_owned(),
             ports: vec![self.options.port],
             folder: self.options.state_folder.clone(),
@@ -119,7 +120,7 @@ impl System for Lxd {
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        // Packages where there are any; of a snap's or one's own build, what the program says of itself.
+        // Package versions if available; for a snap or a custom build, the output of `--version`.
         let script = "command -v \"$1\" >/dev/null && command -v \"$2\" >/dev/null || exit 3\n\
             echo \"lxd $(\"$1\" --version)\"\n\
             dpkg-query -W -f '${Package} ${Version}\\n' lxd lxd-client libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft2 2>/dev/null || true";
@@ -134,7 +135,7 @@ impl System for Lxd {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
                 program: format!("{lxd} and {lxc}"),
-                mend: "apt-get install lxd lxd-client there, or name the programs by --lxd-options; harness doctor --lab lab.yaml --system lxd says of every machine what it lacks".to_owned(),
+                mend: "apt-get install lxd lxd-client there, or name the programs with --lxd-options; harness doctor --lab lab.yaml --system lxd lists what each machine lacks".to_owned(),
             });
         }
         Ok(packages(&output.stdout_text()))
@@ -179,7 +180,7 @@ impl System for Lxd {
     }
 }
 
-/// The packages in which clusters are made and kept, and `main`'s files about them.
+/// Selects the functions in LXD's cluster packages and in the cluster-related files of `main`.
 fn is_crash_point(name: &str, file: Option<&str>) -> bool {
     let package = ["lxd/cluster.", "lxd/db/cluster."];
     if package.iter().any(|package| {

@@ -1,13 +1,13 @@
-//! What can be chosen about LXD, and the preseeds that follow from it. Pure.
+//! LXD's options, and the preseeds built from them. No I/O.
 //!
-//! Storage pools and networks are left out, as joins are simpler then; a fragment of a preseed brings them in:
+//! Storage pools and networks are omitted to keep joins simple. A preseed fragment can add them:
 //!
 //! ```yaml
 //! offline_threshold_s: 11
 //! bootstrap: |                  # merged into the preseed of the first member
 //!   storage_pools:
 //!   - { name: local, driver: dir }
-//! join: |                       # merged into the preseed of everybody else
+//! join: |                       # merged into the preseed of each joiner
 //!   cluster:
 //!     member_config:
 //!     - { entity: storage-pool, name: local, key: source, value: "" }
@@ -24,21 +24,20 @@ use crate::systems::rest_daemon::{check_state_folder, is_variable};
 
 /// The smallest `cluster.offline_threshold` that LXD takes, in seconds.
 pub const MIN_OFFLINE_THRESHOLD_S: u64 = 11;
-/// The largest that we take, in seconds: longer settles are no tests.
+/// The harness's own limit: longer settle times are impractical for tests.
 pub const MAX_OFFLINE_THRESHOLD_S: u64 = 600;
-/// Heartbeat intervals that are waited for beyond the threshold until the sources of membership agree.
+/// Heartbeat intervals allowed after the threshold for the sources of membership to agree.
 const SETTLE_HEARTBEATS: u32 = 2;
-/// The most stand-bys that LXD takes.
+/// LXD's own limit.
 pub const MAX_STANDBY: usize = 5;
-/// The fewest voters that LXD takes.
+/// LXD's own limit.
 pub const MIN_VOTERS: usize = 3;
-/// Longest fragment of a preseed, in bytes.
 pub const FRAGMENT_LIMIT_BYTES: usize = 64 * 1024;
 
-/// What can be chosen. Each field has a default.
+/// The fields of `--lxd-options`. Each has a default.
 ///
-/// The defaults are those of Debian's package, run in a folder of ours. A snap's LXD, with its service switched off, is
-/// run by naming its programs (`/snap/lxd/current/bin/lxd`, `/snap/lxd/current/bin/lxc`) and its libraries in `environment`.
+/// The defaults run Debian's package in the harness's folder. For a snap, disable its service, name its
+/// programs (`/snap/lxd/current/bin/lxd` and `lxc`), and set the library path in `environment`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -64,7 +63,7 @@ pub struct Options {
     pub environment: BTreeMap<String, String>,
     /// YAML that is merged into the preseed of the first member.
     pub bootstrap: Option<String>,
-    /// YAML that is merged into the preseed of everybody else.
+    /// YAML that is merged into the preseed of each joiner.
     pub join: Option<String>,
 }
 
@@ -87,13 +86,11 @@ impl Default for Options {
     }
 }
 
-/// What is wrong with options.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("lxd.{field}: {message}")]
 pub struct FieldError {
-    /// The field.
     pub field: &'static str,
-    /// What is wrong, with the mend.
+    /// The problem and its remedy.
     pub message: String,
 }
 
@@ -105,10 +102,10 @@ fn wrong(field: &'static str, message: impl Into<String>) -> FieldError {
 }
 
 impl Options {
-    /// Whether LXD would take them.
+    /// Validates the options.
     ///
     /// # Errors
-    /// The first field that it would not.
+    /// The first invalid field.
     pub fn check(&self) -> Result<(), FieldError> {
         let threshold = MIN_OFFLINE_THRESHOLD_S..=MAX_OFFLINE_THRESHOLD_S;
         if !threshold.contains(&self.offline_threshold_s) {
@@ -136,7 +133,7 @@ impl Options {
             ));
         }
         if self.port == 0 {
-            return Err(wrong("port", "0 is no port; leave it out for 8443"));
+            return Err(wrong("port", "0 is not a valid port; leave it out for 8443"));
         }
         check_state_folder(&self.state_folder).map_err(|message| wrong("state_folder", message))?;
         for (field, program) in [("lxd", &self.lxd), ("lxc", &self.lxc)] {
@@ -151,10 +148,10 @@ impl Options {
         {
             return Err(wrong(
                 "environment",
-                format!("`{name}` is no name of a variable, or one that is set by the harness"),
+                format!("`{name}` is not a valid variable name, or is set by the harness"),
             ));
         }
-        // Whether they can be merged shows by merging them.
+        // Validate the fragments with a trial merge.
         self.bootstrap_preseed("n1", "192.0.2.1:8443")?;
         self.join_preseed("n2", "192.0.2.2:8443", "token")?;
         Ok(())
@@ -180,21 +177,21 @@ impl Options {
         self.state_folder.join("database/global")
     }
 
-    /// How often the leader tells everybody who is a member: half the threshold.
+    /// The interval at which the leader distributes the member list: half the offline threshold.
     #[must_use]
     pub fn heartbeat(&self) -> Duration {
         Duration::from_secs(self.offline_threshold_s) / 2
     }
 
-    /// How long the sources of membership may still differ after a disturbance: until an absent member counts as offline,
-    /// and two heartbeats, which carry truststores and roles around.
+    /// How long the sources may differ after a disturbance: the offline threshold, plus two heartbeats to
+    /// distribute truststores and roles.
     #[must_use]
     pub fn settle(&self) -> Duration {
         Duration::from_secs(self.offline_threshold_s) + self.heartbeat() * SETTLE_HEARTBEATS
     }
 
-    /// Settings that are made once the first member is there: set in its preseed, `cluster.offline_threshold` makes the
-    /// handler of 5.0.2 panic, because a daemon that is not clustered has no heartbeat to reset (seen on both suites).
+    /// Settings applied after the bootstrap. In a preseed, `cluster.offline_threshold` makes 5.0.2 panic,
+    /// because an unclustered daemon has no heartbeat to reset.
     #[must_use]
     pub fn settings(&self) -> Vec<String> {
         vec![
@@ -207,7 +204,7 @@ impl Options {
     /// The preseed of the first member: name, and address with port.
     ///
     /// # Errors
-    /// If the fragment is no YAML, or sets what we set.
+    /// If the fragment is not valid YAML, or sets a key that the harness sets.
     pub fn bootstrap_preseed(&self, name: &str, address: &str) -> Result<String, FieldError> {
         let ours = map([
             ("config", map([("core.https_address", text(address))])),
@@ -219,11 +216,11 @@ impl Options {
         preseed("bootstrap", ours, self.bootstrap.as_deref())
     }
 
-    /// The preseed of a joiner: its name (5.0.2 takes it from the token, later ones want it here), its address with port,
-    /// and the token.
+    /// The preseed of a joiner: its name (5.0.2 takes it from the token, later ones want it here), its
+    /// address with port, and the token.
     ///
     /// # Errors
-    /// If the fragment is no YAML, or sets what we set.
+    /// If the fragment is not valid YAML, or sets a key that the harness sets.
     pub fn join_preseed(
         &self,
         name: &str,
@@ -272,7 +269,7 @@ fn preseed(
     serde_yaml::to_string(&ours).map_err(|error| wrong(field, error.to_string()))
 }
 
-/// Adds what a fragment says; what we say stays ours alone.
+/// Merges a fragment into the harness's preseed. Overriding an existing value is an error.
 fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
     match (ours, theirs) {
         (_, Value::Null) => Ok(()),
@@ -280,7 +277,7 @@ fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
             for (key, value) in theirs {
                 let name = key
                     .as_str()
-                    .ok_or_else(|| format!("`{at}` has a key that is no text"))?;
+                    .ok_or_else(|| format!("`{at}` has a key that is not a string"))?;
                 let path = if at.is_empty() {
                     name.to_owned()
                 } else {
@@ -296,7 +293,7 @@ fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
             Ok(())
         }
         (_, _) if at.is_empty() => {
-            Err("is no mapping; write what `lxd init --preseed` takes".to_owned())
+            Err("is not a mapping; write what `lxd init --preseed` takes".to_owned())
         }
         (_, _) => Err(format!("sets `{at}`, which the harness sets; leave it out")),
     }

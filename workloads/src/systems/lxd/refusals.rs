@@ -1,13 +1,15 @@
-//! Which answers of LXD prove that a change of the membership was refused before it took effect. Pure.
+//! The errors of LXD that prove that a membership change had no effect. No I/O.
 //!
-//! The texts are what `lxd init --preseed` and `lxc cluster` print after `Error: `, seen on bookworm's 5.0.2 and on
-//! trixie's 5.0.2+git20231211 alike. Whatever is not in the table is unclear, among it:
-//! - `Failed request to add member: The cluster already has a member with name: n2`: a token can be had for a name that is
-//!   taken, and by the time that the name is looked at, the joiner's certificate is in the truststore, and stays there;
-//! - `Failed to update cluster trust: Existing server certificate with different name "n2" already in trust store`: the next
-//!   join of the same node, after that;
-//! - `Failed to cleanup the member: …`: the member could not be told; it is out of raft, database and truststore;
-//! - `Put "http://unix.socket/1.0": EOF`: the daemon's handler panicked, after it had stored what it was given.
+//! The messages follow `Error: ` in the output of `lxd init --preseed` and `lxc cluster`, on bookworm's 5.0.2
+//! and trixie's 5.0.2+git20231211. Every other error is indeterminate, including:
+//! - `Failed request to add member: The cluster already has a member with name: n2`: the name is checked only
+//!   after the joiner's certificate is in the truststore, where it stays;
+//! - `Failed to update cluster trust: Existing server certificate with different name "n2" already in trust store`:
+//!   the next join of the same node, after that;
+//! - `Failed to cleanup the member: …`: the member was unreachable; it is out of raft, database and
+//!   truststore;
+//! - `Put "http://unix.socket/1.0": EOF`: the daemon's handler panicked, after it had stored what it was
+//!   given.
 
 use harness_core::event::{ANSWERED_ERROR, OpError};
 use harness_lab::{ExitStatus, Output, TransportError, capability::ChangeError};
@@ -17,13 +19,11 @@ use super::commands::error_words;
 /// How a text is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Match {
-    /// It is this.
     Whole,
-    /// It begins with this.
     Prefix,
 }
 
-/// One refusal: its word, how its text is compared, the text, and why nothing took effect.
+/// An error kind, the message that identifies it, and the reason why it proves that nothing changed.
 struct Refusal {
     word: &'static str,
     how: Match,
@@ -31,31 +31,30 @@ struct Refusal {
     why: &'static str,
 }
 
-/// Of a join.
 const JOIN: [Refusal; 5] = [
     Refusal {
         word: "bad-token",
         how: Match::Prefix,
         text: "Invalid cluster join token: ",
-        why: "the token is decoded before anybody is asked",
+        why: "the token is decoded before any request is sent",
     },
     Refusal {
         word: "bad-token",
         how: Match::Prefix,
         text: "Certificate fingerprint mismatch between join token and cluster member ",
-        why: "the joiner looks at the member's certificate before it asks for anything",
+        why: "the joiner checks the member's certificate before it sends a request",
     },
     Refusal {
         word: "no-such-token",
         how: Match::Whole,
         text: "Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: No matching cluster join operation found",
-        why: "the member asked looks for the token before it stores the certificate; it was used, cancelled, expired, or never issued there",
+        why: "the member checks the token before it stores the certificate; it was used, cancelled, expired, or never issued there",
     },
     Refusal {
         word: "already-clustered",
         how: Match::Whole,
         text: "Failed to join cluster: This server is already clustered",
-        why: "the joiner looks at itself first",
+        why: "the joiner checks its own state first",
     },
     Refusal {
         word: "bad-name",
@@ -65,7 +64,6 @@ const JOIN: [Refusal; 5] = [
     },
 ];
 
-/// Of a remove.
 const REMOVE: [Refusal; 2] = [
     Refusal {
         word: "not-found",
@@ -77,7 +75,7 @@ const REMOVE: [Refusal; 2] = [
         word: "not-clustered",
         how: Match::Whole,
         text: "Server is not clustered",
-        why: "the daemon that was asked has no cluster to remove anybody from",
+        why: "the daemon that received the request is not in a cluster",
     },
 ];
 
@@ -108,7 +106,7 @@ fn judged(table: &[Refusal], output: &Output) -> Result<(), ChangeError> {
         }),
         ExitStatus::TimedOut => Err(ChangeError::Unclear(told(
             "timeout",
-            format!("no end within {} ms", output.duration.as_millis()),
+            format!("did not finish within {} ms", output.duration.as_millis()),
         ))),
         ExitStatus::Signal(signal) => Err(ChangeError::Unclear(told(
             "killed",
@@ -117,23 +115,23 @@ fn judged(table: &[Refusal], output: &Output) -> Result<(), ChangeError> {
     }
 }
 
-/// What the end of `lxd init --preseed` says about a join.
+/// Classifies the result of `lxd init --preseed`.
 ///
 /// # Errors
-/// If it was refused, or may have taken effect by half.
+/// If the join was refused or is indeterminate.
 pub fn join(output: &Output) -> Result<(), ChangeError> {
     judged(&JOIN, output)
 }
 
-/// What the end of `lxc cluster remove` says.
+/// Classifies the result of `lxc cluster remove`.
 ///
 /// # Errors
-/// If it was refused, or may have taken effect by half.
+/// If the remove was refused or is indeterminate.
 pub fn remove(output: &Output) -> Result<(), ChangeError> {
     judged(&REMOVE, output)
 }
 
-/// What the end of a command that changes no membership says: any error that it names is a refusal.
+/// Classifies the result of a command that does not change membership: any reported error is a refusal.
 ///
 /// # Errors
 /// If it did not succeed.
@@ -146,7 +144,7 @@ pub fn harmless(output: &Output) -> Result<(), ChangeError> {
     }
 }
 
-/// What it means that a command could not be run, or not to its end.
+/// Classifies a transport error that prevented or interrupted a command.
 #[must_use]
 pub fn not_run(error: &TransportError) -> ChangeError {
     let said = match std::error::Error::source(error) {
@@ -154,7 +152,7 @@ pub fn not_run(error: &TransportError) -> ChangeError {
         None => error.to_string(),
     };
     match error {
-        // No session could be had: nothing was started.
+        // Without a session the command never started.
         TransportError::Unreachable { .. } => ChangeError::Refused(told("not-sent", said)),
         TransportError::TimedOut { .. } => ChangeError::Unclear(told("timeout", said)),
         _ => ChangeError::Unclear(told("connection-lost", said)),
@@ -214,7 +212,7 @@ mod tests {
             (remove, code, format!("{hint}Error: Cluster member not found\n"), Some(("not-found", true))),
             (remove, code, "Error: Server is not clustered\n".into(), Some(("not-clustered", true))),
             (remove, code, "Error: Failed to cleanup the member: Put \"https://10.88.0.14:8443/1.0/cluster\": Unable to connect to: 10.88.0.14:8443 ([dial tcp 10.88.0.14:8443: connect: connection refused])\n".into(), Some(("answered-error", false))),
-            // Words behind others are another error.
+            // The same message with a prefix is a different error.
             (remove, code, "Error: Failed to remove member from database: Cluster member not found\n".into(), Some(("answered-error", false))),
             (harmless, code, "Error: This server is not clustered\n".into(), Some(("answered-error", true))),
             (harmless, ExitStatus::TimedOut, String::new(), Some(("timeout", false))),

@@ -1,8 +1,8 @@
 //! LXD's own requests: SQL, and the write of the availability probe.
 //!
-//! `POST /internal/sql` is what `lxd sql` uses: `local` reads the database of that daemon alone, `global` goes to the leader.
-//! The probe changes the description of a project. That is one replicated row of which no other member is notified, so
-//! its result says nothing about the other members.
+//! `POST /internal/sql` is what `lxd sql` uses: `local` reads the database of that daemon alone, `global`
+//! goes to the leader. The probe changes the description of a project. That is one replicated row of which no
+//! other member is notified, so its result says nothing about the other members.
 
 use std::time::Duration;
 
@@ -17,7 +17,6 @@ use crate::systems::rest_daemon::rest::{RestError, rows};
 pub const PROJECT: &str = "harness";
 const NOT_FOUND: u16 = 404;
 
-/// Which database is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Database {
     /// The daemon's own.
@@ -27,7 +26,7 @@ pub enum Database {
 }
 
 impl Lxd {
-    /// Asks one SQL statement of the daemon of a node.
+    /// Runs one SQL statement through a node's daemon.
     ///
     /// # Errors
     /// See [`RestError`].
@@ -49,7 +48,7 @@ impl Lxd {
         rows(metadata)
     }
 
-    /// Writes a description to our project through the daemon of a node; makes the project if it is not there.
+    /// Sets the description of the probe's project through a node's daemon, creating the project if needed.
     ///
     /// # Errors
     /// See [`RestError`]; `not-sent` proves that nothing was written.
@@ -73,7 +72,7 @@ impl Lxd {
         let project = json!({"name": PROJECT});
         let made = self.rest(node, &Method::POST, "/1.0/projects", Some(&project), left());
         match made.await {
-            // Somebody else may have made it meanwhile: the write below tells.
+            // Another client may have created it concurrently; the write below decides.
             Ok(_) | Err(RestError::Answer { .. }) => {}
             Err(error) => return Err(error),
         }

@@ -1,6 +1,6 @@
-//! What LXD's databases and its list say of members, as members of a view: pure.
+//! Converts rows of LXD's databases and member list into members of a view. No I/O.
 //!
-//! The tables and words have changed, and a cluster may be upgraded while it is watched, so the schema is looked at each time:
+//! Tables and role names vary by version. A cluster may be upgraded mid-run, so each read checks the schema:
 //!
 //! | | up to 5.20 | from 5.21 on | from 6.7 on | from 6.8 on |
 //! | --- | --- | --- | --- | --- |
@@ -8,7 +8,7 @@
 //! | members' certificates, local database | `certificates` of type 2 | the same | the same | the same |
 //! | a voter in the list | `database` | the same | `database-voter`, and the leader `database-leader` alone | the same |
 //!
-//! A word that is not known here makes the source unread: it is never taken for one that is.
+//! An unknown role or status makes the source unread; it is never mapped to a known one.
 
 use std::fmt::Debug;
 
@@ -23,7 +23,7 @@ pub(super) type Query = (&'static str, &'static str);
 
 pub(super) const MEMBERS: Query = ("name, address, state", "nodes");
 pub(super) const SERVERS: Query = ("id, address, role, name", "raft_nodes");
-/// Of a local database, and of the global one that has no identities.
+/// For a local database, or a global one without an `identities` table.
 pub(super) const CERTIFICATES: Query = ("name, fingerprint", "certificates WHERE type = 2");
 const IDENTITIES: Query = ("name, identifier", "identities WHERE type = 3");
 pub(super) const HAS_IDENTITIES: Query = (
@@ -49,7 +49,7 @@ pub(super) fn all<R>(
     rows.iter().filter_map(|row| one(row).transpose()).collect()
 }
 
-/// A row of `nodes`; none if it stands for no cluster.
+/// Parses a row of `nodes`; `None` for the placeholder of an unclustered daemon.
 pub(super) fn member(row: &[Value]) -> Result<Option<Member>, Unread> {
     let (Some(name), Some(address), Some(state)) = (
         row.first().and_then(Value::as_str),
@@ -130,7 +130,7 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, Unread> {
         return Err(nonsense("a member of the list", entry));
     };
     let unknown = |what: &str, word: &dyn Debug| {
-        let message = format!("the list gives {name} the {what} {word:?}, which is not known here");
+        let message = format!("the list gives {name} the unknown {what} {word:?}");
         unread(UnreadKind::Error, message)
     };
     let state = match status {
@@ -148,7 +148,7 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, Unread> {
     }))
 }
 
-/// The role in raft that the list gives a member; none if it only says that the member leads. An error is the word that is not known.
+/// A listed member's raft role; `None` if it is marked only as leader. The error is an unknown role name.
 fn raft_role(roles: &[Value]) -> Result<Option<Role>, &Value> {
     let (mut leads, mut given) = (false, None);
     for word in roles {
@@ -156,7 +156,7 @@ fn raft_role(roles: &[Value]) -> Result<Option<Role>, &Value> {
             Some("database" | "database-voter") => given = Some(Role::Voter),
             Some("database-standby") => given = Some(Role::StandBy),
             Some("database-leader") => leads = true,
-            // What users give members besides.
+            // User-assigned roles, unrelated to raft.
             Some("event-hub" | "ovn-chassis" | "control-plane") => {}
             _ => return Err(word),
         }
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    /// What one version of LXD has and says.
+    /// The schema and responses of one LXD version.
     struct Version {
         name: &'static str,
         /// Tables of the global database that hold certificates, with their columns.
@@ -316,7 +316,7 @@ mod tests {
                 assert_eq!(got.address.as_deref(), Some("10.0.3.11:8443"));
                 got.role
             });
-            // From 6.7 on the list does not say what else a leader is.
+            // From 6.7 on the list omits the leader's raft role.
             let leader = Some(Role::Voter).filter(|_| version.name < "6.7");
             let expected = [
                 leader,
@@ -352,8 +352,8 @@ mod tests {
             ),
             (entry(&json!([""]), "Online"), "role"),
             (entry(&json!([]), "Healing"), "Healing"),
-            (entry(&json!("database"), "Online"), "makes no sense"),
-            (json!({"url": "https://a"}), "makes no sense"),
+            (entry(&json!("database"), "Online"), "is malformed"),
+            (json!({"url": "https://a"}), "is malformed"),
         ] {
             let error = listed(&entry).unwrap_err();
             assert_eq!(error.kind, UnreadKind::Error);

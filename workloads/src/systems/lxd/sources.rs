@@ -1,19 +1,19 @@
-//! The places where LXD keeps its membership, on each node.
+//! The sources of membership on each LXD node.
 //!
-//! | place | read from | of a stopped node |
+//! | source | read from | on a stopped node |
 //! | --- | --- | --- |
 //! | `database` | `nodes` of the global database, through that node's daemon (answered by the leader) | `stopped` |
 //! | `truststore` (`global`) | members' certificates in the same | `stopped` |
 //! | `truststore` (`local`) | members' certificates in the daemon's own database | `sqlite3 -readonly` on its file |
-//! | `raft` (`socket`) | CLUSTER asked of that daemon: its own configuration, committed or not | `stopped` |
+//! | `raft` (`socket`) | a CLUSTER request to that daemon: its own configuration, committed or not | `stopped` |
 //! | `raft` (`disk`, `log`) | the data folder of its global database: see [`raft_disk`] | read |
 //! | `cache` (`raft_nodes`) | that table of the daemon's own database | `sqlite3 -readonly` on its file |
 //! | `cache` (`list`) | what `lxc cluster list` shows | `stopped` |
 //!
-//! What the tables are called, and the words in them, depends on the version: see [`rows`](super::rows).
+//! Table and role names depend on the version: see [`rows`](super::rows).
 //!
-//! A daemon that is in no cluster has one row for itself, `none` at `0.0.0.0`, and a raft configuration with the address
-//! `1`: both are LXD's way to say that nobody is there, and give an empty list.
+//! A daemon that is in no cluster has one row for itself, `none` at `0.0.0.0`, and a raft configuration with
+//! the address `1`. Both are placeholders and are read as an empty list.
 
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ const PLACES: [Place; 7] = [
     LIST,
 ];
 
-/// A configuration of a daemon that is in no cluster stands for nobody, and says nothing of a cluster's log.
+/// Drops the placeholder configuration of an unclustered daemon, and its raft position.
 fn clustered(mut read: PlaceReading) -> PlaceReading {
     if let Reading::Members(members) = &mut read.reading {
         members.retain(|member| {
@@ -90,7 +90,7 @@ impl Lxd {
         Err(error)
     }
 
-    /// The same of a daemon that does not run, from its file.
+    /// Queries the local database file of a stopped daemon.
     async fn rows_of_stopped(
         &self,
         node: &Node,
@@ -104,7 +104,7 @@ impl Lxd {
             .command(["sqlite3", "-readonly", &file, &query])
             .timeout(deadline);
         let stopped = |said: &str| {
-            let message = format!("no process of lxd is there, and its file says: {said}");
+            let message = format!("lxd is not running, and reading its database file failed: {said}");
             unread(UnreadKind::Stopped, message)
         };
         let output = match node.transport.exec(exec).await {

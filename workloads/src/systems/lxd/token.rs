@@ -1,12 +1,13 @@
-//! What `lxc cluster add` prints: a token. Pure.
+//! Parses the join token that `lxc cluster add` prints. No I/O.
 //!
-//! A token is base64 of `{"server_name":"n4","fingerprint":"…","addresses":["10.0.3.11:8443"],"secret":"…","expires_at":"…"}`.
-//! LXD gives one for any name, also for one that is taken.
+//! A token is base64 of
+//! `{"server_name":"n4","fingerprint":"…","addresses":["10.0.3.11:8443"],"secret":"…","expires_at":"…"}`. LXD
+//! gives one for any name, also for one that is taken.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 
-/// Longest token that is taken, in bytes: each online member's address is in it.
+/// A token contains the address of every online member.
 const TOKEN_LIMIT_BYTES: usize = 16 * 1024;
 
 #[derive(Deserialize)]
@@ -15,10 +16,10 @@ struct Content {
     secret: String,
 }
 
-/// The token for `member` in what was printed: the last line that is one.
+/// Extracts the token for `member` from the last non-empty line.
 ///
 /// # Errors
-/// What is wrong with it, without the secret.
+/// If the token is invalid. The message never contains the secret.
 pub fn parse(printed: &str, member: &str) -> Result<String, String> {
     let line = printed
         .lines()
@@ -31,7 +32,7 @@ pub fn parse(printed: &str, member: &str) -> Result<String, String> {
     }
     let bytes = STANDARD.decode(line).map_err(|_| "it is not base64")?;
     let content: Content = serde_json::from_slice(&bytes)
-        .map_err(|error| format!("it does not hold what it should ({:?})", error.classify()))?;
+        .map_err(|error| format!("its JSON is malformed ({:?})", error.classify()))?;
     if content.server_name != member {
         return Err(format!(
             "it is for {}, not for {member}",

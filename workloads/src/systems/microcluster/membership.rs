@@ -22,14 +22,15 @@ use crate::systems::rest_daemon::{
     rest::{RestError, op_error},
 };
 
-/// The library reverts a failed join, and resets a removed member, after it has answered. The operation stays open for up to
-/// this long, so that traces and function triggers cover that work.
+/// The library reverts a failed join, and resets a removed member, after it has answered. The operation stays
+/// open for up to this long, so that traces and function triggers cover that work.
 const CLEANUP_TIME: Duration = Duration::from_secs(3);
 
 /// Parts of error messages that prove a rejection before any effect, each with its kind in the history.
 type Refusals = [(&'static str, &'static str)];
 
-/// A joiner tries one member after another and reports only the last error, so no error of a member proves anything.
+/// A joiner tries one member after another and reports only the last error, so no error of a member proves
+/// anything.
 const JOIN_REFUSALS: &Refusals = &[
     ("Unable to initialize cluster: ", "already-clustered"),
     ("Failed to run pre-init hook", "hook-failed"),
@@ -145,7 +146,7 @@ impl Microcluster {
             sleep(POLL_INTERVAL).await;
         }
         let message =
-            format!("the join succeeded, but {name} was not seen to leave the role PENDING");
+            format!("the join succeeded, but {name} was not observed to leave the role PENDING");
         Err(ChangeError::Unclear(op_error("timeout", message)))
     }
 
@@ -229,7 +230,8 @@ impl Membership for Microcluster {
         obstacle::during(member, self.obstacle(fail_by, member, other), join).await
     }
 
-    /// A forced removal passes the address, which v3 needs for a member outside the truststore and v2 ignores.
+    /// A forced removal passes the address, which v3 needs for a member outside the truststore and v2
+    /// ignores.
     async fn remove(
         &self,
         via: &Node,
@@ -262,7 +264,8 @@ impl Membership for Microcluster {
         Ok(())
     }
 
-    /// Reads the table behind the product's list. The list itself contacts every member, so it hangs in a partition.
+    /// Reads the table behind the product's list. The list itself contacts every member, so it hangs in a
+    /// partition.
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError> {
         self.full_members(via, deadline)
             .await

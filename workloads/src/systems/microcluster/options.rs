@@ -1,4 +1,4 @@
-//! What can be chosen about microcluster, and the fields of `--microcluster-options`.
+//! microcluster's options, and the fields of `--microcluster-options`.
 
 use std::{
     collections::BTreeMap,
@@ -35,7 +35,7 @@ const ELECTION_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options {
-    /// What the image holds, such as `microcluster@v2.2.4`.
+    /// The release in the image, such as `microcluster@v2.2.4`.
     pub release: Option<String>,
     pub heartbeat_ms: u64,
     pub settle: Option<Duration>,

@@ -1,4 +1,4 @@
-//! Fetching what matters of a data folder over a node's transport, and decoding it.
+//! Fetches the relevant parts of a data folder from a node, and decodes them.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,19 +13,19 @@ use harness_lab::{Exec, Node, TransportError};
 
 use crate::systems::scripts::quote;
 
-/// What is asked for first of an open segment, in bytes: an unused one is told by its first word.
+/// Size of the first read of an open segment; its first word shows whether it is unused.
 const FIRST_BYTES: usize = 16 * 1024;
-/// The most that is asked for at once, in bytes.
+/// Maximum size of one read.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// The longest file that is read, in bytes: raft's segments have 8 MiB.
 const FILE_LIMIT_BYTES: u64 = 64 * 1024 * 1024;
-/// The most that one reading fetches, in bytes; what was decoded is kept, so that the next reading gets further.
+/// Limit for one attempt. Decoded segments are cached, so the next attempt gets further.
 const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Decoded closed segments by name.
 pub(super) type Kept = HashMap<String, (Stamp, Segment)>;
 
-/// What tells a file from another of the same name.
+/// Distinguishes a file from an earlier one of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     inode: String,
@@ -36,11 +36,10 @@ pub(super) struct Stamp {
 
 type Listing = BTreeMap<String, Stamp>;
 
-/// Why one try did not work.
 pub(super) enum Miss {
     /// The folder changed: try again.
     Changed(String),
-    /// It will not get better.
+    /// Retrying will not help.
     Final(UnreadKind, String),
 }
 
@@ -50,7 +49,7 @@ fn transport(error: &TransportError) -> Miss {
         None => error.to_string(),
     };
     match error {
-        // A file that was there is gone: raft renames and deletes.
+        // Raft renamed or deleted a listed file.
         TransportError::Refused { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
             Miss::Changed(message)
         }
@@ -59,7 +58,7 @@ fn transport(error: &TransportError) -> Miss {
     }
 }
 
-/// `INODE SIZE MODIFIED CHANGED NAME` a line; nothing if there is no such folder.
+/// Prints `INODE SIZE MODIFIED CHANGED NAME` for each file; nothing if the folder does not exist.
 fn list_script(folder: &Path) -> String {
     let folder = quote(&folder.display().to_string());
     format!(
@@ -84,7 +83,7 @@ fn parse_listing(text: &str) -> Listing {
         .collect()
 }
 
-/// Whether raft looks at it, or it tells of a fault.
+/// Whether raft loads the file, or the file is evidence of corruption.
 fn matters(name: &str) -> bool {
     !matches!(
         FileName::parse(name),
@@ -110,7 +109,8 @@ async fn list(node: &Node, folder: &Path) -> Result<Listing, Miss> {
     Ok(parse_listing(&output.stdout_text()))
 }
 
-/// Whether two listings are of one state. Open segments and metadata are rewritten in place: their bytes tell.
+/// Compares names, and the stamps of closed segments. Open segments and metadata are rewritten in place, so
+/// they are validated by content instead.
 fn is_same(before: &Listing, after: &Listing) -> bool {
     before.keys().eq(after.keys())
         && before.iter().all(|(name, stamp)| {
@@ -119,7 +119,7 @@ fn is_same(before: &Listing, after: &Listing) -> bool {
         })
 }
 
-/// One try at a whole folder. `kept` loses what is no longer there, and gains what was decoded.
+/// Tries once to read a folder. Evicts stale segments from the cache and adds newly decoded ones.
 pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Result<Folder, Miss> {
     let listing = list(node, folder).await?;
     kept.retain(|name, (stamp, _)| listing.get(name) == Some(stamp));
@@ -179,8 +179,8 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
     }
     let decoded = kept.values().map(|(_, segment)| segment.clone()).collect();
     let read = blocking(move || fetched.decode(decoded)).await?;
-    // On a live node these can be of a moment that is over soon. What raft's auto-recovery would set aside counts too: the
-    // rest of the folder tells of an older configuration than the one that the node acts by.
+    // On a live node these problems can be transient. Auto-recovery counts too: without the affected segment,
+    // the folder shows an older configuration than the node's active one.
     let unfit = read.problems.iter().find(|problem| {
         matches!(
             problem.severity,
@@ -193,14 +193,14 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
     }
 }
 
-/// Megabytes of checksums are not for the threads that everybody waits on.
+/// Keeps the checksumming of large segments off the async worker threads.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Miss> {
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| Miss::Final(UnreadKind::Error, error.to_string()))
 }
 
-/// What one try has fetched.
+/// The files fetched in one attempt.
 #[derive(Default)]
 struct Fetched {
     files: Vec<(String, Vec<u8>, u64)>,
@@ -269,7 +269,8 @@ impl Fetched {
         Ok(bytes)
     }
 
-    /// An open segment up to behind its last whole batch: more is fetched until what follows is seen to be no batch.
+    /// Fetches the used part of an open segment: up to the zeros after its last batch, or the end of the
+    /// file.
     async fn used(&mut self, node: &Node, folder: &Path, name: &str) -> Result<Vec<u8>, Miss> {
         let mut bytes = Vec::new();
         let (mut want, mut reached) = (FIRST_BYTES, 0);

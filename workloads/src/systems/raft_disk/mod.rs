@@ -1,21 +1,22 @@
 //! Raft's configurations in a node's data folder, live or stopped, read over the node's transport.
 //!
-//! What is read: a listing, `metadata1|2`, each snapshot's `.meta` and the first bytes of its data, closed segments whole, and
-//! of open ones (8 MiB each, nearly all zeros) what is used. One process a listing, the rest by the agent. A [`Reader`]
-//! keeps decoded closed segments, which never change, by name, inode, size and times; nothing else is kept.
+//! A read covers a listing, `metadata1|2`, each snapshot's `.meta` and data header, all closed segments, and
+//! the used part of open ones (8 MiB each, mostly zeros). A listing spawns one process; the agent reads the
+//! files. A [`Reader`] caches only decoded closed segments, which are immutable, by name, inode, size and
+//! times.
 //!
-//! Laws:
-//! - nothing on the node is changed, and raft's own clean-up at its start is not anticipated;
-//! - a folder that changed while it was read is read again, a bounded number of times, then it is unread;
-//! - a folder that is not there, or holds no configuration, holds nobody: it was looked into;
-//! - a folder at which raft would refuse to start, or of which it would set entries aside, is unread, in raft's words;
-//! - an index is given only to a configuration that stands in the log. **Of a snapshot's configuration none is given**: raft
-//!   0.15 (bookworm) writes the newest configuration, committed or not, under the index of the last committed one, and once
-//!   the log is trimmed nothing in the folder tells (`dqlite_wire`'s fixture `bookworm-mispaired`). Compared by that index,
-//!   two healthy nodes would contradict each other. Where the log still has the entry, the log says it, with its index; and
-//!   that nodes hold different members is seen without an index too;
-//! - `committed` is said only where raft itself would take it to be: of the first entry, of what a snapshot that fits the
-//!   log covers, and of what a later change follows; see [`dqlite_wire::raft::folder`].
+//! Contract:
+//! - nothing on the node is modified, and raft's clean-up at startup is not anticipated;
+//! - a folder that changes during a read is retried a bounded number of times, then reported as unread;
+//! - a missing folder, or one without a configuration, is a successful read with no members;
+//! - if raft would refuse to start or would set entries aside, the folder is unread, with raft's message;
+//! - only a configuration from the log gets an index, **never one from a snapshot**. Raft 0.15 (bookworm)
+//!   snapshots the newest configuration, committed or not, under the index of the last committed one, which
+//!   is undetectable once the log is trimmed (`dqlite_wire`'s fixture `bookworm-mispaired`). Comparing by
+//!   that index would make healthy nodes contradict each other. Differing members still show without an
+//!   index;
+//! - `committed` is set only where raft would assume it: for the first entry, entries covered by a snapshot
+//!   that matches the log, and changes followed by a later change; see [`dqlite_wire::raft::folder`].
 
 mod fetch;
 mod tell;
@@ -38,16 +39,15 @@ use self::fetch::{Kept, Miss};
 
 pub use self::tell::{OLDER_LIMIT, member};
 
-/// The label of what the node acts by.
+/// The label of the node's active configuration.
 pub const LABEL: &str = "disk";
-/// How often a folder that changes while it is read is read.
+/// Attempts to read a folder that keeps changing.
 const TRIES: usize = 5;
-/// Pause before it is read again.
 const RETRY_PAUSE: Duration = Duration::from_millis(30);
-/// Folders of which closed segments are kept.
+/// Maximum number of folders whose closed segments are cached.
 const KEPT_FOLDERS: usize = 256;
 
-/// Reads a folder once, keeping nothing. At least one reading comes back, the newest configuration first.
+/// Reads a folder without a cache. Returns at least one reading, the newest configuration first.
 pub async fn read(node: &Node, folder: &Path, deadline: Duration) -> Vec<PlaceReading> {
     Reader::default().read(node, folder, deadline).await
 }
@@ -55,15 +55,15 @@ pub async fn read(node: &Node, folder: &Path, deadline: Duration) -> Vec<PlaceRe
 /// A node's name and a folder on it.
 type Key = (String, PathBuf);
 
-/// Reads folders again and again.
+/// Reads folders repeatedly, caching closed segments.
 #[derive(Default)]
 pub struct Reader {
     kept: Mutex<HashMap<Key, Arc<Mutex<Kept>>>>,
 }
 
 impl Reader {
-    /// Reads a folder. At least one reading comes back: the newest configuration, labelled [`LABEL`], then older ones that
-    /// the log holds, labelled [`LOG`](harness_core::view::LOG), the newest of them first.
+    /// Reads a folder. Returns at least one reading: the newest configuration, labelled [`LABEL`], then older
+    /// ones that the log holds, labelled [`LOG`](harness_core::view::LOG), the newest of them first.
     pub async fn read(&self, node: &Node, folder: &Path, deadline: Duration) -> Vec<PlaceReading> {
         match tokio::time::timeout(deadline, self.read_unbounded(node, folder)).await {
             Ok(Ok(read)) => tell::readings(&read),
@@ -85,7 +85,7 @@ impl Reader {
         folder: &Path,
     ) -> Result<Folder, (UnreadKind, String)> {
         let kept = self.kept_of(node, folder).await;
-        // What was decoded stays, also if the deadline ends this reading.
+        // Decoded segments stay cached even if the deadline cancels this read.
         let mut kept = kept.lock().await;
         let mut last = String::new();
         for attempt in 0..TRIES {

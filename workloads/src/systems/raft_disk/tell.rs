@@ -1,4 +1,4 @@
-//! What a decoded folder says, as readings: members, and where in the log they stand.
+//! Converts a decoded folder into readings: members and their position in the log.
 
 use dqlite_wire::{
     Role as WireRole,
@@ -9,7 +9,7 @@ use harness_lab::capability::PlaceReading;
 
 use super::LABEL;
 
-/// How many older configurations are told with the newest one.
+/// Maximum number of older configurations reported with the newest one.
 pub const OLDER_LIMIT: usize = 16;
 
 fn role(role: WireRole) -> Role {
@@ -31,7 +31,7 @@ pub fn member(id: u64, address: &str, of: Option<WireRole>) -> Member {
     }
 }
 
-/// What a folder says, as readings: see [`Reader::read`].
+/// See [`Reader::read`] for the order and labels.
 pub(super) fn readings(folder: &Folder) -> Vec<PlaceReading> {
     let all = folder.configurations();
     let covered = covered_index(folder);
@@ -73,8 +73,8 @@ fn members(at: &ConfigurationAt<'_>) -> Vec<Member> {
         .collect()
 }
 
-/// The last index that the newest snapshot proves committed in this log; none if the log has another entry there, as it can
-/// for a moment while a snapshot is installed.
+/// The last index that the newest snapshot proves committed in this log; `None` if the log has another entry
+/// there, as it can for a moment while a snapshot is installed.
 fn covered_index(folder: &Folder) -> Option<u64> {
     let id = folder.snapshots.last()?.id;
     let mut entries = folder.entries();

@@ -18,10 +18,10 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// What happens to the folder each time a file of it is read.
+/// A hook that runs before each file read.
 type Meddle = Box<dyn Fn(&Path) + Send + Sync>;
 
-/// This machine in the place of a node.
+/// A transport that uses the local machine as the node.
 struct Here {
     read_bytes: AtomicUsize,
     meddle: Meddle,
@@ -54,7 +54,7 @@ impl Transport for Here {
         offset_bytes: u64,
         limit_bytes: usize,
     ) -> Result<Vec<u8>, TransportError> {
-        // So that a deadline can be over.
+        // Lets a deadline expire.
         tokio::time::sleep(Duration::from_millis(1)).await;
         (self.meddle)(path);
         let refused = |source| TransportError::Refused {
@@ -90,7 +90,7 @@ impl Transport for Here {
         _: &Address,
         _: Duration,
     ) -> Result<Box<dyn NodeStream>, TransportError> {
-        unreachable!("nobody is asked")
+        unreachable!("reading opens no connection")
     }
 
     async fn clock_offset(&self) -> Result<ClockOffset, TransportError> {
@@ -100,7 +100,7 @@ impl Transport for Here {
     async fn close(&self) {}
 }
 
-/// The folder of a real node, as `dqlite-wire` keeps it, in its true sizes.
+/// A real node's folder from `dqlite-wire`'s fixtures, with files extended to their original sizes.
 struct Fixture {
     folder: TempDir,
     node: Node,
@@ -198,13 +198,13 @@ async fn real_folders_tell_the_newest_first_and_then_the_older_ones() {
             assert_eq!(new.previous_index, old.index, "{name}");
             assert_ne!(members(&pair[0]), members(&pair[1]), "{name}");
         }
-        // Three open segments of 8 MiB each are there where the node ran.
+        // A running node has three open segments of 8 MiB each.
         let read = fixture.read_bytes();
         assert!(read < 256 * 1024, "{name}: {read} bytes");
     }
 }
 
-/// The one follower whose snapshot calls a configuration by the index of the one before it.
+/// This follower's snapshot stores a configuration under the index of the previous one.
 #[tokio::test]
 async fn a_snapshot_that_is_mispaired_contradicts_nobody() {
     let follower = Fixture::new("bookworm-mispaired").read_new().await;
@@ -213,7 +213,7 @@ async fn a_snapshot_that_is_mispaired_contradicts_nobody() {
     assert!(!members(&follower[0]).is_empty());
     let at = follower[0].raft.unwrap();
     assert_eq!((at.index, at.committed), (None, None));
-    // What it holds is told with its true index by the one whose log still has the entry.
+    // The leader's log still has the entry, with its true index.
     let same = leader
         .iter()
         .find(|reading| members(reading) == members(&follower[0]));
@@ -232,7 +232,7 @@ async fn closed_segments_are_fetched_once_and_anew_when_they_are_others() {
     let path = fixture.folder.path().join(name);
     let segment_bytes = usize::try_from(fs::metadata(&path).unwrap().len()).unwrap();
     assert_eq!(whole - again, segment_bytes);
-    // The same name, another file: what was kept does not count.
+    // A changed file of the same name invalidates the cache.
     let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -254,7 +254,7 @@ async fn what_holds_nobody_is_told_from_what_cannot_be_read() {
     let missing = empty.folder.path().join("missing");
     let readings = read(&empty.node, &missing, Duration::from_secs(10)).await;
     assert!(members(&readings[0]).is_empty());
-    // Raft would not start on this: its words say why.
+    // Raft would refuse to start, so the reading has raft's message.
     let broken = Fixture::new("bookworm-stopped");
     let segment = broken
         .folder

@@ -1,8 +1,8 @@
-//! What LXD and microcluster have in common: one daemon per node, with a state folder, a REST interface on a unix socket,
-//! and dqlite behind its HTTPS port.
+//! The design shared by LXD and microcluster: one daemon per node, with a state folder, a REST interface on a
+//! unix socket, and dqlite behind its HTTPS port.
 //!
-//! [`RestDaemon`] implements the capabilities that follow from this design. A system supplies a [`Product`] and adds
-//! membership and sources.
+//! [`RestDaemon`] implements the capabilities that follow from this design. A system supplies a [`Product`]
+//! and adds membership and sources.
 
 use std::{
     net::SocketAddr,
@@ -65,7 +65,8 @@ pub trait Product: Clone + Send + Sync + 'static {
 
     fn environment(&self) -> Vec<(String, String)>;
 
-    /// A graceful stop: its name in evidence, and a shell command that starts it. The process id is in `$pid`.
+    /// A graceful stop: its name in evidence, and a shell command that starts it. The process id is in
+    /// `$pid`.
     fn stop_command(&self) -> (&'static str, String);
 
     /// Waits until a daemon that was just started takes requests.
@@ -115,7 +116,7 @@ pub(super) fn check_state_folder(folder: &Path) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{} is no absolute path at least {MIN_STATE_DEPTH} folders deep; it is removed when a node is wiped",
+        "{} is not an absolute path at least {MIN_STATE_DEPTH} folders deep; it is removed when a node is wiped",
         folder.display()
     ))
 }
@@ -238,8 +239,8 @@ impl<P: Product> RestDaemon<P> {
         ))
     }
 
-    /// [`Membership::takes_part`] for a node whose daemon gave no answer: it is out if it does not run, or if the members
-    /// refuse its certificate.
+    /// [`Membership::takes_part`] for a node whose daemon gave no answer: it is out if it does not run, or if
+    /// the members refuse its certificate.
     pub(super) async fn takes_part_unanswered(
         &self,
         node: &Node,

@@ -1,7 +1,7 @@
 //! Obstacles that make a join fail: put on the joiner before the join, and removed after it.
 //!
-//! The script that removes an obstacle is written first, beside those of faults, where `harness lab heal` and the start of a
-//! sweep find it. Wiping or restoring a node runs it too.
+//! The script that removes an obstacle is written first, beside those of faults, where `harness lab heal` and
+//! the start of a sweep find it. Wiping or restoring a node runs it too.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -14,26 +14,27 @@ use harness_lab::{Exec, Node, capability::ChangeError};
 use super::rest::op_error;
 use crate::systems::scripts::quote;
 
-/// Where the way to undo it is left: below the folder of the nemesis's notes.
+/// The folder of the heal script, next to those of the nemesis.
 const NOTES: &str = "/var/lib/harness/faults/join";
-/// What the way to undo it says to whoever heals.
+/// The heal script's output.
 const GONE: &str = "what stood in the way of its join is gone";
-/// How long a script may take.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Takes down what stands; nothing if nothing does. Says nothing: it is a part of scripts whose words are read.
+/// Removes the obstacle, if any. Prints nothing, because it is embedded in scripts whose output is parsed.
 pub(crate) const TAKE_DOWN: &str =
     "[ ! -e /var/lib/harness/faults/join/heal ] || sh /var/lib/harness/faults/join/heal >/dev/null";
 
-/// Listens at the address in its argument and hangs up on every caller, in the background, for an hour at most.
+/// Listens at the address in its argument and hangs up on every caller, in the background, for an hour at
+/// most.
 const PORT_HOLDER: &str = r#"$s = IO::Socket::IP->new(LocalHost => $ARGV[0], Listen => 16, ReuseAddr => 1) or die "$@\n";
 if ($pid = fork) { print $pid; exit } POSIX::setsid(); close STDOUT; close STDERR; alarm 3600; $s->accept while 1"#;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// Lets the joiner listen at a member's address. Assigning the address to it would hide that member from it.
+    /// Lets the joiner listen at a member's address. Assigning the address to it would hide that member from
+    /// it.
     ForeignAddress(IpAddr),
-    /// Drops the traffic of this port between the joiner and this host. Other ports stay open, because healing a partition
-    /// waits until the nodes connect again.
+    /// Drops the traffic of this port between the joiner and this host. Other ports stay open, because
+    /// healing a partition waits until the nodes connect again.
     Cut(SocketAddr),
     /// Another process listens at the joiner's address.
     PortTaken(SocketAddr),
@@ -43,7 +44,7 @@ pub(crate) enum Obstacle {
 
 const SETUP: &str = "set -e\nPATH=\"$PATH:/usr/sbin:/sbin\"\n";
 
-/// The script that puts it up.
+/// The script that installs an obstacle.
 fn put_up(obstacle: Obstacle) -> String {
     let heal = |undo: &str| {
         format!(
@@ -57,7 +58,7 @@ fn put_up(obstacle: Obstacle) -> String {
             let switch = format!("/proc/sys/net/{family}/ip_nonlocal_bind");
             format!(
                 "{SETUP}{}echo 1 >{switch}\n",
-                // What it was is read when the undoing is written down.
+                // The original value is captured when the heal script is written.
                 heal(&format!("echo $(cat {switch}) >{switch}")),
             )
         }
@@ -99,7 +100,7 @@ fn put_up(obstacle: Obstacle) -> String {
     }
 }
 
-/// Runs a script on a node; what the node or the transport said if it could not.
+/// Runs a script on a node. The error is its stderr or the transport's message.
 async fn run(node: &Node, script: String) -> Result<(), String> {
     let ran = node
         .transport
@@ -112,7 +113,7 @@ async fn run(node: &Node, script: String) -> Result<(), String> {
     }
 }
 
-/// Runs a join while the obstacle stands on the joiner.
+/// Runs a join with the obstacle installed on the joiner.
 pub(crate) async fn during(
     joiner: &Node,
     obstacle: Option<Obstacle>,
@@ -161,11 +162,11 @@ mod tests {
             (Obstacle::File("/a/b".into(), "x"), "mkdir -p \"$(dirname"),
         ] {
             let script = put_up(obstacle);
-            let written = script.find("\nHEAL_ENDS\n").expect("the way back");
+            let written = script.find("\nHEAL_ENDS\n").expect("the heal script");
             let changed = script.find(changes).expect("the change");
             assert!(written < changed, "{script}");
             assert!(script.starts_with("set -e\n"), "{script}");
-            // Nothing but the daemons' words is dropped.
+            // Only traffic on the daemons' port is dropped.
             let drops = script.lines().filter(|line| line.contains("drop"));
             for line in drops.filter(|line| !line.contains("delete")) {
                 assert!(line.contains(" tcp ") && line.contains(" 8443 "), "{line}");

@@ -19,7 +19,8 @@ impl<P: Product> RestDaemon<P> {
         [vec![program.to_owned()], arguments].concat()
     }
 
-    /// A script that removes the state folder, with the mounts in it that outlive the daemon, and any obstacle.
+    /// A script that removes the state folder, with the mounts in it that outlive the daemon, and any
+    /// obstacle.
     pub(crate) fn release(&self) -> String {
         let state = scripts::quote(&self.state_text());
         format!(
@@ -31,12 +32,12 @@ rm -rf "$state"
         )
     }
 
-    /// Ends the daemon and removes its data, log and records.
+    /// Kills the daemon and removes its data, log and exit records.
     pub(crate) async fn remove_everything(&self, node: &Node) -> Result<(), CapabilityError> {
         P::PROCESS.wipe(node, &self.release()).await
     }
 
-    /// Removes the data of a daemon that does not run; log and records of how processes ended stay.
+    /// Removes a stopped daemon's data, keeping its log and exit records.
     pub(crate) async fn remove_data(&self, node: &Node) -> Result<(), CapabilityError> {
         P::PROCESS.release(node, &self.release()).await
     }
@@ -106,7 +107,7 @@ impl<P: Product> Wipe for RestDaemon<P> {
     }
 
     fn wipe_script(&self, _node: &Node) -> String {
-        // What still runs keeps its data, and then the script has failed.
+        // If the process survives, the script keeps its data and fails.
         format!(
             "said=$({kill})\ncase \"$said\" in alive*) echo \"$said\" >&2; exit 1 ;; esac\n{release}\n",
             kill = scripts::kill(P::PROCESS.base),

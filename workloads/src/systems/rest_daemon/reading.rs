@@ -40,7 +40,7 @@ pub(crate) fn unread(kind: UnreadKind, message: impl Into<String>) -> Unread {
 }
 
 pub(crate) fn nonsense(what: &str, row: &impl Debug) -> Unread {
-    unread(UnreadKind::Error, format!("{what} makes no sense: {row:?}"))
+    unread(UnreadKind::Error, format!("{what} is malformed: {row:?}"))
 }
 
 pub(crate) async fn read_within(
@@ -79,17 +79,18 @@ impl<P: Product> RestDaemon<P> {
         match P::PROCESS.running_by_files(node).await {
             Ok(None) => unread(
                 UnreadKind::Stopped,
-                format!("no process of {} is there", P::PROCESS.program),
+                format!("{} is not running", P::PROCESS.program),
             ),
             Ok(Some(pid)) => unread(
                 UnreadKind::Refused,
-                format!("process {pid} runs, and does not listen on its socket"),
+                format!("process {pid} is running but not listening on its socket"),
             ),
             Err(error) => unread(UnreadKind::Error, error.to_string()),
         }
     }
 
-    /// The node's own raft configuration, committed or not. `clustered` is awaited only if the daemon serves no dqlite.
+    /// The node's own raft configuration, committed or not. `clustered` is awaited only if the daemon serves
+    /// no dqlite.
     pub(crate) async fn read_raft(
         &self,
         node: &Node,

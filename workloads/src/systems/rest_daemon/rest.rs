@@ -1,6 +1,7 @@
 //! The REST interface on a daemon's unix socket, and the queries and availability probes that use it.
 //!
-//! An answer is `{"type":"sync","status_code":200,"metadata":…}`, or `{"type":"error","error_code":404,"error":"…"}`.
+//! An answer is `{"type":"sync","status_code":200,"metadata":…}`, or
+//! `{"type":"error","error_code":404,"error":"…"}`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,25 +25,19 @@ use crate::{
     },
 };
 
-/// The longest answer that is read, in bytes.
 const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
-/// Why a request did not succeed.
 #[derive(Debug, Error)]
 pub enum RestError {
-    /// There is no answer.
     #[error(transparent)]
     Unanswered(#[from] HttpError),
-    /// The daemon answered with an error.
     #[error("the daemon answered {code}: {message}")]
     Answer {
-        /// As HTTP has them.
+        /// An HTTP status code.
         code: u16,
-        /// Its words.
         message: String,
     },
-    /// The answer makes no sense.
-    #[error("the daemon's answer makes no sense: {0}")]
+    #[error("the daemon's response is malformed: {0}")]
     Nonsense(String),
 }
 
@@ -54,7 +49,7 @@ pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
 }
 
 impl RestError {
-    /// A short stable word, for histories.
+    /// The error's kind in the history.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
@@ -97,7 +92,7 @@ impl RestError {
         matches!(self, Self::Answer { message, .. } if message.contains(text))
     }
 
-    /// Whether the node's kernel said that nobody listens on the socket.
+    /// Whether the node's kernel reported that the socket has no listener.
     #[must_use]
     pub fn nobody_listens(&self) -> bool {
         use std::io::ErrorKind::{ConnectionRefused, NotFound};
@@ -122,7 +117,7 @@ struct Answer {
     metadata: Value,
 }
 
-/// What is in an answer.
+/// Returns a response's metadata, or its error.
 fn parse(body: &[u8]) -> Result<Value, RestError> {
     let answer: Answer =
         serde_json::from_slice(body).map_err(|error| RestError::Nonsense(error.to_string()))?;
@@ -149,7 +144,7 @@ struct SqlResult {
     rows: Option<Vec<Vec<Value>>>,
 }
 
-/// The rows of the one statement that was asked.
+/// The rows in the response to a single statement.
 pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
     let answer: SqlAnswer =
         serde_json::from_value(metadata).map_err(|error| RestError::Nonsense(error.to_string()))?;
@@ -157,13 +152,13 @@ pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
     match (results.pop(), results.is_empty()) {
         (Some(result), true) => Ok(result.rows.unwrap_or_default()),
         _ => Err(RestError::Nonsense(
-            "not one result for one statement".to_owned(),
+            "expected exactly one result for one statement".to_owned(),
         )),
     }
 }
 
 impl<P: Product> RestDaemon<P> {
-    /// Asks the daemon of a node, through its unix socket.
+    /// Sends a request to a node's daemon through its unix socket.
     ///
     /// # Errors
     /// See [`RestError`].
@@ -225,14 +220,14 @@ impl<P: Product> Client for WriteProbe<P> {
 
 #[async_trait]
 impl<P: Product> Query for RestDaemon<P> {
-    /// The first of the nodes that answers speaks for the leader: daemons pass the statement on.
+    /// Uses the first node that responds; daemons forward the statement to the leader.
     async fn sql(
         &self,
         nodes: &[Node],
         statement: &str,
         deadline: Duration,
     ) -> Result<Option<Value>, CapabilityError> {
-        let mut last = query_failed("no node", "nobody is asked");
+        let mut last = query_failed("no node", "there is no node to query");
         for node in nodes {
             match P::query(self, node, statement, deadline).await {
                 Ok(rows) => {

@@ -1,13 +1,13 @@
 //! dqlite inside a daemon, reached as members reach it: through the daemon's HTTPS interface.
 //!
-//! Each daemon also has an abstract unix socket for dqlite, but dqlite hangs up on every process except its own (it looks
-//! at the peer's credentials; seen on bookworm, before a byte is sent). So a connection is made as members make theirs: TCP
-//! from the node, TLS with that node's certificate, and a POST with `Upgrade: dqlite`.
+//! Each daemon also has an abstract unix socket for dqlite, but dqlite checks the peer's credentials and
+//! disconnects every other process. So the harness connects as members do: TCP from the node, TLS with that
+//! node's certificate, and a POST with `Upgrade: dqlite`.
 //!
-//! | who | connects to | what that means |
+//! | caller | connects to | consequence |
 //! | --- | --- | --- |
 //! | readers of `raft` | the node itself | each node's own view, also a follower's |
-//! | clients of data workloads | the node itself, then the leader that it names | as the daemon's own connections: a partition of the node cuts its clients off, and who is no longer trusted is refused |
+//! | data clients | the node itself, then its leader | cut off if the node is partitioned or no longer trusted |
 
 use std::{io, net::SocketAddr, path::Path, pin::Pin, time::Duration};
 
@@ -38,23 +38,22 @@ use crate::{
     systems::asking::{most_say, socket_address},
 };
 
-/// How long one node is asked who leads, when many are.
+/// Timeout per node when querying several for the leader.
 const ASK_TIMEOUT: Duration = Duration::from_millis(1000);
-/// How long connecting to one node and asking it may take while a client looks for the leader.
+/// Timeout per node during leader discovery.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2000);
 /// Longest certificate or key that is read, in bytes.
 const PEM_LIMIT_BYTES: usize = 64 * 1024;
-/// Longest head of an answer to the upgrade, in bytes.
+/// Limit for the headers of the upgrade response.
 const HEAD_LIMIT_BYTES: usize = 4096;
 /// The version of the upgrade that the daemons speak.
 const UPGRADE_VERSION: u32 = 1;
 /// How long finding the leader may take.
 const FIND_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the hand-over may take: raft itself gives up after an election time-out.
+/// Raft itself abandons a leadership transfer after an election timeout.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the new leader may take to be called that by most members.
+/// Time for most members to recognize the new leader.
 const SEEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two looks.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
 fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
@@ -69,7 +68,7 @@ fn as_io(error: TransportError) -> io::Error {
     }
 }
 
-/// What the status line of an answer to the upgrade says; an error unless it is 101.
+/// Succeeds if the upgrade response has status 101.
 fn upgraded(head: &str) -> io::Result<()> {
     let line = head.lines().next().unwrap_or_default();
     let said = format!("the daemon answered the upgrade with {line:?}");
@@ -89,11 +88,11 @@ impl<P: Product> RestDaemon<P> {
         read.await.map_err(as_io)
     }
 
-    /// TLS from a node to a member: with the node's certificate, to whoever shows the certificate of the cluster.
+    /// Starts TLS with the node's certificate. The peer must present the cluster certificate.
     async fn tls(&self, node: &Node, stream: Box<dyn NodeStream>) -> io::Result<SslStream<Stream>> {
         let own = self.pem(node, "server.crt").await?;
         let key = self.pem(node, "server.key").await?;
-        // A daemon that is in no cluster shows its own.
+        // An unclustered daemon presents its server certificate.
         let expected = match self.pem(node, "cluster.crt").await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => own.clone(),
             read => read?,
@@ -104,7 +103,7 @@ impl<P: Product> RestDaemon<P> {
         context.set_certificate(&own)?;
         let key = PKey::private_key_from_pem(&key)?;
         context.set_private_key(&key)?;
-        // Signed by nobody: it is compared as a whole below, before a byte is sent.
+        // The certificate is self-signed; it is compared with the expected one below, before data is sent.
         context.set_verify(SslVerifyMode::NONE);
         let ssl = Ssl::new(&context.build())?;
         let mut stream = SslStream::new(ssl, stream)?;
@@ -112,7 +111,7 @@ impl<P: Product> RestDaemon<P> {
         let expected = X509::from_pem(&expected)?.to_der()?;
         let shown = stream.ssl().peer_certificate();
         if shown.map(|shown| shown.to_der()).transpose()? != Some(expected) {
-            return Err(other("it shows another certificate than the cluster's"));
+            return Err(other("the peer did not present the cluster certificate"));
         }
         Ok(stream)
     }
@@ -133,16 +132,16 @@ impl<P: Product> RestDaemon<P> {
         );
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
-        // dqlite says nothing unasked, so that nothing of it can be read along with the head.
+        // dqlite sends nothing before a request, so this cannot consume protocol bytes.
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             if head.len() > HEAD_LIMIT_BYTES {
-                return Err(other("the answer to the upgrade has no end"));
+                return Err(other("the headers of the upgrade response are too long"));
             }
             if stream.read_buf(&mut head).await? == 0 {
                 break;
             }
-            // An answer that is no upgrade may have a body.
+            // A response that refuses the upgrade may have a body.
             if head.windows(4).any(|window| window == b"\r\n\r\n") {
                 break;
             }
@@ -197,7 +196,7 @@ impl<P: Product> RestDaemon<P> {
         timeout: Duration,
     ) -> Result<LeaderConnection<Stream>, DiscoverError> {
         let own = std::iter::once(node);
-        // From the next one on, so that clients do not all ask the same node first.
+        // Start at the next node, so that clients do not all query the same one first.
         let others = nodes.iter().cycle().skip(node.ordinal + 1);
         let others = others
             .take(nodes.len())
@@ -215,7 +214,7 @@ impl<P: Product> RestDaemon<P> {
         connect_leader(&from, &seeds, options, Deadline::after(timeout)).await
     }
 
-    /// The address that most of the nodes that answer call the leader; a tie is nobody.
+    /// The leader's address according to most of the responding nodes; `None` on a tie.
     pub(crate) async fn leader_address(&self, nodes: &[Node]) -> Option<String> {
         let asked = nodes.iter().map(|node| {
             let (this, node) = (self.clone(), node.clone());
@@ -227,7 +226,7 @@ impl<P: Product> RestDaemon<P> {
         most_say(asked, ASK_TIMEOUT).await
     }
 
-    /// The servers of raft as the leader has them, or why they could not be learnt.
+    /// The servers in the leader's raft configuration.
     pub(crate) async fn servers_of_leader(
         &self,
         nodes: &[Node],
@@ -350,8 +349,8 @@ impl<P: Product> Way for RestDaemon<P> {
     }
 }
 
-/// Whether an error says that no connection came to be for another reason than time: nobody listens, the daemon has no
-/// certificate yet, or it speaks no dqlite.
+/// Whether connecting failed for a reason other than a timeout: there is no listener, the daemon has no
+/// certificate yet, or it does not serve dqlite.
 pub(crate) fn not_served(error: &ClientError) -> bool {
     matches!(error, ClientError::NotSent(NotSentCause::Connect { source, .. }) if source.kind() != io::ErrorKind::TimedOut)
 }

@@ -1,7 +1,7 @@
 //! SIMULATION: a cluster whose membership is kept in a database, in truststores, in raft and in caches.
 //!
-//! A join goes through them one after the other, as real products do, and takes a little time between; a remove likewise. Each
-//! node that runs can be read. Roles: the first [`VOTERS`] in raft vote, two more stand by, all others are spare.
+//! Joins and removes update these sources with short delays, as real products do. Every running node can be
+//! read. The first [`VOTERS`] servers in raft are voters, the next two stand-bys, and the rest spares.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,7 @@ use super::{Plant, VOTERS};
 
 /// How long each step of a change takes.
 const STEP: Duration = Duration::from_millis(10);
-/// Where resurrection is planted: how long who was removed is away.
+/// With the planted bug `resurrection`, the delay before a removed member returns.
 const AWAY: Duration = Duration::from_millis(800);
 /// Members that stand by to become voters.
 const STAND_BYS: usize = 2;
@@ -64,9 +64,8 @@ struct State {
     caches: BTreeMap<String, Vec<Peer>>,
     running: BTreeSet<String>,
     tokens: BTreeMap<String, String>,
-    /// Tokens and raft ids given so far.
+    /// Counter for tokens and raft ids.
     given: u64,
-    /// Who joined first.
     first_joiner: Option<String>,
     returning: Vec<(Instant, Peer)>,
 }
@@ -95,7 +94,7 @@ impl State {
         self.addresses.insert(name.to_owned(), address.to_owned());
     }
 
-    /// Every member's truststore and the joiner's own get the newcomer.
+    /// Adds the joiner to every truststore, and fills the joiner's own.
     fn trust_everywhere(&mut self, name: &str) {
         for store in self.trust.values_mut() {
             store.insert(name.to_owned());
@@ -146,7 +145,7 @@ impl State {
 }
 
 impl Cluster {
-    /// Nobody's yet.
+    /// An empty cluster.
     pub fn new(plant: Option<Plant>) -> Self {
         Self {
             plant,
@@ -160,7 +159,6 @@ impl Cluster {
         state
     }
 
-    /// A cluster of these.
     pub fn form(&self, nodes: &[Node]) {
         let mut state = self.lock();
         *state = State::default();
@@ -251,7 +249,7 @@ impl Membership for Cluster {
                 .get(token)
                 .is_none_or(|for_whom| for_whom != name)
             {
-                return Err(no("bad-token", "the token is none"));
+                return Err(no("bad-token", "the token is invalid"));
             }
             if state.rows.contains_key(name) {
                 return Err(no("exists", format!("{name} exists already")));
@@ -307,7 +305,7 @@ impl Membership for Cluster {
             let state = self.lock();
             // A pending member is in no list, so it is not found, as in a real product.
             if state.rows.get(name) != Some(&false) {
-                return Err(no("not-found", format!("{name} is no member")));
+                return Err(no("not-found", format!("{name} is not a member")));
             }
             state.raft.iter().find(|peer| peer.name == name).cloned()
         };
@@ -363,7 +361,7 @@ impl Sources for Cluster {
 }
 
 impl State {
-    /// Whom a source lists on a node that runs.
+    /// The members that a source lists on a running node.
     fn members(&self, node: &str, source: Source) -> Vec<Member> {
         match source {
             Source::Database => self

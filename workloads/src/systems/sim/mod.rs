@@ -1,8 +1,7 @@
 //! SIMULATION: a system in memory, for testing the harness itself.
 //!
-//! It is strictly serializable, as long as no [`Plant`] is chosen: then it lies in one way, now and then, so that
-//! it can be seen that the checkers find it. Nothing here says anything about a real product, and every output of a
-//! run on it says that it is a simulation.
+//! It is strictly serializable unless a [`Plant`] is chosen, which causes one kind of occasional anomaly for
+//! the checkers to find. It says nothing about real products, and all its outputs are marked as simulated.
 //!
 //! An operation takes effect at one instant between its invocation and its completion. A few end `info`,
 //! half of those without effect.
@@ -34,35 +33,34 @@ mod nodes;
 pub use descriptor::DESCRIPTOR;
 pub use nodes::nodes;
 
-/// One operation in so many is a lie, where a bug is planted.
+/// A planted bug affects one in this many operations.
 const LIE_ONE_IN: u32 = 25;
-/// One operation in so many ends `info`.
+/// One in this many operations ends `info`.
 const INFO_ONE_IN: u32 = 100;
-/// The longest that an operation takes on each side of its effect, in microseconds.
+/// The maximum delay before, and again after, an operation's effect.
 const DELAY_MAX_US: u64 = 2_000;
 /// How long its sources of membership may differ after a change.
 const SETTLE: Duration = Duration::from_millis(1500);
-/// Voters that it keeps.
 pub(crate) const VOTERS: usize = 3;
 
 /// A bug to plant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plant {
-    /// A write is acknowledged and not done.
+    /// A write is acknowledged but not applied.
     LostWrite,
-    /// A read gives the value before the last.
+    /// A read returns the previous value.
     StaleRead,
     /// An element of the set that was acknowledged goes away later.
     VanishedElement,
     /// A transfer adds to one account and forgets to take from the other.
     BrokenTotal,
-    /// The first join gets no further than database and truststore, and nobody is told.
+    /// The first join stops after database and truststore, with an indeterminate outcome.
     HalfJoin,
-    /// Whoever joined first is not in raft afterwards.
+    /// The first joiner is missing from raft afterwards.
     LostMember,
-    /// Who was removed comes back a while later.
+    /// A removed member returns after a while.
     Resurrection,
-    /// Who was removed stays in raft.
+    /// A removed member stays in raft.
     GhostAfterRemove,
 }
 
@@ -79,7 +77,7 @@ pub const PLANTS: [&str; 8] = [
 ];
 
 impl Plant {
-    /// Workloads whose checkers can find it, by name. In others it changes nothing that is judged.
+    /// The workloads whose checkers can detect this bug.
     #[must_use]
     pub const fn workloads(self) -> &'static [&'static str] {
         match self {
@@ -355,7 +353,7 @@ fn apply(
     }
 }
 
-/// Sets a register and remembers what was there.
+/// Sets a register and remembers its previous value.
 fn replace(
     now: &mut Option<i64>,
     before: &mut Option<i64>,
@@ -383,7 +381,7 @@ fn register(state: &mut State, f: &str, value: &Value, plant: Option<Plant>) -> 
             replace(now, before, value[1][1].as_i64(), plant);
             Completion::Ok(value.clone())
         }
-        _ => fail(MISMATCH, "the value is another"),
+        _ => fail(MISMATCH, "the value does not match"),
     }
 }
 
@@ -405,7 +403,7 @@ fn bank(
     }
     let cover = state.accounts.get(&number("from")).copied().unwrap_or(0);
     if cover < number("amount") && !allow_negative {
-        return fail("no-cover", "the account has less");
+        return fail("no-cover", "the account has insufficient funds");
     }
     if plant == Some(Plant::LostWrite) {
         return Completion::Ok(value.clone());

@@ -1,4 +1,4 @@
-//! SIMULATION: nodes that are not there. They have names and addresses; nothing can be done on them.
+//! SIMULATION: placeholder nodes that have only names and addresses.
 
 use std::{io, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
 
@@ -8,9 +8,9 @@ use harness_lab::{
     transport::Transport,
 };
 
-/// Addresses begin after this one, in a block that is kept for documentation.
+/// Addresses start after this one, in a block reserved for documentation.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 0);
-/// Nodes that a simulation can have: the last byte of an address.
+/// Limited by the last byte of the address.
 pub const NODES_MAX: usize = 254;
 
 /// Nodes `sim1`, `sim2`, … Every call on one is refused.

@@ -38,7 +38,7 @@ pub(super) fn exits_in(text: &str) -> Vec<ExitFile> {
 }
 
 impl Supervised {
-    /// How processes on a node ended so far, the oldest first.
+    /// The process exits on a node so far, oldest first.
     pub(in crate::systems) async fn read_exits(
         &self,
         node: &Node,
@@ -67,7 +67,6 @@ impl Supervised {
             .collect())
     }
 
-    /// Core dumps of processes that lie on the node, by path.
     pub(in crate::systems) async fn core_dumps(
         &self,
         node: &Node,

@@ -1,7 +1,7 @@
 //! The process of a system on a node, under the agent's supervisor: start, stop, kill, pause and wipe.
 //!
-//! Laws: see [`harness_lab::capability`]. Every answer is something that was seen on the node by a
-//! script of [`super::scripts`], never something that was merely asked for.
+//! See [`harness_lab::capability`] for the contract. Every result is an effect that a script of
+//! [`super::scripts`] observed on the node, never just a request.
 
 use std::{
     path::{Path, PathBuf},
@@ -20,14 +20,14 @@ mod exits;
 
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a process that was just started is watched, so that one that ends at once is no start.
+/// A new process must survive this long to count as started.
 const START_WATCH: Duration = Duration::from_millis(100);
 /// Lines of the log that go into an error message.
 const LAST_WORDS_LINES: usize = 5;
 /// Bytes read of a file that holds a line or two.
 const SMALL_FILE_BYTES: usize = 4096;
 
-/// What a script printed first.
+/// The status line of a script.
 #[derive(Debug, PartialEq, Eq)]
 enum Said {
     Running(u32),
@@ -38,7 +38,7 @@ enum Said {
 }
 
 fn parse(text: &str) -> Option<Said> {
-    // The last line of a known shape counts: a script may first say what it found.
+    // The last status line counts, since a script may print the initial state first.
     text.lines().rev().find_map(|line| {
         let mut words = line.split_whitespace();
         let word = words.next()?;
@@ -54,7 +54,7 @@ fn parse(text: &str) -> Option<Said> {
     })
 }
 
-/// Runs a script and returns what it printed, whatever its exit code says elsewhere.
+/// Runs a script and returns its stdout. A non-zero exit is an error.
 pub(super) async fn script(
     node: &Node,
     what: &str,
@@ -83,12 +83,12 @@ fn nonsense(what: &str, node: &Node, text: &str) -> CapabilityError {
     }
 }
 
-/// Where a process of a system is kept on its node, and what it is called in messages.
+/// The name and files of a system's supervised process.
 #[derive(Clone, Copy, Debug)]
 pub struct Supervised {
     /// The program's name, for messages.
     pub program: &'static str,
-    /// The folder of everything that we put on a node for it; of plain characters only.
+    /// Holds everything that the harness puts on a node for it. Must need no shell quoting.
     pub base: &'static str,
     /// Name of its log in that folder.
     pub log: &'static str,
@@ -107,7 +107,7 @@ impl Supervised {
         self.file("pid")
     }
 
-    /// Both outputs of all its processes, one after the other.
+    /// The stdout and stderr of all its processes, appended.
     #[must_use]
     pub fn log_file(&self) -> PathBuf {
         self.file(self.log)
@@ -119,13 +119,13 @@ impl Supervised {
         self.file("exit.json")
     }
 
-    /// How earlier processes ended, one object a line.
+    /// Earlier exit records, one per line.
     #[must_use]
     pub fn exits_file(&self) -> PathBuf {
         self.file("exits.jsonl")
     }
 
-    /// Whether it runs, by process id.
+    /// The pid, if the process is running.
     pub(super) async fn running(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
         let what = format!("look for {}", self.program);
         let text = script(node, &what, scripts::probe(self.base), SCRIPT_TIMEOUT).await?;
@@ -145,7 +145,7 @@ impl Supervised {
         Ok(first.and_then(|pid| pid.parse().ok()))
     }
 
-    /// The same as [`Self::running`] by reading two files, without a process: for whoever asks again and again.
+    /// Like [`Self::running`], but reads two files instead of spawning a process, which suits polling.
     pub(super) async fn running_by_files(
         &self,
         node: &Node,
@@ -164,8 +164,8 @@ impl Supervised {
         Ok(stat.filter(|stat| is_process(stat, start)).map(|_| pid))
     }
 
-    /// Asks it to stop by a shell command, which finds its process id in `$pid`, at once or at an instant of the node's monotonic
-    /// clock, and waits until it is gone.
+    /// Stops the process with a shell command that can use `$pid`, and waits for the exit. `at_ns` delays the
+    /// command until that instant of the node's monotonic clock.
     pub(super) async fn stop(
         &self,
         node: &Node,
@@ -178,13 +178,13 @@ impl Supervised {
         self.end(node, words, text, self.stop_wait_s).await
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the exit.
     pub(super) async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
         let text = scripts::kill(self.base);
         self.end(node, "SIGKILL", text, scripts::KILL_WAIT_S).await
     }
 
-    /// Runs a script that ends it, and says what was seen.
+    /// Runs a script that terminates the process, and returns the evidence.
     pub(super) async fn end(
         &self,
         node: &Node,
@@ -205,7 +205,7 @@ impl Supervised {
                     .iter()
                     .find(|exit| exit.pid == pid)
                     .map_or_else(
-                        || "its exit status was not seen".to_owned(),
+                        || "its exit status is unknown".to_owned(),
                         ExitFile::words,
                     );
                 let late = scripts::lateness_us(&text).map_or_else(String::new, |late| {
@@ -225,13 +225,13 @@ impl Supervised {
         }
     }
 
-    /// SIGSTOP, and waits until it is seen in state T.
+    /// Sends SIGSTOP and waits for state T.
     pub(super) async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
         self.change_state(node, "SIGSTOP", scripts::pause(self.base))
             .await
     }
 
-    /// SIGCONT, and waits until it is seen in another state.
+    /// Sends SIGCONT and waits until the state is not T.
     pub(super) async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
         self.change_state(node, "SIGCONT", scripts::resume(self.base))
             .await
@@ -263,7 +263,7 @@ impl Supervised {
         }
     }
 
-    /// Starts it if it does not run; a stop that is under way is waited for.
+    /// Waits for a pending stop, then starts the process unless it is running.
     pub(super) async fn start(
         &self,
         node: &Node,
@@ -276,7 +276,7 @@ impl Supervised {
         self.launch(node, argv, env).await
     }
 
-    /// Waits for a stop that is under way; says what runs, if anything does.
+    /// Waits for a pending stop, and returns the running process, if any.
     pub(super) async fn prepare_start(&self, node: &Node) -> Result<Option<Seen>, CapabilityError> {
         let prepare = format!("prepare the start of {}", self.program);
         let timeout = Duration::from_secs(u64::from(self.stop_wait_s)) + SCRIPT_TIMEOUT;
@@ -292,7 +292,7 @@ impl Supervised {
         }
     }
 
-    /// Starts it; nothing of it runs.
+    /// Starts the process, which must not be running.
     pub(super) async fn launch(
         &self,
         node: &Node,
@@ -323,7 +323,7 @@ impl Supervised {
         })
     }
 
-    /// Ends what runs, at once, runs the shell command `release`, and removes all that we put on the node.
+    /// Kills the process, runs the shell command `release`, and empties the base folder.
     pub(super) async fn wipe(&self, node: &Node, release: &str) -> Result<(), CapabilityError> {
         self.remove(node, scripts::wipe(self.base, release)).await
     }
@@ -362,7 +362,7 @@ impl Supervised {
     }
 }
 
-/// A small file as text; none if it is not there.
+/// A small file as text; `None` if it is not there.
 pub(super) async fn read_if_there(
     node: &Node,
     path: &Path,
@@ -380,7 +380,7 @@ fn is_gone(error: &std::io::Error) -> bool {
     error.kind() == std::io::ErrorKind::NotFound || error.raw_os_error() == Some(ESRCH)
 }
 
-/// Whether a line of `/proc/PID/stat` is of a process that runs and began at `start`. A zombie does not run.
+/// Whether a `/proc/PID/stat` line describes a live process, not a zombie, with the start time `start`.
 fn is_process(stat: &str, start: &str) -> bool {
     // The second field is a name in brackets, which may hold anything.
     let Some((_, rest)) = stat.rsplit_once(") ") else {

@@ -1,4 +1,4 @@
-//! The load's joins and removes: a state machine over what is known of each node.
+//! Generates the load's joins and removes, from a state machine per node.
 //!
 //! ```text
 //!  standing by ──join──▶ ok: a member ──remove──▶ ok: standing by again (wiped before its next join)
@@ -7,14 +7,13 @@
 //!       └──────────────── ok ◀── remove by force ── in doubt
 //! ```
 //!
-//! Laws:
-//! - never two operations on one member at once; never one on the canary;
-//! - members that are certain, without those that are being removed, are never fewer than the floor. Who is in doubt
-//!   does not count as a member here;
-//! - a node that may be a member never joins: one in doubt is removed first, and left alone if that is refused
-//!   [`TRIES`] times (the final phase tries it again);
-//! - one change after the other, unless concurrent ones are allowed; the joins of a batch are one change then;
-//! - joins of a batch are invoked one right after the other, when there is a free thread for each.
+//! Contract:
+//! - a member has at most one operation in flight, and the canary has none;
+//! - removes never take the certain members below the floor; nodes in doubt or being removed do not count;
+//! - a possible member never joins: a node in doubt is removed first, and skipped after [`TRIES`] refusals
+//!   (the final phase retries it);
+//! - changes are sequential unless `concurrent` is allowed; a batch of joins counts as one change;
+//! - the joins of a batch are invoked back to back, once each has a free thread.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -29,14 +28,13 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{Cast, Change, Parameters};
 
-/// How often in a row the load tries a change of a member that does not succeed.
+/// Consecutive unsuccessful changes after which the load skips a member.
 pub const TRIES: u32 = 3;
-/// How long a member is left alone after a change that did not succeed; longer with each further one in a row.
+/// Backoff after an unsuccessful change of a member, multiplied by the number of consecutive ones.
 pub const PAUSE: Duration = Duration::from_secs(5);
-/// Where members may be forced out that run, one remove in so many is by force.
+/// If `force` is allowed, one in this many removes is forced.
 const FORCE_ONE_IN: u32 = 4;
 
-/// What is known of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     In,
@@ -56,12 +54,11 @@ enum Past {
 struct Known {
     standing: Standing,
     busy: bool,
-    /// Changes in a row that did not succeed.
+    /// Consecutive unsuccessful changes.
     tries: u32,
     not_before_ns: u64,
 }
 
-/// One change, decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Decided {
     kind: ChangeKind,
@@ -70,15 +67,13 @@ struct Decided {
     batch: Option<(u64, usize)>,
 }
 
-/// What to do now.
 enum Decision {
-    /// This; the others of its batch right after it.
+    /// Invoke this change, then the remaining joins of its batch.
     Do(Decided, Vec<Arc<str>>),
-    /// Nothing before then, or before something ends.
+    /// Wait until this time, or until an operation completes.
     Wait(Option<u64>),
 }
 
-/// See the module.
 pub struct Changes {
     parameters: Parameters,
     floor: usize,
@@ -87,16 +82,15 @@ pub struct Changes {
     pauses: Stream,
     count: u64,
     batches: u64,
-    /// Joins of the batch that is being invoked, and its number and size.
+    /// The remaining joins of the current batch; `batch` has its number and size.
     rest: Vec<Arc<str>>,
     batch: (u64, usize),
     next_ns: u64,
-    /// By thread.
+    /// Changes in flight, by thread.
     open: BTreeMap<usize, Decided>,
 }
 
 impl Changes {
-    /// The changes of a run.
     #[must_use]
     pub fn new(parameters: &Parameters, cast: &Cast, seed: Seed) -> Self {
         let known = |standing| Known {
@@ -128,7 +122,7 @@ impl Changes {
         }
     }
 
-    /// Members that are certain and that nobody is removing.
+    /// The number of certain members that are not being removed.
     #[must_use]
     pub fn members(&self) -> usize {
         self.known
@@ -137,7 +131,7 @@ impl Changes {
             .count()
     }
 
-    /// How the next join is to fail, and the member that is in its way.
+    /// How the next join should fail, and the member that it conflicts with.
     fn failure(&self) -> Option<(FailBy, &str)> {
         let by = self.parameters.fail_by?;
         let (member, _) = self
@@ -155,7 +149,7 @@ impl Changes {
         }
     }
 
-    /// Nodes of which `wanted` holds, that are not busy and not to be left alone for good; and when the next one may be asked for.
+    /// The idle nodes that satisfy `wanted` and have tries left, and the time at which the next backoff ends.
     fn ready(&self, now_ns: u64, wanted: impl Fn(&Known) -> bool) -> (Vec<Arc<str>>, Option<u64>) {
         let mut ready = Vec::new();
         let mut later_ns = None;
@@ -279,7 +273,7 @@ impl Changes {
         let before = known.standing;
         known.standing = match (change.kind, event_type) {
             (ChangeKind::Join, EventType::Ok) => Standing::In,
-            // A retry: it was to be a member.
+            // Removing a node in doubt prepares a retry of its join.
             (ChangeKind::Remove, EventType::Ok) if before == Standing::InDoubt => {
                 Standing::Out(Past::JoinFailed)
             }
@@ -287,7 +281,7 @@ impl Changes {
             (ChangeKind::Join, EventType::Fail) => Standing::Out(Past::JoinFailed),
             (ChangeKind::Remove, EventType::Fail) => before,
             (_, EventType::Info | EventType::Invoke) => {
-                // In doubt for another reason than before: worth new tries.
+                // A node that newly becomes indeterminate gets a full set of tries.
                 if before != Standing::InDoubt {
                     known.tries = 0;
                 }
@@ -347,7 +341,7 @@ impl Generator for Changes {
         if let Some((number, size)) = change.batch {
             self.batches = number;
             self.batch = (number, size);
-            // Nobody else may take them meanwhile.
+            // Reserve the rest of the batch.
             for member in &rest {
                 if let Some(known) = self.known.get_mut(member) {
                     known.busy = true;

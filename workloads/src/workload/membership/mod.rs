@@ -1,13 +1,13 @@
 //! Joins and removes of members as operations, lists between them, and a light data workload beside them.
 //!
-//! The last node of the lab is the **canary**: nobody touches it until the final phase joins and removes it. The first
-//! `initial` nodes form the cluster; all others stand by, ready to join. What the load then does:
-//! - [`changes`] joins nodes that stand by, removes members, and deals with what failed, as an operator would;
-//! - one thread asks for the product's own list of members now and then;
+//! The last node of the lab is the **canary**: it is untouched until the final phase joins and removes it.
+//! The first `initial` nodes form the cluster, and the others stand by to join. During the load:
+//! - [`changes`] joins nodes, removes members, and handles failures as an operator would;
+//! - one thread periodically requests the product's own member list;
 //! - the other threads do the operations of [`set`]: rows that must survive all of this.
 //!
 //! Once all is healed and settled, [`probes`] tries the canary, every member in doubt and every removed node.
-//! [`roster`] says who is in and who is in doubt, from recorded events.
+//! [`roster`] derives the certain members and those in doubt from the recorded events.
 
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc, time::Duration};
 
@@ -40,7 +40,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     description: "joins and removes of members, beside a light set workload",
     options: OPTIONS,
     operations: &[JOIN, REMOVE, LIST, DATA_WRITE, "read"],
-    // Enough to see what is lost, and too little to be the load.
+    // Enough to detect lost writes without stressing the system.
     rate: 10.0,
     configure,
     checkers: |meta, stale_reads| {
@@ -52,23 +52,23 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "initial",
         Type::Count("N"),
-        "Members at first; other nodes stand by to join, and the last one is the canary, kept for the end [default: 3]",
+        "Number of initial members; other nodes stand by to join, and the last one is the canary, kept for the end [default: 3]",
     ),
     OptionSpec::new(
         "parallel-join",
         Type::Count("N"),
-        "Joins that begin at once: tokens first, then all together [default: 1]",
+        "Number of joins that start together, once all have their tokens [default: 1]",
     ),
     OptionSpec::new(
         "floor",
         Type::Count("N"),
-        "Members that removes never go below [default: those at first, at most 3]",
+        "Minimum number of members that removes leave [default: the initial members, at most 3]",
     ),
     OptionSpec::new(
         "changes",
         Type::List,
-        "What may be done besides joining nodes and removing members: a comma list of remove-leader, remove-dead (by force, \
-         once refused), retry-failed, rejoin, join-while-down, force (also members that run), concurrent (several at once), or none \
+        "Changes allowed besides plain joins and removes: a comma list of remove-leader, remove-dead (by force, \
+         once refused), retry-failed, rejoin, join-while-down, force (also running members), concurrent (several at once), or none \
          [default: all but force]",
     ),
     OptionSpec::new(
@@ -84,12 +84,12 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "change-interval",
         Type::Text("TIME"),
-        "How long after the start of a join or remove the next one starts, on average [default: 2s]",
+        "Mean time between the starts of two joins or removes [default: 2s]",
     ),
     OptionSpec::new(
         "sample-interval",
         Type::Text("TIME"),
-        "How often the sources of membership are read; costly ones every tenth time [default: 1s, or what the system needs for so many nodes]",
+        "How often the sources of membership are read; costly ones every tenth time [default: 1s, or longer, depending on the system and the number of nodes]",
     ),
 ];
 
@@ -120,33 +120,33 @@ fn invariants() -> Checkers {
         .collect()
 }
 
-/// Members at first, if the lab has enough nodes.
+/// The default number of initial members, if the lab has enough nodes.
 pub const INITIAL: usize = 3;
-/// How long a join or a remove may take if nothing else is chosen.
+/// The default timeout of a join or remove.
 pub const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the load waits on average before it begins another change, if nothing else is chosen.
+/// The default mean interval between changes.
 pub const CHANGE_INTERVAL: Duration = Duration::from_secs(2);
-/// How often the product's own list is asked for, on average.
+/// The mean interval between `list` operations.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
 /// Threads besides those that join: one that removes, one that lists, one for data.
 const THREADS_BESIDE_JOINS: usize = 3;
 
-/// What the load may do besides joining new nodes and removing members that run.
+/// A change that the load may make besides joining new nodes and removing running members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    /// Remove the member that leads.
+    /// Remove the leader.
     RemoveLeader,
-    /// Remove by force a member whose ordinary remove was refused, as it is for one that is dead.
+    /// Force the removal of a member whose ordinary remove was refused, as happens for a dead one.
     RemoveDead,
-    /// Begin again after a failed or indeterminate change: remove by force what is in doubt, join again what failed to.
+    /// Force the removal of nodes in doubt, and retry failed joins.
     RetryFailed,
     /// Join a node again that was removed.
     Rejoin,
     /// Join while a member does not run.
     JoinWhileDown,
-    /// Remove by force also members that run, now and then.
+    /// Occasionally force the removal of a running member.
     Force,
-    /// Begin a change while another one of another member goes on.
+    /// Start a change while a change of another member is in flight.
     Concurrent,
 }
 
@@ -162,8 +162,8 @@ impl Change {
         (Self::Concurrent, "concurrent"),
     ];
 
-    /// What a nightly run does: all that an operator does on a working day. Forcing out a member that runs is not among
-    /// it: the product says that this is for the dead.
+    /// The default: an operator's routine changes. It excludes `force`, which products intend only for dead
+    /// members.
     pub const USUAL: [Self; 6] = [
         Self::RemoveLeader,
         Self::RemoveDead,
@@ -176,7 +176,7 @@ impl Change {
     /// A comma list of names; `none` for nothing.
     ///
     /// # Errors
-    /// A sentence that names what is not known.
+    /// If a name is unknown, or `none` is part of a list.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, String> {
         if text.trim() == "none" {
             return Ok(BTreeSet::new());
@@ -219,27 +219,25 @@ impl Serialize for Change {
     }
 }
 
-/// Parameters of the workload.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Parameters {
-    /// Members at first; none for [`INITIAL`], or fewer if the lab is small.
+    /// The number of initial members. Defaults to [`INITIAL`], or fewer in a small lab.
     pub initial: Option<usize>,
-    /// Members that a remove never goes below; none for the number at first, at most [`INITIAL`].
+    /// The minimum number of members. Defaults to the initial number, at most [`INITIAL`].
     pub floor: Option<usize>,
-    /// Joins that begin at once.
+    /// The number of joins that start together.
     pub parallel_join: usize,
-    /// What else the load may do.
     pub changes: BTreeSet<Change>,
     /// How long a join or a remove may take.
     #[serde(rename = "change_timeout_ms", serialize_with = "as_ms")]
     pub change_timeout: Duration,
-    /// How long the load waits on average before it begins another change.
+    /// The mean interval between changes.
     #[serde(rename = "change_interval_ms", serialize_with = "as_ms")]
     pub change_interval: Duration,
-    /// What makes the first join of the load fail.
+    /// How to make the load's first join fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
-    /// The one operation that the load does, instead of all that; then there is no canary that must be kept apart.
+    /// A single operation that replaces the whole load. No node is then reserved as the canary.
     #[serde(skip)]
     pub only: Option<OpSpec>,
 }
@@ -263,24 +261,22 @@ impl Default for Parameters {
     }
 }
 
-/// Which node is what at first.
+/// The nodes' initial assignment: members, nodes that stand by, and the canary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cast {
-    /// Members at first.
     pub initial: Vec<Arc<str>>,
     /// Nodes that stand by, without the canary.
     pub standing_by: Vec<Arc<str>>,
-    /// The canary.
     pub canary: Arc<str>,
-    /// Members that a remove never goes below.
+    /// The minimum number of members.
     pub floor: usize,
 }
 
 impl Parameters {
-    /// Which of these nodes is what at first.
+    /// Divides the nodes into members, nodes that stand by, and the canary.
     ///
     /// # Errors
-    /// A sentence that begins with the option that does not fit so many nodes.
+    /// If an option does not fit the number of nodes. The message starts with the option's name.
     pub fn cast(&self, nodes: &[Arc<str>]) -> Result<Cast, String> {
         let count = nodes.len();
         let [others @ .., canary] = nodes else {
@@ -298,13 +294,13 @@ impl Parameters {
         }
         if others.len() < 2 {
             return Err(format!(
-                "nodes: the membership workload needs 3 at least (a member, one that joins, the canary), and there are {count}"
+                "nodes: the membership workload needs at least 3 (a member, a joiner, the canary), and there are {count}"
             ));
         }
         let initial = self.initial.unwrap_or(INITIAL.min(others.len() - 1));
         if !(1..=others.len()).contains(&initial) {
             return Err(format!(
-                "initial: {initial} of {count} nodes cannot be members at first; it must be 1 to {} (the last node is the canary)",
+                "initial: {initial} of {count} nodes cannot be initial members; it must be 1 to {} (the last node is the canary)",
                 others.len()
             ));
         }
@@ -315,7 +311,7 @@ impl Parameters {
                 others.len()
             ));
         }
-        // With nothing to join and nothing to remove, members stay as they are while faults strike.
+        // A run with nothing to join or remove is valid: it injects faults into a fixed membership.
         let most = (others.len() - floor.min(initial)).max(1);
         if !(1..=most).contains(&self.parallel_join) {
             return Err(format!(
@@ -338,7 +334,6 @@ impl Parameters {
         self.parallel_join + THREADS_BESIDE_JOINS
     }
 
-    /// Whether the load may do that.
     #[must_use]
     pub fn allows(&self, change: Change) -> bool {
         self.changes.contains(&change)
@@ -368,7 +363,7 @@ impl Workload for Parameters {
         }
         let data = Set.load(load);
         let Ok(cast) = self.cast(&load.names) else {
-            // Whoever began the run has refused this already.
+            // The run's setup has already rejected these parameters.
             return data;
         };
         let list =
@@ -420,7 +415,7 @@ mod tests {
             (3, None, None, 1, 1, 1),
             (5, Some(4), None, 4, 0, 3),
             (4, None, Some(1), 2, 1, 1),
-            // Nobody can join or be removed: members stay as they are.
+            // No node can join or be removed.
             (5, Some(4), Some(4), 4, 0, 4),
         ] {
             let parameters = Parameters {

@@ -1,6 +1,6 @@
-//! The final phase: can membership still change? One step after the other, on one thread.
+//! The final phase checks that membership can still change. Its steps run sequentially on one thread.
 //!
-//! The canary, which nobody touched, is joined and removed. Every member in doubt is tried in the order that its state allows:
+//! It joins and removes the untouched canary, and retries each member in doubt as follows:
 //!
 //! ```text
 //! list ── in it, or the system joins wiped nodes only, or it was a remove ──┐
@@ -12,10 +12,10 @@
 //!                           └─ in it: the remove was refused, and a member cannot join
 //! ```
 //!
-//! The unwiped retry is what a user does first, on the daemon as it is after its restart; whoever is listed needs none.
+//! The unwiped retry is a user's first attempt, on the restarted daemon as it is. A listed member skips it.
 //!
-//! Every removed node is asked whether it still takes part. A step that does not succeed is tried [`TRIES`] times: what is
-//! refused twice, with time to settle before, is refused.
+//! Each removed node is probed for whether it still takes part. A step is tried up to [`TRIES`] times: two
+//! refusals from a settled cluster count as permanent.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -29,15 +29,14 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// How often a step is tried.
+/// Attempts per step.
 pub const TRIES: u32 = 2;
-/// How long to wait before it is tried again.
+/// Pause between attempts.
 pub const PAUSE: Duration = Duration::from_secs(2);
 
-/// The kind of error of a removal by force of the node that leads.
+/// The error kind for a forced removal of the leader.
 const LEADS: &str = "leads";
 
-/// What is done with a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     CanaryJoin,
@@ -77,7 +76,7 @@ impl Probes {
     ) -> Self {
         let mut steps = VecDeque::from([(Step::CanaryJoin, canary.to_owned())]);
         let with = |step| move |name: &'a str| (step, name.to_owned());
-        // Who was removed is asked first: trying members in doubt takes time, and joins may follow.
+        // Probe removed nodes first: retrying members in doubt takes time and may join nodes.
         steps.extend(removed.into_iter().map(with(Step::RemovedProbe)));
         steps.extend(
             in_doubt
@@ -93,8 +92,8 @@ impl Probes {
         }
     }
 
-    /// Begins with these members in doubt by asking for their joins again, of the nodes as they are. `look`: how long to wait after
-    /// such a join, so that the sources are read before the next step: it may have changed them, however it ended.
+    /// For these members in doubt, first retries the join without a wipe. The duration is the pause after
+    /// such a join, which may have changed the sources, so that they are sampled before the next step.
     #[must_use]
     pub fn asking_unwiped(mut self, joins: &[&str], look: Duration) -> Self {
         self.look = look;
@@ -121,7 +120,7 @@ impl Probes {
         };
         let ok = event.event_type == EventType::Ok;
         self.tried += 1;
-        // An indeterminate join is not tried again: whether the name is free, nobody knows.
+        // An indeterminate join is not retried, since its name may now be taken.
         let again = match step {
             Step::CanaryJoin | Step::RetryUnwiped | Step::RetryJoin { .. } => {
                 event.event_type == EventType::Fail
@@ -135,7 +134,7 @@ impl Probes {
         };
         if again && self.tried < TRIES {
             self.pause(PAUSE, event);
-            // Whoever leads is asked to go: by force it is not even contacted.
+            // A leader needs a graceful remove, because a forced one does not contact it.
             let leads = event
                 .error
                 .as_ref()
@@ -165,7 +164,7 @@ impl Probes {
             }
             (Step::AskBeforeRetry, _) => self.then(Step::RetryRemove { force: true }, &member),
             (Step::RetryUnwiped, _) => {
-                // What was refused did nothing.
+                // A refused join changed nothing.
                 if event.event_type != EventType::Fail {
                     self.pause(self.look, event);
                 }
@@ -248,7 +247,7 @@ mod tests {
 
     use super::*;
 
-    /// What is asked, where each operation ends as `answer` says.
+    /// The operations invoked when each completes as `answer` specifies.
     fn asked(
         probes: &mut Probes,
         mut answer: impl FnMut(&str) -> (EventType, Value),
@@ -301,7 +300,7 @@ mod tests {
                 ],
             ),
             (
-                "its name is burnt",
+                "its name is permanently taken",
                 |f, _| match f {
                     "list" => (Ok, json!(["n1"])),
                     _ => (Fail, Value::Null),
@@ -388,7 +387,7 @@ mod tests {
         );
     }
 
-    /// By force the leader is refused, in order it hands over and goes.
+    /// A forced removal of the leader is refused; a graceful one transfers leadership first.
     #[test]
     fn a_member_in_doubt_that_leads_is_removed_in_order() {
         let mut probes = Probes::new("n5", ["n2"], []);

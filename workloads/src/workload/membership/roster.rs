@@ -1,6 +1,6 @@
 //! Which nodes the final phases check and probe, from the recorded joins and removes.
 //!
-//! Who is a member is decided by [`harness_core::membership::standing`], as for checkers and report.
+//! Membership is decided by [`harness_core::membership::standing`], as for checkers and report.
 
 use harness_core::{
     event::Event,
@@ -17,9 +17,9 @@ use harness_core::{
 pub struct Aftermath {
     /// Certainly members.
     pub certain: Vec<String>,
-    /// The load's last change of them that did not fail is `info`, or a change has not ended.
+    /// Their last change in the load, ignoring failed ones, is `info`; or a change is still in flight.
     pub in_doubt: Vec<String>,
-    /// Those in doubt after a join that ended.
+    /// The nodes in doubt because of a join that completed as `info`.
     pub joins_in_doubt: Vec<String>,
     /// Their last change is an `ok` remove.
     pub removed: Vec<String>,
@@ -80,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    /// Operations in sequence on a cluster of n1: kind, member, how it ended; none if it never did.
+    /// Applies sequential operations to a cluster of n1. Each is a name, a member and its completion, if any.
     fn roster(operations: &[(&str, &str, Option<EventType>)]) -> Aftermath {
         let mut events = Vec::new();
         for (process, (f, member, end)) in operations.iter().enumerate() {
@@ -124,14 +124,14 @@ mod tests {
                 none,
                 none,
             ),
-            // A half joined node that nobody finds when it is to be removed.
+            // A half-joined node that the remove does not find.
             (
                 vec![("join", "n4", Some(Info)), ("remove", "n4", Some(Fail))],
                 vec!["n1"],
                 &["n4"],
                 none,
             ),
-            // What was ok since takes the doubt away.
+            // A later `ok` resolves the doubt.
             (
                 vec![
                     ("join", "n4", Some(Info)),
@@ -148,7 +148,7 @@ mod tests {
                 none,
                 &["n4"],
             ),
-            // Probes do not take the doubt away: they are what it is for.
+            // Probes do not resolve the doubt, since it is what selects nodes for probing.
             (
                 vec![("join", "n4", Some(Info)), ("retry-remove", "n4", Some(Ok))],
                 vec!["n1"],
@@ -177,7 +177,7 @@ mod tests {
     fn whose_join_is_in_doubt() {
         for (operations, joins) in [
             (vec![("join", "n4", Some(Info))], &["n4"][..]),
-            // What was refused, and what probes did, settles nothing.
+            // Neither failed operations nor probes resolve the doubt.
             (
                 vec![
                     ("join", "n4", Some(Info)),
