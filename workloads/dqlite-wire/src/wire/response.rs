@@ -14,7 +14,7 @@
 //! An example, ROWS with one column `n` and one row holding 7:
 //!
 //! ```text
-//! 06 00 00 00 07 00 00 00   six words, type 7
+//! 05 00 00 00 07 00 00 00   five words, type 7
 //! 01 00 00 00 00 00 00 00   one column
 //! 6e 00 00 00 00 00 00 00   "n"
 //! 01 00 00 00 00 00 00 00   an integer
