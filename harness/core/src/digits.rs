@@ -1,23 +1,23 @@
-//! Numbers out of text, eight digits at a time.
+//! Parses decimal numbers eight digits at a time.
 
 const WORD_BYTES: usize = 8;
-/// A byte in all places of a word.
+/// Multiplying a byte by this repeats it across a word.
 pub(crate) const EVERY: u64 = 0x0101_0101_0101_0101;
 /// The highest bit of each byte.
 pub(crate) const HIGH_BITS: u64 = 0x80 * EVERY;
 
-/// Powers of ten up to the digits that a word may hold behind another one.
+/// Powers of ten, indexed by the digit count of the second word.
 const TENS: [u64; WORD_BYTES] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000];
 
-/// Eight bytes as a word, the first one lowest; None where less follow.
+/// Reads a little-endian word; `None` if fewer than eight bytes remain.
 #[inline(always)]
 pub(crate) fn word(bytes: &[u8], at: usize) -> Option<u64> {
     let rest = bytes.get(at..)?;
     Some(u64::from_le_bytes(*rest.first_chunk::<WORD_BYTES>()?))
 }
 
-/// The number that the digits there make, and how many they are, which may be none at all. None: more than 15, or the bytes end so
-/// soon that others must look.
+/// Returns the value and count (possibly 0) of the digits at `at`. `None` if there are more than 15, or if
+/// too few bytes remain to read whole words.
 #[inline(always)]
 pub(crate) fn leading(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     let (number, digits) = of_word(word(bytes, at)?);
@@ -43,7 +43,7 @@ fn of_word(word: u64) -> (u64, usize) {
     if digits == 0 {
         return (0, 0);
     }
-    // The last digit goes to the last byte, zeros before the first; then two, four and eight are put together.
+    // Pad with leading zeros, then combine groups of two, four and eight digits.
     let values = values << (8 * (WORD_BYTES - digits));
     let two = (values.wrapping_mul(10)).wrapping_add(values >> 8) & 0x00ff_00ff_00ff_00ff;
     let four = (two.wrapping_mul(100)).wrapping_add(two >> 16) & 0x0000_ffff_0000_ffff;

@@ -1,4 +1,4 @@
-//! Events: what the harness writes down while a run goes on.
+//! The events that make up a history.
 //!
 //! An **operation** is one `invoke` followed by exactly one of `ok`, `fail` or `info`:
 //! - `ok`: it took effect;
@@ -6,7 +6,7 @@
 //! - `info`: it may or may not have, now or later. A time-out, a lost connection and a killed
 //!   command are always `info`; its process is retired and never issues another operation.
 //!
-//! Words and outcomes are Jepsen's, so that both worlds' checkers can judge both worlds' runs.
+//! Terms and outcomes are Jepsen's, so each tool can check the other's histories.
 //!
 //! A line of `history.jsonl`:
 //!
@@ -19,11 +19,10 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
-/// Which of the four kinds an event is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventType {
-    /// An operation begins.
+    /// An operation starts.
     Invoke,
     /// It took effect.
     Ok,
@@ -51,7 +50,7 @@ impl EventType {
 pub enum Process {
     /// A client; a retired one's number is never used again.
     Client(u64),
-    /// What injects faults. Its operations are always `info` and judge nothing.
+    /// Injects faults. Its operations are always `info` and are not checked.
     Nemesis,
 }
 
@@ -114,7 +113,7 @@ fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     deserializer.deserialize_u64(Visitor)
 }
 
-/// Kind of the error of an operation that the system itself called failed, in words of its own: what it had done before is not told.
+/// Error kind for an error response that does not show how much of the operation took effect.
 pub const ANSWERED_ERROR: &str = "answered-error";
 
 /// Why an operation did not end `ok`.
@@ -122,7 +121,7 @@ pub const ANSWERED_ERROR: &str = "answered-error";
 pub struct OpError {
     /// A short stable word for tables, such as `not-leader`, `busy`, `timeout`, `connection-lost`.
     pub kind: String,
-    /// What the system or the transport said.
+    /// The message from the system or the transport.
     pub message: String,
 }
 
@@ -130,21 +129,20 @@ pub struct OpError {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Event {
-    /// Place in the history, from 0, without gaps in what we write.
+    /// Position in the history, from 0. The harness writes no gaps.
     #[serde(deserialize_with = "whole")]
     pub index: u64,
-    /// Nanoseconds since the run began, on the controller's monotonic clock; never decreases with the index.
+    /// Nanoseconds since the run started, on the controller's monotonic clock; never decreases with the
+    /// index.
     #[serde(deserialize_with = "whole")]
     pub time_ns: u64,
-    /// Who did it.
     pub process: Process,
     /// The node that the process works on, if it is bound to one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Arc<str>>,
-    /// What kind of event.
     #[serde(rename = "type")]
     pub event_type: EventType,
-    /// What kind of operation, such as `read` or `transfer`.
+    /// The operation name, such as `read` or `transfer`.
     pub f: Arc<str>,
     /// Arguments at the invocation, result at the completion. Workloads with keys write `[key, value]`.
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! Exit codes, and which one wins if several hold.
+//! Exit codes and their precedence.
 
 use crate::verdict::Verdict;
 
@@ -7,9 +7,9 @@ use crate::verdict::Verdict;
 pub enum Exit {
     /// Everything judged is valid.
     Valid,
-    /// Something is proven wrong.
+    /// A checker found a violation.
     Invalid,
-    /// Nothing proven wrong, not everything could be judged.
+    /// No violation was found, but a check was undecided.
     Unknown,
     /// Faults are left on the nodes.
     LabDirty,

@@ -1,4 +1,4 @@
-//! A fast hash for tables whose keys are ours to choose or compared exactly anyway.
+//! A fast hash for tables that need no protection against crafted collisions.
 
 use std::{collections::HashMap, hash::BuildHasherDefault};
 

@@ -1,10 +1,10 @@
-//! Faults as done: the lines of `ledger.jsonl`, and the records that they fold to.
+//! The lines of the fault ledger, `ledger.jsonl`, and the per-fault records built from them.
 //!
-//! Laws:
+//! Guarantees:
 //! - the line with a fault's heal is on disk (fsync) before the fault is injected;
-//! - heals are commands for one node each, idempotent, and need nothing but the node: whoever
-//!   has the ledger can heal, also after the controller was killed;
-//! - a fault that was never observed to take effect earns no coverage, nor one that a node healed by itself.
+//! - each heal is an idempotent command that needs only its node, so the ledger suffices to heal the lab
+//!   even after the controller was killed;
+//! - a fault earns no coverage if it was not observed or if a node healed it by itself.
 //!
 //! Lines:
 //!
@@ -21,11 +21,12 @@ use thiserror::Error;
 /// The version of `ledger.jsonl`.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The kinds that keep a node down, for ledgers that do not record it. Kinds that were added since are not here.
+/// The kinds that keep a node down, for ledgers that do not record it. Kinds that were added since are not
+/// here.
 const KEPT_NODES_DOWN: [&str; 6] = ["kill", "stop", "pause", "reboot", "wipe", "lose-writes"];
 
-/// How the reason begins of a fault that was not injected because what it waited for never happened. It is written once for a lane
-/// that did nothing.
+/// Prefix of the reason recorded, once per lane, when a lane injected nothing because its trigger never
+/// fired.
 pub const NEVER_FIRED: &str = "its trigger never fired";
 
 /// Undoes a fault on one node.
@@ -48,88 +49,85 @@ pub struct Connection {
     pub port: Option<u16>,
 }
 
-/// What was seen of a fault or of its healing.
+/// An observation that a fault or its heal took effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Where it was seen.
     pub node: String,
-    /// One fragment for people: `process 812 gone after SIGKILL`, `7 packets dropped`.
+    /// For example `process 812 gone after SIGKILL` or `7 packets dropped`.
     pub text: String,
 }
 
-/// What set a fault off, and when.
+/// The event that triggered a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Triggered {
-    /// For people: `join of n4 invoked (event 812)`, `cluster.Join entered, 1st time, pid 812 on n4`.
+    /// For example `join of n4 invoked (event 812)`, `cluster.Join entered, 1st time, pid 812 on n4`.
     pub what: String,
-    /// When that happened, nanoseconds since the run began.
+    /// When that happened, nanoseconds since the run started.
     pub fired_ns: u64,
-    /// When the fault was to strike: later than that by the delay that was asked for.
+    /// When the injection was due: `fired_ns` plus the requested delay.
     pub due_ns: u64,
-    /// Both are this exact, nanoseconds, where a node's clock told them.
+    /// Error bound of both times, if they come from a node's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ns: Option<u64>,
 }
 
-/// What a fault is, and how to undo it.
+/// Describes a fault and how to heal it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intent {
     /// Its kind, as on the command line: `partition`, `kill`.
     pub kind: String,
-    /// A line for people, with the nodes: `partition leader: n2 | n1 n3 n4 n5`.
+    /// A description, with the nodes: `partition leader: n2 | n1 n3 n4 n5`.
     pub label: String,
-    /// The nodes that it strikes.
+    /// The target nodes.
     pub nodes: Vec<String>,
     /// Its number in `plan.json`, if it was planned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<u32>,
-    /// Whether the system's process does not run on these nodes until the heal; absent in ledgers written before it was recorded.
+    /// Whether the system's process does not run on these nodes until the heal; absent in ledgers written
+    /// before it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeps_node_down: Option<bool>,
     /// The number of its colour and pattern in plots, if its kind has a fixed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hatch: Option<u8>,
-    /// Of a partition, the pairs of nodes that it separates; absent in ledgers written before they were recorded.
+    /// The node pairs that a partition separates; absent in older ledgers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Vec<Connection>>,
     /// How to undo it.
     pub heals: Vec<Heal>,
 }
 
-/// What happened to a fault.
+/// A step in a fault's life cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "kebab-case")]
 pub enum Step {
     /// It is about to be injected; its scripts undo it.
     Intend(Intent),
-    /// What it waited for has happened.
+    /// The trigger fired.
     Triggered(Triggered),
-    /// The nodes were told.
+    /// Injection was requested.
     Asked,
-    /// It was seen to hold.
+    /// The fault took effect.
     Observed {
-        /// What was seen.
         evidence: Vec<Evidence>,
     },
-    /// It could not be injected, or was not seen to hold, or no more when it was to be healed.
+    /// Injection failed, had no observable effect, or the effect was gone before the heal.
     NotObserved { reason: String },
-    /// The nodes were told to undo it.
+    /// The heal was requested.
     HealAsked,
-    /// It was seen to be undone.
+    /// The heal was confirmed.
     Healed {
-        /// What was seen.
         evidence: Vec<Evidence>,
     },
     /// Undoing failed; the lab is dirty until another heal succeeds.
     HealFailed {
         reason: String,
-        /// Whether nothing is left on the nodes but what the fault did to the system's data, which go when a new cluster is formed.
+        /// Only damage to the system's data remains. Forming a new cluster removes it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         only_data: bool,
     },
-    /// A node undid it by itself, because it had not heard from the controller.
+    /// A node healed the fault by itself after losing contact with the controller.
     SelfHealed {
-        /// What was seen.
         evidence: Vec<Evidence>,
     },
 }
@@ -139,11 +137,10 @@ pub enum Step {
 pub struct LedgerLine {
     /// The fault's number in this run, from 1.
     pub fault: u32,
-    /// Nanoseconds since the run began; 0 if written by `lab heal`.
+    /// Nanoseconds since the run started; 0 if written by `lab heal`.
     pub time_ns: u64,
     /// Nanoseconds since 1970 on the controller's wall clock.
     pub wall_ns: u64,
-    /// What happened.
     #[serde(flatten)]
     pub step: Step,
 }
@@ -154,49 +151,48 @@ pub struct FaultRecord {
     /// Its number in this run, from 1.
     pub id: u32,
     pub kind: String,
-    /// A line for people.
+    /// Human-readable description.
     pub label: String,
-    /// The nodes that it strikes.
+    /// The target nodes.
     pub nodes: Vec<String>,
     /// Its number in the plan.
     pub planned: Option<u32>,
-    /// Whether the system's process does not run on these nodes from when the fault was observed until its heal.
+    /// Whether the system's process does not run on these nodes from when the fault was observed until its
+    /// heal.
     #[serde(default)]
     pub keeps_node_down: bool,
     /// See [`Intent::hatch`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hatch: Option<u8>,
-    /// Of a partition, the pairs of nodes that it separates; none if they were not recorded.
+    /// The node pairs that a partition separates, if recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Vec<Connection>>,
     /// How to undo it.
     pub heals: Vec<Heal>,
-    /// What set it off, if it waited for something.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub triggered: Option<Triggered>,
     /// When its heal was journalled.
     pub intended_ns: u64,
-    /// When the nodes were told.
+    /// When injection was requested.
     pub asked_ns: Option<u64>,
-    /// When it was seen to hold.
+    /// When the effect was observed.
     pub observed_ns: Option<u64>,
-    /// When the nodes were told to undo it.
+    /// When the heal was requested.
     pub heal_asked_ns: Option<u64>,
-    /// When it was seen to be undone.
+    /// When the heal was confirmed.
     pub healed_ns: Option<u64>,
     /// Whether a node undid it by itself.
     pub self_healed: bool,
-    /// Whether all that the last attempt to undo it left is damage to the system's data.
+    /// The last heal attempt left only damage to the system's data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_data_left: bool,
-    /// What was seen of it, and of its healing.
+    /// Evidence of both the fault and its heal.
     pub evidence: Vec<Evidence>,
-    /// What went wrong with it.
     pub problems: Vec<String>,
 }
 
 impl FaultRecord {
-    /// How long after it was to strike it was seen to hold, nanoseconds; only of one that waited for something.
+    /// For a triggered fault, the time from when it was due until it was observed.
     #[must_use]
     pub fn late_ns(&self) -> Option<u64> {
         Some(
@@ -205,13 +201,13 @@ impl FaultRecord {
         )
     }
 
-    /// Whether it counts: seen to hold, and not undone by the node alone.
+    /// Whether the fault earns coverage: it was observed and not self-healed.
     #[must_use]
     pub fn took_hold(&self) -> bool {
         self.observed_ns.is_some() && !self.self_healed
     }
 
-    /// Whether what it waited for never happened, so that its lane did nothing.
+    /// Whether the trigger never fired, so the lane injected nothing.
     #[must_use]
     pub fn never_fired(&self) -> bool {
         let problems = self.problems.iter();
@@ -221,15 +217,16 @@ impl FaultRecord {
                 .any(|problem| problem.starts_with(NEVER_FIRED))
     }
 
-    /// Whether somebody must still undo it, or see that it is undone: one node that undid it speaks for no other. One that struck
-    /// nobody, because what it waited for never came, has nothing to undo.
+    /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the
+    /// others. A fault with no targets and no heals (its trigger never fired) needs none.
     #[must_use]
     pub fn is_open(&self) -> bool {
         let means_somebody = !self.nodes.is_empty() || !self.heals.is_empty();
         means_somebody && self.healed_ns.is_none()
     }
 
-    /// Whether it must be undone before another run: a run forms a new cluster, which has none of the old one's data.
+    /// Whether it must be undone before another run: a run forms a new cluster, which has none of the old
+    /// one's data.
     #[must_use]
     pub fn blocks_a_run(&self) -> bool {
         self.is_open() && !self.only_data_left
@@ -241,13 +238,12 @@ impl FaultRecord {
 pub struct Header {
     /// [`FORMAT_VERSION`].
     pub format_version: u32,
-    /// The run's configuration, as in `meta.json`: what it takes to let a node that lost its data in again. Null in older ledgers.
+    /// The run's configuration, as in `meta.json`, needed to rejoin a wiped node. Null in older ledgers.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub config: Value,
 }
 
 impl Header {
-    /// Of a run with that configuration.
     #[must_use]
     pub fn new(config: Value) -> Self {
         Self {
@@ -256,7 +252,7 @@ impl Header {
         }
     }
 
-    /// That of a ledger; without a configuration if it cannot be read.
+    /// Reads a ledger's header. The configuration is null if the header is unreadable.
     #[must_use]
     pub fn of(ledger: &[u8]) -> Self {
         let first = ledger.split(|byte| *byte == b'\n').next();
@@ -271,11 +267,11 @@ impl Header {
 pub struct LedgerError {
     /// From 1.
     pub line: usize,
-    /// What the parser said.
     pub detail: String,
 }
 
-/// Reads a ledger. A torn last line is dropped: its step was never acted upon, because steps are fsynced first.
+/// Reads a ledger. A torn last line is dropped: its step was never acted upon, because steps are fsynced
+/// first.
 pub fn decode(bytes: &[u8]) -> Result<Vec<LedgerLine>, LedgerError> {
     let mut lines = Vec::new();
     for (number, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
@@ -296,7 +292,7 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<LedgerLine>, LedgerError> {
     Ok(lines)
 }
 
-/// Folds lines to one record a fault, by number.
+/// Builds one record per fault.
 #[must_use]
 pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
     let mut records: Vec<FaultRecord> = Vec::new();
@@ -335,7 +331,7 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
                 record.observed_ns = Some(line.time_ns);
                 record.evidence.extend(evidence.iter().cloned());
             }
-            // Also of one that was observed before: then its effect was gone when it was to be healed.
+            // Overrides an earlier observation: the effect was gone before the heal.
             Step::NotObserved { reason } => {
                 record.observed_ns = None;
                 record.problems.push(reason.clone());
@@ -450,7 +446,7 @@ mod tests {
         }
     }
 
-    /// Lines as commit 8534c11 wrote them, and as they are written now.
+    /// Covers both the lines of release 8534c11 and current ones.
     #[test]
     fn whether_a_fault_keeps_its_node_down_is_recorded_or_follows_from_a_released_kind() {
         for (kind, recorded, expected) in [

@@ -7,20 +7,19 @@
 //! 00 00 00 05                  00 00 00 07   03         68 65 6c 6c 6f   data "hello" on stream 7
 //! ```
 //!
-//! The agent begins with [`MAGIC`], so that what a login shell prints first can be skipped; then
+//! The agent starts with [`MAGIC`], so that what a login shell prints first can be skipped; then
 //! each side sends one [`Kind::Hello`] on stream 0. The controller opens streams, with numbers
 //! that only grow; each carries one request ([`message::Request`]) and ends with one
 //! [`Kind::End`] from the agent ([`message::End`]).
 //!
-//! Laws:
-//! - bytes from the other side are input: a head is judged before its payload is waited for, and
-//!   a decoder that has seen an error stays in error;
-//! - a decoder never holds more than one whole frame and what was pushed last;
-//! - data is sent only against credit ([`window`]), so what a stream can make the other side keep is
-//!   bounded, and a stream that nobody reads stops only itself;
+//! Guarantees:
+//! - the head is validated before the payload is awaited, and a decoder error is permanent;
+//! - a decoder buffers at most one frame plus the bytes pushed last;
+//! - data is sent only against credit ([`window`]), which bounds the receiver's buffers, and an unread
+//!   stream blocks only itself;
 //! - control frames cost no credit; their number is bounded by the number of streams.
 //!
-//! Source: the shape is that of HTTP/2 (RFC 9113, frames and flow control), cut to what is needed.
+//! The design is a subset of HTTP/2 framing and flow control (RFC 9113).
 
 pub mod guard;
 pub mod message;
@@ -31,38 +30,36 @@ pub mod window;
 
 use thiserror::Error;
 
-/// What the agent writes before its first frame.
+/// The agent writes this before its first frame.
 pub const MAGIC: [u8; 8] = *b"\0HRNS/1\n";
-/// The version of frames and messages together; both sides must name the same.
+/// Covers both frames and messages. Controller and agent must match.
 pub const PROTOCOL_VERSION: u32 = 1;
-/// Bytes of a frame's head.
 pub const HEAD_BYTES: usize = 9;
-/// Bytes of a payload, at most.
 pub const MAX_PAYLOAD_BYTES: usize = 1024 * 1024;
-/// Bytes of data that a sender puts in one frame, at most, so that streams take turns.
+/// Maximum data that a sender puts in one frame, so that streams interleave.
 pub const CHUNK_BYTES: usize = 32 * 1024;
 /// The stream of the connection itself: hello, ping and pong.
 pub const CONNECTION_STREAM: u32 = 0;
 
-/// What a frame is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Kind {
-    /// Both ways, stream 0, once: [`message::Hello`] from the agent, [`message::Greeting`] from the controller.
+    /// Both ways, stream 0, once: [`message::Hello`] from the agent, [`message::Greeting`] from the
+    /// controller.
     Hello = 0,
     /// To the agent: opens a stream with a [`message::Request`].
     Open = 1,
-    /// To the controller: the connection that was asked for stands; no payload.
+    /// To the controller: the requested connection or watch is established; no payload.
     Opened = 2,
-    /// Both ways: bytes (standard input or output, a file's content, a socket's bytes).
+    /// Both ways: bytes of stdin, stdout, a file or a socket.
     Data = 3,
-    /// To the controller: bytes of standard error.
+    /// To the controller: bytes of stderr.
     DataError = 4,
     /// Both ways: the receiver has room for this many more bytes (u32, big-endian).
     Credit = 5,
     /// Both ways: the sender of this frame sends no more data on this stream; no payload.
     Eof = 6,
-    /// To the agent: the stream is given up, and what runs for it is killed; no payload.
+    /// To the agent: abandons the stream and kills its processes; no payload.
     Cancel = 7,
     /// To the controller: the last frame of a stream, a [`message::End`].
     End = 8,
@@ -72,11 +69,9 @@ pub enum Kind {
     Pong = 10,
 }
 
-/// Bytes of a ping's payload, at most.
 pub const MAX_PING_BYTES: usize = 64;
 
 impl Kind {
-    /// The kind with this number.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Some(match number {
@@ -119,9 +114,8 @@ impl Kind {
 pub struct Frame {
     /// The stream that it belongs to; [`CONNECTION_STREAM`] for the connection itself.
     pub stream: u32,
-    /// What it is for.
     pub kind: Kind,
-    /// JSON, raw bytes or nothing, as the kind says.
+    /// JSON, raw bytes or empty, depending on the kind.
     pub payload: Vec<u8>,
 }
 
@@ -182,21 +176,17 @@ fn check_length(kind: Kind, length_bytes: usize) -> Result<u32, FrameError> {
     u32::try_from(length_bytes).map_err(|_| too_long)
 }
 
-/// What is wrong with a frame.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FrameError {
     /// A payload longer than its kind allows.
     #[error("a frame of kind {kind:?} with {length_bytes} bytes, more than {limit_bytes}")]
     TooLong {
-        /// The frame's kind.
         kind: Kind,
         /// The payload's length as given in the head.
         length_bytes: usize,
-        /// What would be allowed.
         limit_bytes: usize,
     },
-    /// A kind that nobody knows.
     #[error("a frame of unknown kind {number}")]
     UnknownKind {
         /// The number in the head.
@@ -205,7 +195,6 @@ pub enum FrameError {
     /// A frame of the connection on a stream, or the other way round.
     #[error("a frame of kind {kind:?} on stream {stream}")]
     WrongStream {
-        /// The frame's kind.
         kind: Kind,
         /// The stream in the head.
         stream: u32,
@@ -213,23 +202,21 @@ pub enum FrameError {
     /// A credit frame whose payload is not a number.
     #[error("a credit frame with {length_bytes} bytes instead of 4")]
     BadCredit {
-        /// The payload's length.
         length_bytes: usize,
     },
     /// No [`MAGIC`] within the bytes that a login may print.
     #[error("no agent answered within the first {limit_bytes} bytes")]
     NoMagic {
-        /// How much was looked at.
         limit_bytes: usize,
     },
 }
 
-/// Takes bytes as they come and gives whole frames.
+/// Incremental frame decoder.
 #[derive(Debug, Default)]
 pub struct Decoder {
     buffer: Vec<u8>,
     start: usize,
-    /// Bytes of the frames that were given.
+    /// Total size of the frames returned so far.
     given_bytes: u64,
     error: Option<FrameError>,
     /// The head that the error is about.
@@ -237,13 +224,12 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// A decoder at the beginning of a frame.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds bytes. Call [`Decoder::next_frame`] until it gives none before adding more.
+    /// Adds bytes. Call [`Decoder::next_frame`] until it returns `None` before adding more.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.error.is_some() {
             return;
@@ -281,8 +267,9 @@ impl Decoder {
         self.buffer.len() - self.start
     }
 
-    /// The error with where it was found and the head that it is about, such as `a frame of unknown kind 236 (at
-    /// byte 4220411, head 1f 00 9a 22 07 00 00 01 ec)`: enough to see from one side whether bytes were lost.
+    /// The error with where it was found and the head that it is about, such as
+    /// `a frame of unknown kind 236 (at byte 4220411, head 1f 00 9a 22 07 00 00 01 ec)`: enough to see from
+    /// one side whether bytes were lost.
     #[must_use]
     pub fn explain(&self, error: &FrameError) -> String {
         let head: Vec<String> = self
@@ -321,7 +308,7 @@ impl Decoder {
     }
 }
 
-/// Looks for [`MAGIC`] behind what a login shell may print.
+/// Finds [`MAGIC`] after any output of the login shell.
 #[derive(Debug)]
 pub struct MagicFinder {
     seen: Vec<u8>,
@@ -329,7 +316,7 @@ pub struct MagicFinder {
 }
 
 impl MagicFinder {
-    /// Looks at `limit_bytes` at most.
+    /// Searches at most `limit_bytes`.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
         Self {
@@ -338,7 +325,7 @@ impl MagicFinder {
         }
     }
 
-    /// Adds bytes; gives the bytes behind the magic once it was seen.
+    /// Adds bytes. Once the magic is found, returns the bytes after it.
     ///
     /// # Errors
     /// [`FrameError::NoMagic`] once more than the limit went by without it.
@@ -359,7 +346,7 @@ impl MagicFinder {
         }
     }
 
-    /// What came before the magic so far, as text, for messages.
+    /// The output received so far, for error messages.
     #[must_use]
     pub fn noise(&self) -> String {
         String::from_utf8_lossy(&self.seen).into_owned()

@@ -1,12 +1,11 @@
-//! Histories: events in order, and the operations that they pair up to.
+//! Histories: ordered events, paired into operations.
 //!
-//! Laws:
-//! - a process has at most one operation open; a second `invoke` or a completion without an
-//!   `invoke` is an error that names the line, never a guess;
-//! - an operation that never completed is `info` without an end;
-//! - the nemesis' events are kept, and pair up with nothing;
-//! - a torn last line (no newline, not JSON) is what a killed controller leaves: it is dropped and said. A whole one without
-//!   its newline counts: it ends with its brace, so nothing of it can be missing.
+//! - A process has at most one pending operation. A second `invoke`, or a completion without one, is an
+//!   error.
+//! - An operation that never completed is `info` without a completion time.
+//! - Nemesis events are kept unpaired.
+//! - A torn last line (no newline, invalid JSON), as left by a killed controller, is dropped with a remark.
+//!   Valid JSON without a newline is kept: its closing brace proves that it is complete.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -53,15 +52,13 @@ impl Outcome {
 /// An operation: an invocation and how it ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operation {
-    /// Index of the `invoke` event: the operation's name in reports, its anchor, its identity.
+    /// Index of the `invoke` event, which identifies the operation in reports.
     pub index: u64,
-    /// When it was invoked, nanoseconds since the run began.
+    /// When it was invoked, nanoseconds since the run started.
     pub invoked_ns: u64,
-    /// The client that did it.
     pub process: Process,
     /// The node that the client works on.
     pub node: Option<Arc<str>>,
-    /// What kind of operation.
     pub f: Arc<str>,
     /// Its arguments.
     pub input: LazyValue,
@@ -69,8 +66,7 @@ pub struct Operation {
     pub outcome: Outcome,
     /// Index of the completing event, if one was recorded.
     pub completed_index: Option<u64>,
-    /// When it completed. None for an operation that never did; an `info` has the time at which we stopped waiting,
-    /// which bounds nothing.
+    /// `None` if it never completed. For `info`, when the client stopped waiting; the effect may come later.
     pub completed_ns: Option<u64>,
     /// Its result.
     pub output: LazyValue,
@@ -87,7 +83,7 @@ pub struct History {
     pub nemesis: Vec<Event>,
     /// Number of events of all kinds.
     pub event_count: u64,
-    /// What was noticed while reading, such as a torn last line: for people.
+    /// Parser warnings for the user, such as a torn last line.
     pub remarks: Vec<String>,
 }
 
@@ -112,13 +108,11 @@ pub enum HistoryError {
         line: usize,
         /// From 1.
         column: usize,
-        /// What the parser said.
         detail: String,
     },
     /// The version is not ours.
     #[error("line 1: format_version {found}, but this harness reads {FORMAT_VERSION}")]
     Version {
-        /// What stands there.
         found: u64,
     },
     /// The first line is not a header.
@@ -130,7 +124,6 @@ pub enum HistoryError {
         /// Index of the event.
         index: u64,
         process: Process,
-        /// What is wrong.
         detail: &'static str,
     },
 }
@@ -168,19 +161,19 @@ pub(crate) fn check_header(line: &[u8]) -> Result<(), HistoryError> {
     Ok(())
 }
 
-/// What is said of a torn last line.
+/// The remark for a torn last line.
 pub(crate) fn torn_line(length_bytes: usize, number: usize) -> String {
     format!("the last line ({length_bytes} bytes, line {number}) is torn and was left out")
 }
 
-/// Whether a line is what is left of one: without newline, and no JSON.
+/// Whether a line is truncated: it has no newline and is not valid JSON.
 pub(crate) fn is_torn(line: &[u8]) -> bool {
     line.last() != Some(&b'\n') && serde_json::from_slice::<IgnoredAny>(line).is_err()
 }
 
 /// The event of a line.
 pub(crate) fn event_of_line(line: &[u8], number: usize) -> Result<Event, HistoryError> {
-    // The parser counts a line more where a newline is what it did not expect.
+    // With the newline, the parser would report an early end on the following line.
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     let event: Event = serde_json::from_slice(line).map_err(|error| HistoryError::Line {
         line: number,
@@ -193,7 +186,7 @@ pub(crate) fn event_of_line(line: &[u8], number: usize) -> Result<Event, History
     Ok(event)
 }
 
-/// What a parser of JSON says, without the place: that is one within the part that it was given.
+/// The parser's message without its position, which is relative to the parsed slice.
 pub(crate) fn without_place(error: &serde_json::Error) -> String {
     let told = error.to_string();
     told.rsplit_once(" at line ")
@@ -201,7 +194,7 @@ pub(crate) fn without_place(error: &serde_json::Error) -> String {
         .to_owned()
 }
 
-/// Reads `history.jsonl`: events in order, and remarks for people.
+/// Reads `history.jsonl`: events in order, and remarks for the user.
 pub fn decode_events(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), HistoryError> {
     let mut events = Vec::new();
     let mut remarks = Vec::new();
@@ -238,7 +231,7 @@ pub fn pair(events: impl IntoIterator<Item = Event>) -> Result<History, HistoryE
 #[derive(Default)]
 pub(crate) struct Pairing {
     pub history: History,
-    /// Places of operations that have not ended, by client.
+    /// The index of each client's pending operation.
     open: FastMap<u64, usize>,
 }
 
@@ -302,7 +295,7 @@ impl Pairing {
     }
 }
 
-/// Gives equal names one allocation.
+/// Shares one allocation among equal names.
 #[derive(Default)]
 struct Interner(HashMap<Arc<str>, ()>);
 

@@ -1,18 +1,17 @@
-//! Integers beyond 64 bits in JSON: kept as their text, as in EDN, where the parser would make floating numbers of them, equal ones
-//! of different ones.
+//! Keeps JSON integers beyond 64 bits as strings, as in EDN. As floats, distinct ones could compare equal.
 //!
 //! ```text
 //! {"value":100000000000000000001}    read as    {"value":"100000000000000000001"}
 //! ```
 //!
-//! Law: whatever holds no such integer is read as it stands, and looked at once more only if it holds a floating number that large.
+//! Input is parsed a second time only if it yields a float of that magnitude.
 
 use serde_json::Value;
 
-/// From here on floating numbers stand for integers that are none of 64 bits; negative ones from half of it on.
+/// 2^63. A float of at least this magnitude may come from an integer that overflowed.
 const BEYOND: f64 = 9_223_372_036_854_775_808.0;
 
-/// The value of a text, as parsed; with integers that the parser could not keep as texts.
+/// Returns `parsed`, re-parsing `text` if necessary to keep oversized integers as strings.
 pub(crate) fn kept(text: &[u8], parsed: Value) -> Value {
     if !any(&parsed) {
         return parsed;
@@ -73,7 +72,7 @@ fn is_huge(token: &[u8]) -> bool {
         && text.parse::<u64>().is_err()
 }
 
-/// Behind the string that begins here.
+/// The offset after the string that starts at `start`.
 fn string_end(text: &[u8], start: usize) -> usize {
     let mut at = start + 1;
     while let Some(byte) = text.get(at) {

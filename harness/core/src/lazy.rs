@@ -4,10 +4,11 @@
 //! history.jsonl   …,"type":"ok","f":"write","value":[4,9]}     kept of it: this text, byte 4711
 //! ```
 //!
-//! A history of a million operations consists mostly of values, and a checker reads few of them or each one once. Contract:
+//! A history of a million operations consists mostly of values, and a checker reads few of them or each one
+//! once. Contract:
 //! - dereferencing a [`LazyValue`] parses the value and keeps it until [`LazyValue::forget`];
 //! - [`LazyValue::read`] keeps nothing: for passes over a whole history;
-//! - the reader that makes one of a text has checked that a value begins there.
+//! - the reader that creates a lazy value has validated its text.
 
 use std::{
     borrow::Cow,
@@ -25,12 +26,12 @@ use crate::format::{Cursor, Format, Syntax, without_mark};
 
 /// The kernel maps a file in windows of about this size around the byte that is read.
 const WINDOW_BYTES: usize = 64 * 1024;
-/// Windows that may be read before their memory is given back.
+/// Windows that may be read before their memory is released.
 const WINDOWS_KEPT: usize = 256;
 
 /// The bytes of a history: in memory, or mapped from a file.
 pub trait Bytes: AsRef<[u8]> + fmt::Debug + Send + Sync {
-    /// Is told which bytes will not be read for a while, so that their memory can be given back.
+    /// Hints that the memory of this range can be released.
     fn release(&self, _range: Range<usize>) {}
 }
 
@@ -41,13 +42,12 @@ impl Bytes for Vec<u8> {}
 pub struct HistoryText {
     bytes: Box<dyn Bytes>,
     format: Format,
-    /// The window that was read last, and how many were read since memory was given back.
+    /// The window that was read last, and how many were read since memory was released.
     window: AtomicUsize,
     windows: AtomicUsize,
 }
 
 impl HistoryText {
-    /// Bytes in that format.
     #[must_use]
     pub fn new(bytes: Box<dyn Bytes>, format: Format) -> Self {
         Self {
@@ -63,18 +63,18 @@ impl HistoryText {
         self.format
     }
 
-    /// The bytes, without the mark of UTF-8 at their beginning.
+    /// The bytes without a byte order mark.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         without_mark((*self.bytes).as_ref())
     }
 
-    /// Gives memory back, see [`Bytes::release`].
+    /// Releases memory; see [`Bytes::release`].
     pub fn release(&self, range: Range<usize>) {
         self.bytes.release(range);
     }
 
-    /// Has `steps` read on from this byte of [`HistoryText::bytes`].
+    /// Runs `steps` on a cursor at this offset of [`HistoryText::bytes`].
     fn scan<T>(&self, offset: usize, steps: impl FnOnce(&mut Cursor<'_>) -> T) -> T {
         let syntax = match self.format {
             Format::Ours | Format::JepsenJson => Syntax::Json,
@@ -90,7 +90,7 @@ impl HistoryText {
         self.scan(offset, |cursor| cursor.value().unwrap_or_default())
     }
 
-    /// Gives the memory of mapped bytes back from time to time.
+    /// Counts the windows read and periodically releases mapped memory.
     fn count_windows(&self, read: Range<usize>) {
         let last = read.end / WINDOW_BYTES;
         let fresh = last - read.start / WINDOW_BYTES
@@ -106,7 +106,7 @@ impl HistoryText {
     }
 }
 
-/// A value in memory, or a place in a text where one begins.
+/// A parsed value, or its offset in the history text.
 #[derive(Clone, Default)]
 pub struct LazyValue {
     parsed: OnceLock<Box<Value>>,
@@ -115,7 +115,7 @@ pub struct LazyValue {
 }
 
 impl LazyValue {
-    /// The value that begins at this byte of the text.
+    /// The value that starts at this byte of the text.
     pub(crate) fn at(text: &Arc<HistoryText>, offset: usize) -> Self {
         Self {
             parsed: OnceLock::new(),
@@ -124,7 +124,7 @@ impl LazyValue {
         }
     }
 
-    /// The value, parsed anew unless it is in memory.
+    /// Returns the value without caching it.
     #[must_use]
     pub fn read(&self) -> Cow<'_, Value> {
         match (self.parsed.get(), &self.text) {
@@ -133,7 +133,7 @@ impl LazyValue {
         }
     }
 
-    /// Has `steps` read the text of the value, from its first byte. `None` if it is in memory, or if `steps` gives none.
+    /// Runs `steps` on the value's text. `None` if the value is already parsed or `steps` returns `None`.
     pub fn scan<T>(&self, steps: impl FnOnce(&mut Cursor<'_>) -> Option<T>) -> Option<T> {
         match (self.parsed.get(), &self.text) {
             (None, Some(text)) => text.scan(self.offset, steps),
@@ -211,7 +211,7 @@ mod tests {
 
     use super::*;
 
-    /// Remembers what was given back.
+    /// Records released ranges.
     #[derive(Debug)]
     struct Watched(Vec<u8>, Arc<Mutex<Vec<Range<usize>>>>);
 

@@ -1,12 +1,12 @@
-//! The words that every part of the harness shares, as types: operations and events, histories,
+//! The types that all parts of the harness share: operations and events, histories,
 //! generators, faults, verdicts, and the files of a run.
 //!
 //! This crate is pure: it takes values and returns values, and never sees tokio, ssh2, the
 //! file system or a clock. That is why everything here can be tested with tables and properties, and
 //! why a stored run can be judged again.
 //!
-//! Without its default feature `model` only [`frame`] is left, the protocol between controller and agent: the agent
-//! is built that way, so that a change elsewhere in this crate does not build it anew.
+//! Without its default feature `model` only [`frame`] is left, the protocol between controller and agent: the
+//! agent is built that way, so that a change elsewhere in this crate does not rebuild it.
 
 #[cfg(feature = "model")]
 pub mod compact;

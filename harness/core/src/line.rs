@@ -1,7 +1,7 @@
-//! One event as one line, written by hand: the recorder does this hundreds of thousands of times a second, and a
-//! general serialiser takes a multiple of the time.
+//! A specialized JSON encoder for events. The recorder writes hundreds of thousands per second, and a general
+//! serializer is several times slower.
 //!
-//! Law: byte for byte what `serde_json` writes for [`Event`] (a property test holds it to that).
+//! The output equals that of `serde_json` for [`Event`] byte for byte, which a property test checks.
 
 use std::io::Write;
 

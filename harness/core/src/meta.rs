@@ -11,14 +11,14 @@ use crate::{membership::known::KnownBehaviour, trigger::FaultStep};
 /// The version of `meta.json` and `plan.json`.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// A stretch of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Phase {
-    /// `form`, `load`, `heal`, `recover`, `settle`, `probes`, `final-reads`, `collect`, `check`. `settle` can come twice.
+    /// `form`, `load`, `heal`, `recover`, `settle`, `probes`, `final-reads`, `collect`, `check`. `settle` can
+    /// come twice.
     pub name: String,
-    /// Nanoseconds since the run began; negative before it (forming the cluster).
+    /// Nanoseconds since the run started; negative before it (forming the cluster).
     pub start_ns: i64,
-    /// None while it goes on, or if the controller was killed in it.
+    /// `None` while the phase runs, or if the controller was killed during it.
     pub end_ns: Option<i64>,
 }
 
@@ -33,20 +33,19 @@ pub struct ProcessExit {
     /// The signal that ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signal: Option<i32>,
-    /// Whether the kernel says that it wrote a core dump.
+    /// Whether the kernel reported a core dump.
     #[serde(default)]
     pub core: bool,
     /// Nanoseconds since 1970 on the node's wall clock.
     pub wall_ns: u64,
-    /// Whether we ended it: by a fault, or when the run was over.
+    /// Whether the harness ended it, by a fault or at the end of the run.
     pub expected: bool,
 }
 
-/// What is known of one node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeMeta {
     pub name: String,
-    /// Its address among the nodes.
+    /// The address that other nodes use.
     pub address: String,
     /// Versions by package or program.
     #[serde(default)]
@@ -54,46 +53,46 @@ pub struct NodeMeta {
     /// Kernel release.
     #[serde(default)]
     pub kernel: String,
-    /// Node's wall clock minus ours, nanoseconds, and the bound of its error.
+    /// The node's wall clock minus the controller's.
     #[serde(default)]
     pub clock_offset_ns: Option<i64>,
-    /// Half the best round trip, nanoseconds.
+    /// Error bound of the offset: half the shortest round trip.
     #[serde(default)]
     pub clock_bound_ns: Option<u64>,
-    /// How processes of the system ended while the run went on.
+    /// Exits of the system's processes during the run.
     #[serde(default)]
     pub exits: Vec<ProcessExit>,
     /// Core dumps that were found, by path.
     #[serde(default)]
     pub core_dumps: Vec<String>,
-    /// Whether a core dump would have been seen: `core_pattern` keeps it where we look, and the limit allows it.
+    /// Whether `core_pattern` and the size limit would let the harness find a core dump.
     #[serde(default)]
     pub cores_visible: Option<bool>,
     /// Why core dumps would be lost.
     #[serde(default)]
     pub cores_reason: String,
-    /// Times at which the harness did not reach it, and no fault of the harness was why.
+    /// Periods in which the node was unreachable for reasons other than an injected fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
-    /// What was to be read on it when the run was over, and could not be.
+    /// Data that could not be collected at the end of the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<Unread>,
 }
 
-/// A time at which a node did not answer the harness.
+/// A period in which a node did not respond to the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// When it had answered last, nanoseconds since the run began.
+    /// When it had answered last, nanoseconds since the run started.
     pub from_ns: u64,
     /// When it answered again; none if it had not when the run was over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ns: Option<u64>,
-    /// Whether it had been started anew meanwhile, with nothing of the system running on it.
+    /// Whether the node rebooted meanwhile and came back without the system running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restarted: bool,
 }
 
-/// Something on a node that was not read.
+/// Data that could not be collected from a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unread {
     pub what: NodeData,
@@ -101,7 +100,7 @@ pub struct Unread {
     pub why: String,
 }
 
-/// What is read on every node when a run is over.
+/// The data collected from every node at the end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeData {
@@ -122,7 +121,7 @@ pub struct Setting {
 }
 
 impl NodeData {
-    /// For people.
+    /// The name used in messages.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -147,7 +146,7 @@ pub struct Meta {
     pub git_commit: Option<String>,
     /// The system under test: `dqlite`.
     pub system: String,
-    /// Whether it is a simulation: said everywhere.
+    /// Whether the system is simulated, which all output must show.
     #[serde(default)]
     pub simulated: bool,
     /// Versions of the system, the same on all nodes or joined by `, `.
@@ -157,9 +156,8 @@ pub struct Meta {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_behaviour: Option<KnownBehaviour>,
     pub workload: String,
-    /// The nemeses as asked, `none` if none.
+    /// The requested nemeses, or `none`.
     pub nemesis: Vec<String>,
-    /// Provider, image and suite.
     #[serde(default)]
     pub provider: String,
     /// Suite of the image.
@@ -170,37 +168,35 @@ pub struct Meta {
     pub image_hash: String,
     pub nodes: Vec<NodeMeta>,
     pub seed: u64,
-    /// Seconds that load lasts, as asked.
+    /// The requested load duration.
     pub time_limit_s: f64,
-    /// Nanoseconds since 1970 when the run began: time 0 of the history.
+    /// Nanoseconds since 1970 when the run started: time 0 of the history.
     pub started_wall_ns: u64,
-    /// What it went through.
     pub phases: Vec<Phase>,
     /// The configuration as merged.
     #[serde(default)]
     pub config: Value,
-    /// The same by the names that users write; runs of older versions have none.
+    /// The configuration by option name; empty in older runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, Setting>,
-    /// What the workload's checkers need to know, such as `{"total":100}`.
+    /// Parameters for the workload's checkers, such as `{"total":100}`.
     #[serde(default)]
     pub workload_options: Value,
-    /// The command line as typed, and the one that repeats the run.
+    /// The command line as typed.
     #[serde(default)]
     pub command_line: Vec<String>,
     /// Arguments of `harness` that repeat the run with its seed.
     #[serde(default)]
     pub repeat: Vec<String>,
-    /// Whether somebody interrupted it.
     #[serde(default)]
     pub interrupted: bool,
-    /// What went wrong with the harness itself.
+    /// Errors of the harness itself.
     #[serde(default)]
     pub harness_failures: Vec<String>,
     /// Whether faults were left that could not be healed.
     #[serde(default)]
     pub lab_dirty: bool,
-    /// Kernel, processors and memory of the controller.
+    /// Kernel, CPUs and memory of the controller.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
 }
@@ -213,7 +209,7 @@ impl Meta {
     }
 }
 
-/// One fault as planned. Targets like `leader` are resolved when it is injected; what chance decides is decided here.
+/// A planned fault. All random choices are fixed here; targets like `leader` are resolved at injection.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlannedFault {
     /// Its number, from 1.
@@ -222,7 +218,7 @@ pub struct PlannedFault {
     pub lane: u32,
     /// As on the command line: `partition`, `kill`, `loss`.
     pub kind: String,
-    /// What was chosen about it: `{"share":"30%"}`.
+    /// For example `{"share":"30%"}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
     /// The target's name, such as `leader` or `n1+n2|n3`.
@@ -233,10 +229,10 @@ pub struct PlannedFault {
     pub heal_ms: u64,
     /// A permutation of the nodes' ordinals: the order in which a target takes nodes.
     pub order: Vec<u32>,
-    /// What it waits for from `inject_ms` on, if not for that time alone. Then it is on for as long as `heal_ms` is after `inject_ms`.
+    /// Awaited from `inject_ms` on. Once it fires, the fault is active for `heal_ms - inject_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// What its healing waits for; it is healed at the latest when its time is over.
+    /// Heals the fault at this step of another fault, or when its duration ends, whichever comes first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<FaultStep>,
 }

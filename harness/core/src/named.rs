@@ -9,7 +9,6 @@ macro_rules! words {
         }
 
         impl $name {
-            /// All.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// As on the command line and in files.
@@ -20,7 +19,6 @@ macro_rules! words {
                 }
             }
 
-            /// The one of that name.
             #[must_use]
             pub fn from_word(word: &str) -> Option<Self> {
                 Self::ALL.iter().copied().find(|one| one.as_str() == word)

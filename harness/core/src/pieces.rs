@@ -1,9 +1,10 @@
-//! Large texts in pieces of whole lines, for threads that take them apart.
+//! Splits large input into pieces of whole lines for parallel parsing.
 //!
-//! A piece has the lines that begin within so many bytes. Laws:
+//! A piece consists of the lines that start within a fixed-size byte range. Guarantees:
 //! - every line is in exactly one piece, and pieces follow one another in the order of the text;
-//! - nobody but who asks for a piece looks at it, so that a mapped file comes into memory piece by piece, where it is read;
-//! - asking for all pieces looks at each byte twice at most, however long lines are.
+//! - a piece is touched only when requested, so a mapped file is paged in gradually by the thread that reads
+//!   it;
+//! - computing all pieces reads each byte at most twice, however long the lines are.
 
 use std::{
     ops::Range,
@@ -13,17 +14,17 @@ use std::{
     },
 };
 
-/// Bytes that are taken apart at once: what they hold stays in the processor's cache, and is given back without asking the kernel.
+/// Small enough that the parsed result stays in the CPU cache and is freed without a system call.
 pub(crate) const PIECE_BYTES: usize = 64 * 1024;
 /// Pieces that a thread may be ahead.
 const PIECES_AHEAD: usize = 8;
 
-/// How many pieces of so many bytes there are.
+/// The number of pieces of `size` bytes.
 pub(crate) fn count(range: &Range<usize>, size: usize) -> usize {
     range.len().div_ceil(size)
 }
 
-/// A piece of the lines in this range, which begins with one. It is empty if no line begins there.
+/// Returns piece `number` of `range`, which must start at a line. Empty if no line starts in the piece.
 pub(crate) fn piece(
     bytes: &[u8],
     range: &Range<usize>,
@@ -49,7 +50,7 @@ pub(crate) fn piece(
     first..last
 }
 
-/// How many lines there are, by samples: to count them would read a mapped file into memory.
+/// Estimates the line count by sampling, since counting would page in a whole mapped file.
 #[must_use]
 pub fn lines_about(bytes: &[u8]) -> usize {
     const SAMPLES: usize = 64;
@@ -64,7 +65,7 @@ pub fn lines_about(bytes: &[u8]) -> usize {
     found * (stride / SAMPLE_BYTES)
 }
 
-/// Threads take pieces apart in turn; `take` gets what they made in the order of the text, until it fails.
+/// Runs `make` on the pieces in parallel and passes the results to `take` in order, until it fails.
 ///
 /// # Errors
 /// Those of `take`.

@@ -1,6 +1,6 @@
 //! One seed, split in labelled streams, so that one stream's draws never shift another's.
 //!
-//! A seed repeats the plan and what the workload asks, not the interleaving.
+//! A seed reproduces the fault plan and the generated operations, but not their interleaving.
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -25,7 +25,7 @@ impl std::str::FromStr for Seed {
             None => text.parse(),
         };
         parsed.map(Self).map_err(|_| {
-            format!("{text:?} is no seed; write a number below 2^64, such as 7 or 0x5eed42")
+            format!("{text:?} is not a seed; write a number below 2^64, such as 7 or 0x5eed42")
         })
     }
 }
@@ -51,14 +51,14 @@ impl Seed {
     }
 }
 
-/// A labelled stream of randomness, asked by number: the n-th draw is the same whoever asked before.
+/// A random stream indexed by draw number. A draw does not depend on earlier draws.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stream {
     key: [u8; 32],
 }
 
 impl Stream {
-    /// Random numbers for the n-th draw. Asking twice gives the same: that makes asking a generator free of effects.
+    /// The RNG for the n-th draw. Deterministic, which keeps peeking at a generator free of side effects.
     #[must_use]
     pub fn draw(&self, number: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::from_seed(self.key);

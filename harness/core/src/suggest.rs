@@ -2,10 +2,11 @@
 
 /// A word is suggested up to this many edits away.
 const MAX_EDITS: usize = 2;
-/// Bytes of a character, at most: a word whose length differs by more than the edits can make up is not looked at.
+/// Maximum UTF-8 length of a character, used to rule out words by byte length.
 const MAX_CHAR_BYTES: usize = 4;
 
-/// The nearest of the words, if one is near: within `MAX_EDITS`, and nearer than replacing half of what was typed.
+/// The nearest of the words, if one is near: within `MAX_EDITS`, and nearer than replacing half of what was
+/// typed.
 pub fn nearest<'a>(typed: &str, words: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     words
         .into_iter()

@@ -1,7 +1,7 @@
-//! Text in and out. Bytes of a file that a person wrote, as text: a byte order mark and UTF-16 change nothing, and what is not text
-//! is refused with its place. And text of anybody, harmless on a terminal.
+//! Decodes user-written files (UTF-8 or UTF-16, with or without a byte order mark), and escapes untrusted
+//! text for terminals.
 //!
-//! [`deep_brackets`] is asked before YAML is parsed: libyaml's time grows with the square of open brackets.
+//! Call [`deep_brackets`] before parsing YAML: libyaml takes quadratic time in the number of open brackets.
 
 use std::{borrow::Cow, fmt::Write as _};
 
@@ -9,7 +9,7 @@ use thiserror::Error;
 
 use crate::format::{no_text, without_mark};
 
-/// A place in a text, both from 1; columns count characters.
+/// Line and column, both from 1. Columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     pub line: usize,
@@ -17,7 +17,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Where the character at this byte stands. Lines end as in YAML: with LF, CR LF or CR.
+    /// The position of a byte offset. Lines end as in YAML: with LF, CR LF or CR.
     #[must_use]
     pub fn of(text: &str, byte: usize) -> Self {
         let before = text.get(..byte).unwrap_or(text);
@@ -37,13 +37,13 @@ impl Position {
     }
 }
 
-/// Why bytes are no text.
+/// The input cannot be decoded as text.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{reason}")]
 pub struct TextError {
-    /// Where, if one place is at fault.
+    /// `None` if the error concerns the whole file.
     pub position: Option<Position>,
-    /// What is wrong, and the remedy.
+    /// The problem and its remedy.
     pub reason: String,
 }
 
@@ -71,7 +71,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
         Some((at, letter)) => Err(TextError {
             position: Some(Position::of(&text, at)),
             reason: format!(
-                "a control character (U+{:04X}) cannot stand in a text file; remove it",
+                "a control character (U+{:04X}) is not allowed in a text file; remove it",
                 u32::from(letter)
             ),
         }),
@@ -94,7 +94,7 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextErro
     match text {
         Ok(text) if whole => Ok(text),
         _ => Err(nowhere(
-            "this begins as UTF-16 and does not go on so; save it as UTF-8",
+            "this is malformed UTF-16; save it as UTF-8",
         )),
     }
 }
@@ -105,7 +105,7 @@ fn from_utf8(bytes: &[u8]) -> Result<String, TextError> {
         Err(error) => error,
     };
     if let Some((what, remedy)) = no_text(bytes) {
-        return Err(nowhere(&format!("this is {what}, no text; {remedy}")));
+        return Err(nowhere(&format!("this is {what}, not text; {remedy}")));
     }
     let (good, bad) = bytes.split_at(error.valid_up_to());
     let good = String::from_utf8_lossy(good);
@@ -118,14 +118,14 @@ fn from_utf8(bytes: &[u8]) -> Result<String, TextError> {
     })
 }
 
-/// Whether a character acts instead of being read: it moves a cursor, ends a line, turns the direction of reading, or is not seen.
+/// Whether a character is a control, line-separator, bidirectional or invisible character.
 #[must_use]
 pub fn acts(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// The text with what acts written out, as `\u001b`, but for tabs. A text of JSON stays the same JSON.
+/// Escapes such characters, except tabs, as in `\u001b`. JSON text keeps its meaning.
 #[must_use]
 pub fn harmless(text: &str) -> Cow<'_, str> {
     let written_out = |character: char| character != '\t' && acts(character);
@@ -138,7 +138,7 @@ pub fn harmless(text: &str) -> Cow<'_, str> {
             '\n' => shown.push_str("\\n"),
             '\r' => shown.push_str("\\r"),
             other if written_out(other) => {
-                // A String takes everything.
+                // Writing to a `String` cannot fail.
                 let _ = write!(shown, "\\u{:04x}", u32::from(other));
             }
             other => shown.push(other),
@@ -147,10 +147,10 @@ pub fn harmless(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// The first bracket of YAML that stands within `limit` others.
+/// Finds the first YAML bracket nested deeper than `limit`.
 ///
-/// Quotes, comments and block scalars are passed over. The second line of a plain scalar is taken for a new value, which matters only
-/// if it begins with a quote or a bracket.
+/// Skips quotes, comments and block scalars. A continuation line of a plain scalar is treated as a new value,
+/// which matters only if it starts with a quote or a bracket.
 #[must_use]
 pub fn deep_brackets(text: &str, limit: usize) -> Option<Position> {
     let mut brackets = Brackets::default();
@@ -164,7 +164,7 @@ pub fn deep_brackets(text: &str, limit: usize) -> Option<Position> {
     None
 }
 
-/// What [`deep_brackets`] knows at the end of a line.
+/// The state of [`deep_brackets`] between lines.
 #[derive(Default)]
 struct Brackets {
     depth: usize,
@@ -174,7 +174,7 @@ struct Brackets {
 }
 
 impl Brackets {
-    /// Goes over a line; the place of a bracket that is too deep.
+    /// Scans a line and returns the offset of a bracket that is nested too deeply.
     fn line(&mut self, line: &[u8], limit: usize) -> Option<usize> {
         let indent = line.iter().take_while(|byte| **byte == b' ').count();
         if let Some(entry) = self.block {
@@ -184,7 +184,7 @@ impl Brackets {
             self.block = None;
         }
         let blank = |at: usize| line.get(at).is_none_or(u8::is_ascii_whitespace);
-        // Where the entry began that a value belongs to, and whether a value or a key can begin here.
+        // Where the entry started that a value belongs to, and whether a value or a key can start here.
         let (mut entry, mut token, mut fresh) = (0, indent, true);
         let mut at = 0;
         while let Some(&byte) = line.get(at) {

@@ -1,4 +1,4 @@
-//! What a planned fault waits for: an operation, a function, something watched on the nodes, or
+//! Triggers of planned faults: an operation, a function entry, a condition watched on the nodes, or
 //! another fault. Examples from `plan.json`:
 //!
 //! ```json
@@ -16,15 +16,15 @@ use serde::{Deserialize, Serialize};
 pub use crate::frame::watch::FileEvent;
 use crate::view::{Member, MemberState, Role, Source};
 
-/// What a fault waits for.
+/// The event that a fault waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "on", rename_all = "kebab-case")]
 pub enum Trigger {
-    /// An operation of a kind comes to a phase.
+    /// An operation is invoked or completes.
     Phase(OperationPhase),
-    /// A function of the system's program is entered on the node that is struck.
+    /// The system enters a function on the target node.
     Function(FunctionEntry),
-    /// Something that is watched on the nodes.
+    /// A watched condition occurs.
     Watch(Watch),
     /// A step of a fault of another lane.
     Fault(FaultStep),
@@ -35,20 +35,20 @@ pub enum Trigger {
 pub struct OperationPhase {
     /// The operation's kind, such as `join`.
     pub f: String,
-    /// Which phase.
     pub moment: Moment,
-    /// How long after it, milliseconds.
+    /// Delay after the phase.
     pub delay_ms: u64,
 }
 
-/// An entry of a function: `{"on":"function","name":"main.run","nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}`.
+/// An entry of a function:
+/// `{"on":"function","name":"main.run","nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionEntry {
-    /// The function's name as the program has it; with `@0xADDRESS` where several are called so.
+    /// The symbol name, with `@0xADDRESS` if it is ambiguous.
     pub name: String,
     /// Which entry on that node, from 1, counted from when the function is watched.
     pub nth: u64,
-    /// From when on it is watched; none: from the fault's own time on.
+    /// When to arm the probe; by default at the fault's planned time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<OperationPhase>,
 }
@@ -64,7 +64,7 @@ impl FunctionEntry {
 }
 
 impl fmt::Display for OperationPhase {
-    /// For people: `a join that is invoked, then 300 ms`.
+    /// For example `a join that is invoked, then 300 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let moment = match self.moment {
             Moment::Invoked => "is invoked",
@@ -79,7 +79,7 @@ impl fmt::Display for OperationPhase {
 }
 
 impl fmt::Display for Trigger {
-    /// For people, after `waits for`.
+    /// Completes the phrase `waits for`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Phase(phase) => phase.fmt(f),
@@ -101,27 +101,26 @@ impl fmt::Display for Trigger {
 pub enum Moment {
     /// Its invocation was recorded.
     Invoked,
-    /// Its completion was, whatever it is.
+    /// Its completion was recorded, with any outcome.
     Completed,
 }
 
-/// Something that is watched, where, and which time it counts.
+/// A condition to watch for on the nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Watch {
-    /// What is watched.
     #[serde(flatten)]
     pub what: Watched,
-    /// On which node; none: on every node.
+    /// `None` watches every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Which time, from 1, counted on each node from when it is watched.
+    /// The occurrence that fires, from 1, counted per node since the watch started.
     pub nth: u64,
-    /// From when on it is watched, on the node that the operation is about if it is about one; none: from the fault's own time on.
+    /// Starts the watch at this phase, on the operation's subject if any; by default at the fault's planned
+    /// time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<OperationPhase>,
 }
 
-/// What is watched.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Watched {
@@ -131,9 +130,9 @@ pub enum Watched {
         pattern: String,
     },
     File {
-        /// What happens to it.
         event: FileEvent,
-        /// Its path in the system's data folder, or from `/` on: `*` and `?` match within a name, `**` across folders.
+        /// Absolute, or relative to the system's data directory. `*` and `?` match within a name, `**` across
+        /// names.
         glob: String,
     },
     /// A predicate over the system's answers.
@@ -147,7 +146,7 @@ pub enum Watched {
     },
 }
 
-/// What is asked of a system again and again, until it holds.
+/// A query that is polled until it holds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Predicate {
@@ -167,15 +166,15 @@ pub enum Predicate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shown {
-    /// It is in it, however.
+    /// Listed in any state.
     There,
-    /// It is not in it, though the source could be read.
+    /// The source was read and does not list it.
     Absent,
     /// Its join has not ended.
     Pending,
     /// It is a full member.
     Active,
-    /// It was emptied of its work.
+    /// Its workloads were moved to other members.
     Evacuated,
     /// It counts for quorum.
     Voter,
@@ -186,7 +185,7 @@ pub enum Shown {
 }
 
 impl Shown {
-    /// All, as written.
+    /// All variants with their names.
     pub const ALL: [(Self, &'static str); 8] = [
         (Self::There, "there"),
         (Self::Absent, "absent"),
@@ -198,13 +197,12 @@ impl Shown {
         (Self::Spare, "spare"),
     ];
 
-    /// As written.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         word(&Self::ALL, self)
     }
 
-    /// Whether that is how a list shows whoever is meant. `found` is the member's entry, if the list has one.
+    /// Whether a member is in this state. `found` is its entry, if the source has one.
     #[must_use]
     pub fn is(self, found: Option<&Member>) -> bool {
         let Some(member) = found else {
@@ -223,15 +221,14 @@ impl Shown {
     }
 }
 
-/// A fault of another lane comes to a step, and so long after it.
+/// A step of a fault in another lane, plus a delay.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FaultStep {
     /// The other lane.
     pub lane: u32,
-    /// Its name, for people.
+    /// The lane's name, for messages.
     pub name: String,
     pub step: FaultMoment,
-    /// How long after it, milliseconds.
     pub delay_ms: u64,
 }
 
@@ -239,23 +236,22 @@ pub struct FaultStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultMoment {
-    /// The nodes are told.
+    /// Injection is requested.
     Asked,
-    /// It is seen to hold.
+    /// The fault took effect.
     Observed,
-    /// It is seen to be undone.
+    /// The heal is confirmed.
     Healed,
 }
 
 impl FaultMoment {
-    /// All, as written.
+    /// All variants with their names.
     pub const ALL: [(Self, &'static str); 3] = [
         (Self::Asked, "asked"),
         (Self::Observed, "observed"),
         (Self::Healed, "healed"),
     ];
 
-    /// As written.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         word(&Self::ALL, self)
@@ -268,7 +264,7 @@ fn word<T: Copy + PartialEq>(all: &[(T, &'static str)], one: T) -> &'static str 
 }
 
 impl fmt::Display for Watched {
-    /// For people: `a line of the log that matches "x"`.
+    /// For example `a line of the log that matches "x"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Log { pattern } => write!(f, "a line of the log that matches {pattern:?}"),
@@ -291,7 +287,7 @@ impl fmt::Display for Watched {
 }
 
 impl fmt::Display for Watch {
-    /// For people, after `waits for`.
+    /// Completes the phrase `waits for`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(after) = &self.after {
             write!(f, "{after}, then ")?;
@@ -308,7 +304,7 @@ impl fmt::Display for Watch {
 }
 
 impl fmt::Display for FaultStep {
-    /// For people, after `waits for`: `a fault of lane cut to be observed, then 2000 ms`.
+    /// Completes the phrase `waits for`: `a fault of lane cut to be observed, then 2000 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let step = self.step.as_str();
         write!(f, "a fault of lane {} to be {step}", self.name)?;

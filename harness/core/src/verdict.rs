@@ -1,9 +1,9 @@
-//! Verdicts, and what a checker takes and gives.
+//! Verdicts, and the input and output of checkers.
 //!
-//! Laws:
-//! - a checker that could not look says `unknown`, never `valid`;
+//! Rules:
+//! - a checker that cannot decide returns `unknown`, never `valid`;
 //! - verdicts merge to invalid, else unknown, else valid; if nothing was judged, unknown;
-//! - a limit of time or memory ends in `unknown`, with how far the checker came;
+//! - reaching a time or memory limit gives `unknown`, with the progress made;
 //! - an invalid verdict has at least one witness, and a witness names operations of the history.
 
 use std::{collections::BTreeMap, ops::Range};
@@ -15,20 +15,19 @@ use crate::{fault::FaultRecord, format::Format, history::History, meta::Meta, vi
 
 /// The version of `verdict.json`.
 pub const FORMAT_VERSION: u32 = 1;
-/// The checker that says what of a run was not recorded: reports begin with it.
+/// Name of the checker that reports unrecorded parts of a run. Reports list it first.
 pub const COMPLETENESS: &str = "completeness";
 
-/// What a checker says about the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Looked, and found nothing wrong.
+    /// Checked without finding a violation.
     Valid,
-    /// Found proof that something is wrong.
+    /// A violation was found.
     Invalid,
-    /// Could not look, or not far enough.
+    /// The check could not be completed.
     Unknown,
-    /// There was nothing to judge here: the precondition does not hold. Merges to nothing.
+    /// The checker's precondition does not hold. Ignored when merging.
     NotApplicable,
 }
 
@@ -71,30 +70,27 @@ impl Verdict {
     }
 }
 
-/// How much a note matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Severity {
-    /// Worth knowing.
     Info,
-    /// Worth a look; changes no verdict.
+    /// Suspicious, but does not affect the verdict.
     Warning,
-    /// The reason of a verdict that is not valid.
+    /// The reason for a verdict other than valid.
     Error,
 }
 
-/// One thing that a checker noticed.
+/// An observation by a checker.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Note {
-    /// A stable word, such as `stale-read`, `lost`, `wrong-total`.
+    /// A stable identifier, such as `stale-read`, `lost`, `wrong-total`.
     pub kind: String,
-    /// How much it matters.
     pub severity: Severity,
-    /// One sentence for people.
+    /// One sentence.
     pub text: String,
 }
 
-/// Why one operation of a witness must stand before another.
+/// An ordering constraint between two operations of a witness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edge {
     /// Index of an operation.
@@ -105,65 +101,61 @@ pub struct Edge {
     pub words: String,
 }
 
-/// Proof that something is wrong, small enough to follow.
+/// A small proof of a violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Witness {
-    /// A stable word, such as `stale-read`; becomes part of its anchor.
+    /// A stable identifier, such as `stale-read`; part of the anchor in the report.
     pub kind: String,
-    /// A headline of a few words, a sentence without subject omitted: `A read went back in time.`
+    /// A short, complete sentence: `A read went back in time.`
     pub title: String,
-    /// What happened, in one to three sentences with processes, values and seconds, written from the operations.
+    /// One to three sentences that describe the operations, with processes, values and times.
     pub story: String,
     /// Indices of the operations involved, in the order in which to draw them.
     pub operations: Vec<u64>,
-    /// Which of them cannot be placed, or show the wrong value.
+    /// The operations that cannot be ordered or returned a wrong value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub culprits: Vec<u64>,
-    /// Reasons between them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
     /// The nodes concerned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// When it begins, nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     pub start_ns: u64,
-    /// When it ends.
     pub end_ns: u64,
     /// Known behaviour that explains it, such as dqlite's reads without a quorum; a sentence with its source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<String>,
 }
 
-/// What a checker found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckResult {
     pub checker: String,
-    /// What it says.
     pub verdict: Verdict,
-    /// One line for tables: what it found or what it looked at, with numbers.
+    /// One line for tables, with counts of the findings or of the input checked.
     pub summary: String,
-    /// What it noticed, the worst first. At most [`NOTE_LIMIT`]; a last one says how many more there were.
+    /// Most severe first, at most [`NOTE_LIMIT`]. If truncated, the last note counts the omitted ones.
     #[serde(default)]
     pub notes: Vec<Note>,
-    /// Proofs, the worst first. At most [`WITNESS_LIMIT`].
+    /// Most severe first, at most [`WITNESS_LIMIT`].
     #[serde(default)]
     pub witnesses: Vec<Witness>,
     /// Figures by name; units are in the names (`stable_count`, `recovery_max_ms`).
     #[serde(default)]
     pub figures: BTreeMap<String, Value>,
-    /// Number of operations (or lines, or samples) that it looked at.
+    /// Number of operations, lines or samples checked.
     pub looked_at: u64,
-    /// Time that it took, in milliseconds; filled in by the one who calls it.
+    /// Filled in by the caller.
     #[serde(default)]
     pub duration_ms: f64,
-    /// Largest memory that its own structures took, in bytes, where it counts them.
+    /// Peak size of the checker's own structures, if it tracks them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<u64>,
 }
 
-/// Notes that a result keeps.
+/// Maximum number of notes in a result.
 pub const NOTE_LIMIT: usize = 100;
-/// Witnesses that a result keeps.
+/// Maximum number of witnesses in a result.
 pub const WITNESS_LIMIT: usize = 10;
 
 impl CheckResult {
@@ -214,8 +206,8 @@ impl std::fmt::Display for Exhausted {
 
 /// A limit of time and memory, kept outside so that checkers need no clock.
 pub trait Budget: Sync {
-    /// Whether to go on, given that the checker's own structures take `memory_bytes` now. Cheap enough for
-    /// every thousandth step, not for every one.
+    /// Checks the limits, given the current size of the checker's own structures. Cheap enough to call every
+    /// thousand steps, but not on every step.
     fn spend(&self, memory_bytes: u64) -> Result<(), Exhausted>;
 }
 
@@ -238,23 +230,22 @@ pub struct LogText<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Everything that a checker may look at.
+/// Everything available to a checker.
 #[derive(Clone, Copy)]
 pub struct CheckInput<'a> {
-    /// The operations.
     pub history: &'a History,
-    /// The faults as done.
+    /// The faults recorded in the ledger.
     pub faults: &'a [FaultRecord],
     /// Product logs.
     pub logs: &'a [LogText<'a>],
-    /// What the places where membership is kept said, in the order of `views.jsonl`.
+    /// Membership views, in the order of `views.jsonl`.
     pub views: &'a [View],
     /// Versions, nodes, phases, options.
     pub meta: &'a Meta,
 }
 
 impl<'a> CheckInput<'a> {
-    /// A history by itself: nobody struck, and no node was looked at.
+    /// Input with only a history: no faults, logs or views.
     #[must_use]
     pub const fn of_history(history: &'a History, meta: &'a Meta) -> Self {
         Self {
@@ -287,11 +278,13 @@ pub trait Checker: Send + Sync {
     /// Its name, as in `--checker` and in verdict files.
     fn name(&self) -> &str;
 
-    /// Must not panic on any history that [`crate::history::pair`] accepts; the caller turns a panic into unknown.
+    /// Must not panic on any history that [`crate::history::pair`] accepts; the caller turns a panic into
+    /// unknown.
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult;
 
-    /// A fast path for large histories: returns the result of [`Self::check`] and the remarks of [`crate::format::read`] without
-    /// building a [`History`]. `None` declines the input, as it does for malformed bytes; the caller then uses those two.
+    /// A fast path for large histories: returns the result of [`Self::check`] and the remarks of
+    /// [`crate::format::read`] without building a [`History`]. `None` declines the input, as it does for
+    /// malformed bytes; the caller then uses those two.
     fn check_bytes(
         &self,
         _source: &HistoryBytes<'_>,

@@ -1,12 +1,11 @@
-//! Views: what one source on one node says the membership is, with the interval in which it was read.
+//! Views: the membership according to one source on one node, with the interval in which it was read.
 //!
-//! The sampler reads every source on every node again and again; each reading is one line of `views.jsonl`. Laws:
-//! - a view says what it read, or why it could not; a source that could not be read is never an empty list. A list is
-//!   empty only if the source was read and holds nobody (a node without a truststore folder keeps nobody in it);
-//! - `start_ns` and `end_ns` bound the moment of which the reading tells; both are of the controller's monotonic clock,
-//!   the one of the history;
-//! - readings made in one round of the sampler share the number `sample`; numbers grow, rounds may overlap;
-//! - a torn last line (no newline) is what a killed controller leaves: it is dropped and said.
+//! The sampler periodically reads every source on every node; each read is one line of `views.jsonl`.
+//! - A failed read is recorded with its reason, never as an empty list. An empty list means that the source
+//!   has no members, as on a node without a truststore directory.
+//! - The source had this content at some time between `start_ns` and `end_ns`, on the history's clock.
+//! - Reads of one round share the number `sample`. Numbers increase; rounds may overlap.
+//! - A torn last line (no newline), as left by a killed controller, is dropped with a remark.
 //!
 //! | source | what it is | labels in use |
 //! | --- | --- | --- |
@@ -32,11 +31,11 @@ use thiserror::Error;
 /// The version that [`encode_header`] writes and [`decode`] takes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// Label of `raft` views that are older configurations found in a node's log, one view each. They are not what the node
-/// says now; raft's promises about successive configurations are judged over them.
+/// Label of `raft` views that each hold a past configuration from a node's log. They do not describe the
+/// current state; they serve to check Raft's rules for successive configurations.
 pub const LOG: &str = "log";
 
-/// One place where membership is kept.
+/// A store of membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Source {
@@ -96,19 +95,20 @@ impl Role {
     }
 }
 
-/// What a source says about a member besides its role.
+/// A member's life-cycle state in a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberState {
     /// A full member.
     Active,
-    /// Let in, but its join has not ended.
+    /// Accepted, but the join has not finished.
     Pending,
-    /// A member that was emptied of its work.
+    /// Its workloads were moved to other members.
     Evacuated,
 }
 
-/// A member as one source lists it. A source gives what it has: raft knows no names, a truststore no addresses.
+/// A source's entry for a member. Sources differ in their fields: Raft has no names, a truststore no
+/// addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
@@ -120,7 +120,6 @@ pub struct Member {
     /// SHA-256 of its certificate, lower-case hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
-    /// Its number in raft.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_id: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -133,13 +132,13 @@ pub struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UnreadKind {
-    /// The system does not run on the node: its process was looked for and is not there.
+    /// The system's process is confirmed not to be running.
     Stopped,
     /// No answer in time.
     Timeout,
     /// It answered with an error.
     Refused,
-    /// Anything else: a broken connection, a file that makes no sense.
+    /// Any other failure, such as a broken connection or a malformed file.
     Error,
 }
 
@@ -156,7 +155,7 @@ impl UnreadKind {
     }
 }
 
-/// What reading a source gave.
+/// The result of reading a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reading {
@@ -164,14 +163,13 @@ pub enum Reading {
     Members(Vec<Member>),
     /// It could not be read.
     Unread {
-        /// A stable word.
         kind: UnreadKind,
-        /// What the system or the transport said.
+        /// The message from the system or the transport.
         message: String,
     },
 }
 
-/// Where in raft's log a view stands. Each part only if the reader knows it; CLUSTER gives none.
+/// A view's position in the Raft log, as far as known. The CLUSTER request provides none of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RaftPosition {
@@ -184,7 +182,7 @@ pub struct RaftPosition {
     /// Index of the configuration before it in the same log, if no other lies between.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_index: Option<u64>,
-    /// Whether the entry is known to be committed, such as one from a snapshot. Absent: nobody knows.
+    /// Whether the entry is committed, as one from a snapshot is. `None` if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<bool>,
     /// The node's current term.
@@ -198,25 +196,22 @@ pub struct RaftPosition {
     pub follows: Option<u64>,
 }
 
-/// What one source on one node said, and when. See the module's example lines.
+/// One read of one source on one node. The module documentation has examples.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     /// The sampler's round.
     pub sample: u64,
     pub source: Source,
-    /// Which one, where a system keeps a source in several places on a node.
+    /// Distinguishes several copies of a source on one node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<Arc<str>>,
     /// The node that it was read on.
     pub node: Arc<str>,
-    /// When reading began, nanoseconds since the run began.
+    /// Start of the read, in nanoseconds since the start of the run.
     pub start_ns: u64,
-    /// When it ended.
     pub end_ns: u64,
-    /// What it gave.
     #[serde(flatten)]
     pub reading: Reading,
-    /// Where in raft's log it stands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft: Option<RaftPosition>,
 }
@@ -231,13 +226,13 @@ impl View {
         }
     }
 
-    /// Whether it tells of the past only: an older configuration in raft's log.
+    /// Whether this is a past configuration from the Raft log.
     #[must_use]
     pub fn is_history(&self) -> bool {
         self.source == Source::Raft && self.label.as_deref() == Some(LOG)
     }
 
-    /// `raft (disk) of n1`, for people.
+    /// Describes source and node: `raft (disk) of n1`.
     #[must_use]
     pub fn place(&self) -> String {
         match &self.label {
@@ -257,7 +252,6 @@ pub enum ViewError {
     /// The version is not ours.
     #[error("line 1: format_version {found}, but this harness reads {FORMAT_VERSION}")]
     Version {
-        /// What stands there.
         found: u64,
     },
     /// A line is not a view.
@@ -267,7 +261,6 @@ pub enum ViewError {
         line: usize,
         /// From 1; 0 if unknown.
         column: usize,
-        /// What is wrong.
         detail: String,
     },
 }
@@ -280,12 +273,12 @@ pub fn encode_header() -> String {
 
 /// Appends one view and a newline.
 pub fn encode_view(view: &View, into: &mut Vec<u8>) {
-    // A view has text keys only and memory takes every write: this cannot fail.
+    // Cannot fail: all keys are strings and the output is in memory.
     let _ = serde_json::to_writer(&mut *into, view);
     into.push(b'\n');
 }
 
-/// Reads `views.jsonl`: views in the order of the file, and remarks for people.
+/// Reads `views.jsonl`: views in the order of the file, and remarks for the user.
 pub fn decode(bytes: &[u8]) -> Result<(Vec<View>, Vec<String>), ViewError> {
     #[derive(Deserialize)]
     struct Header {
@@ -434,7 +427,7 @@ mod tests {
             let mut again = encode_header().into_bytes();
             read.iter().for_each(|view| encode_view(view, &mut again));
             prop_assert_eq!(&again, &bytes);
-            // Cut inside the last view: it is left out, and said.
+            // A truncated last view is dropped with a remark.
             if let Some((_, before)) = written.split_last() {
                 bytes.truncate(bytes.len() - torn);
                 let (read, remarks) = decode(&bytes).unwrap();

@@ -1,4 +1,4 @@
-//! Ours to a foreign format and back, and errors that name their place.
+//! Round trips between history formats, and positions in error messages.
 
 use harness_core::{
     compact,
@@ -148,7 +148,7 @@ fn errors_name_line_and_column() {
     }
 }
 
-/// Sessions without transactions may come first, and a mark of UTF-8 before all.
+/// Empty sessions and a byte order mark may precede the first operation.
 #[test]
 fn what_comes_first_and_means_nothing_is_skipped() {
     for text in [
@@ -170,7 +170,7 @@ fn what_comes_first_and_means_nothing_is_skipped() {
     assert_eq!(wrong.to_string(), "line 1, column 5: ']' closes nothing");
 }
 
-/// As floating numbers these would be equal.
+/// As floats these would be equal.
 #[test]
 fn integers_beyond_64_bits_stay_different() {
     let jepsens = "{\"process\":0,\"type\":\"ok\",\"f\":\"x\",\"value\":100000000000000000001}";
@@ -240,7 +240,7 @@ fn a_whole_last_line_without_its_newline_counts_and_a_torn_one_does_not() {
             assert_eq!(remarks.len(), usize::from(!whole), "{remarks:?}");
         }
     }
-    // One that is whole and says what no event says is no torn one.
+    // A complete but invalid line is an error, not a torn line.
     let wrong = text.trim_end().replace("\"ok\"", "\"done\"");
     let error = read_events(wrong.as_bytes(), Format::Ours).unwrap_err();
     assert!(error.to_string().starts_with("line 3, column "), "{error}");
@@ -311,7 +311,7 @@ fn processes_are_numbers_or_judge_nothing() {
             let two = format!("{}\n{text}", text.replace(process, "1"));
             let error = read_events(two.as_bytes(), format).unwrap_err().to_string();
             assert!(error.starts_with("line 2, column 1: "), "{text}: {error}");
-            assert!(error.contains("is no process"), "{text}: {error}");
+            assert!(error.contains("is not a process"), "{text}: {error}");
         }
     }
 }
@@ -339,7 +339,7 @@ fn events_without_a_process_pair_up_by_their_values() {
     assert!(history.remarks.iter().any(said), "{:?}", history.remarks);
 }
 
-/// Whoever invokes something is a client, whatever it is called; a number that a name got is not mistaken for another client's own.
+/// Any process with an invocation is a client. Assigned numbers do not collide with other clients' numbers.
 #[test]
 fn clients_with_names_are_clients() {
     let event = |process: &str, kind: &str| {
@@ -381,7 +381,7 @@ fn clients_with_names_are_clients() {
     assert_eq!((heads, remarks), (processes, history.remarks));
 }
 
-/// Its operations are nobody's if it is alone; beside clients they would be missing from what is judged.
+/// Alone, process -1 is the nemesis. Beside clients it is an error, since its operations would go unchecked.
 #[test]
 fn process_minus_one_is_no_client_beside_others() {
     let event = |process: i32, kind: &str| {
@@ -438,7 +438,7 @@ fn times_are_whole_nanoseconds_or_refused() {
     assert!(error.to_string().contains("a whole number"), "{error}");
     let dates = format!("{}\n{}", edn("7"), edn("\"2026-12-18T02:00:00Z\""));
     let (_, remarks) = read_events(dates.as_bytes(), Format::Edn).unwrap();
-    let told = "1 of 2 events have a time that is no number (\"2026-12-18T02:00:00Z\", for one)";
+    let told = "1 of 2 events have a time that is not a number (such as \"2026-12-18T02:00:00Z\")";
     assert!(
         remarks.len() == 1 && remarks[0].starts_with(told),
         "{remarks:?}"

@@ -116,7 +116,7 @@ fn delay_never_comes_sooner_and_rate_makes_up() {
             .map(|event| event.time_ns / MS)
             .collect()
     };
-    // The system takes 4 ms for the first, 1 ms for the others.
+    // The first operation takes 5 ms, the others 1 ms.
     let slow_first = |generator: BoxGenerator| {
         let mut first = true;
         let respond = move |_: &Op, _| {
@@ -181,7 +181,7 @@ fn any_takes_the_soonest_and_turns() {
         named("b").delay(ms(1)).limit(4).boxed(),
     ]);
     assert_eq!(names(&run(late, 4)), "late b b b b late");
-    // A sleeping one may have something sooner than the other's operation.
+    // A sleeping generator may produce an operation before the other's is due.
     let wakes = any([
         named("slow").delay(ms(50)).limit(2).boxed(),
         sleep(ms(3)).then(named("woken").once()).boxed(),

@@ -1,4 +1,4 @@
-//! The laws of generators, on random trees of combinators in a simulated run.
+//! Checks the generator contract on random trees of combinators in a simulated run.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ fn build(tree: &Tree) -> BoxGenerator {
             each_thread(move |_| build(&inner)).boxed()
         }
         Tree::PerKey(inner, size, count) => {
-            // A key of its own so that no endless run of empty keys can come about.
+            // Each key emits at least one operation, which prevents an endless series of empty keys.
             let inner = (**inner).clone();
             per_key(usize::from(*size), count.map(u64::from), move |_| {
                 sequence([OpSpec::new("key", ()).once().boxed(), build(&inner)]).boxed()
@@ -163,9 +163,9 @@ fn response(op: &Op, process: u64, seed: u64) -> Response {
     }
 }
 
-/// Checks what must hold at each asking.
+/// Asserts the contract on each peek.
 fn inspect(generator: &dyn Generator, context: &Context<'_>, next: &Next, done: &mut bool) {
-    assert_eq!(*next, generator.peek(context), "asking has an effect");
+    assert_eq!(*next, generator.peek(context), "peek has an effect");
     if *done {
         assert_eq!(*next, Next::Done, "done is not final");
     }
@@ -180,7 +180,7 @@ fn inspect(generator: &dyn Generator, context: &Context<'_>, next: &Next, done: 
     }
 }
 
-/// As if by an interpreter that asks in vain: other contexts in between must change nothing.
+/// Peeks with other contexts, which must not change the generator.
 fn ask_in_vain(generator: &dyn Generator, context: &Context<'_>) {
     let later = Context {
         time_ns: context.time_ns.saturating_add(1_000_000),
@@ -236,7 +236,7 @@ proptest! {
     }
 }
 
-/// Tells of each moment twice.
+/// Calls `advance` twice each time.
 struct Twice(BoxGenerator);
 
 impl Generator for Twice {

@@ -1,4 +1,4 @@
-//! The sweeps that are committed: they can be read, their ranges follow from their points, and they hold what is known of LXD.
+//! The golden sweeps parse, their ranges match their points, and they show LXD's known behaviour.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ fn golden() -> Vec<(PathBuf, Sweep)> {
         .collect()
 }
 
-/// The joins of a suite whose joiner was killed.
+/// The sweep of a suite that kills the joiner during a join.
 fn joins(suite: &str) -> Sweep {
     of(&format!("{suite}-join-joiner-kill.json"))
 }
@@ -81,7 +81,7 @@ fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fa
         ] {
             let sweep = of(&format!("{suite}-failed-join-{by}-joiner-kill.json"));
             assert_eq!(sweep.head.fails_by(), Some(by));
-            // The closure that takes back what the join did.
+            // The closure that reverts the join.
             let revert = sweep
                 .results
                 .iter()
@@ -95,7 +95,7 @@ fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fa
             );
             assert_eq!(came.mended_by, mends, "{suite} {by}");
         }
-        // From before there was a choice.
+        // This file has no `fail_by`.
         let clash = of(&format!("{suite}-failed-join-joiner-kill.json"));
         assert_eq!(clash.head.fails_by(), Some(FailBy::NameClash));
     }

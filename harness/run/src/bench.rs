@@ -1,5 +1,5 @@
-//! `harness bench interpreter`: how many operations a second the interpreter drives with a client that does nothing,
-//! the history written to disk included.
+//! `harness bench interpreter`: the interpreter's throughput with no-op clients, including writing the
+//! history.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -24,52 +24,45 @@ use crate::{
     stats::Stats,
 };
 
-/// How long an operation of the bench may take.
 const OP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Nodes that its clients pretend to work on.
 const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 
-/// What to measure.
 #[derive(Clone, Copy, Debug)]
 pub struct BenchSpec {
-    /// At most so many operations.
+    /// Maximum number of operations.
     pub ops: u64,
     /// Number of threads.
     pub concurrency: usize,
-    /// At most for so long.
+    /// Maximum duration.
     pub seconds: f64,
 }
 
-/// What was measured.
 #[derive(Clone, Debug, Serialize)]
 pub struct BenchFigures {
-    /// Operations.
     pub ops: u64,
     /// Number of threads.
     pub concurrency: usize,
     /// From the first operation until the history is on the disk (fsync).
     pub duration_s: f64,
-    /// Operations a second of that time.
     pub ops_per_s: f64,
     /// Events written.
     pub events: u64,
     /// Bytes of the history.
     pub bytes: u64,
-    /// The largest memory that this process ever had resident, in bytes; 0 if the kernel does not say.
+    /// Peak resident memory of this process; 0 if unavailable.
     pub vm_hwm_bytes: u64,
 }
 
-/// Why nothing was measured.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BenchError {
     /// The history could not be written.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The interpreter refused.
     #[error(transparent)]
     Interpreter(#[from] InterpreterError),
-    /// The bench's task was ended from outside.
+    /// The benchmark task was aborted.
     #[error("the bench was cut short")]
     Cut,
 }
@@ -96,10 +89,10 @@ impl Clients for IdleClients {
     }
 }
 
-/// Writes its history to `path`, which must not be there yet.
+/// Runs the benchmark and writes its history to `path`, which must not exist.
 ///
 /// # Errors
-/// If the history cannot be written, or the concurrency makes no sense.
+/// If the history cannot be written, or the concurrency is out of range.
 pub fn interpreter(
     spec: BenchSpec,
     path: &Path,

@@ -1,27 +1,25 @@
-//! Whether to go on: asked by everything that waits, raised by a signal or by whoever finds that it makes no sense.
-//!
-//! Law: the level only rises.
+//! Cancellation, requested by a signal or by the harness and checked by every wait. The level only rises.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// How urgently to end.
+/// How urgently to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Go on.
+    /// Not cancelled.
     Run,
-    /// Generate nothing more, let open operations have their deadline, heal, check what there is.
+    /// Stop generating, let pending operations finish or time out, heal, and check the partial history.
     Stop,
-    /// Heal and leave at once.
+    /// Heal and exit immediately.
     Leave,
 }
 
-/// A handle to it; clones are the same one.
+/// A cancellation token. Clones share the level.
 #[derive(Clone, Debug)]
 pub struct Cancel {
     level: Arc<watch::Sender<Level>>,
-    /// For those who only know yes and no, as the nemesis does.
+    /// For consumers that need only a boolean, such as the nemesis.
     flag: Arc<watch::Sender<bool>>,
 }
 
@@ -41,7 +39,7 @@ impl Cancel {
         }
     }
 
-    /// Raises it; a level that is reached already changes nothing.
+    /// Raises the level to at least `to`.
     pub fn raise(&self, to: Level) {
         self.level.send_if_modified(|level| {
             let higher = to > *level;
@@ -53,13 +51,12 @@ impl Cancel {
         }
     }
 
-    /// How it stands.
     #[must_use]
     pub fn level(&self) -> Level {
         *self.level.borrow()
     }
 
-    /// Whether somebody wants an end.
+    /// Whether cancellation was requested.
     #[must_use]
     pub fn is_raised(&self) -> bool {
         self.level() > Level::Run
@@ -67,11 +64,11 @@ impl Cancel {
 
     /// Returns when that level is reached.
     pub async fn reached(&self, level: Level) {
-        // The sender is ours, so it cannot be gone.
+        // Cannot fail: `self` owns the sender.
         let _ = self.level.subscribe().wait_for(|now| *now >= level).await;
     }
 
-    /// True once somebody wants an end.
+    /// A receiver that becomes true on cancellation.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<bool> {
         self.flag.subscribe()

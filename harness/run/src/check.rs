@@ -1,7 +1,7 @@
-//! Runs checkers: limits of time and memory, checkers that crash, results trimmed and merged.
+//! Runs checkers within time and memory limits, and trims and merges their results.
 //!
-//! Laws: a checker that panics is `unknown` and says so; each checker has a time of its own, and all that the process holds counts
-//! against the limit of memory; the same run and the same checkers give the same verdict, unless a limit is reached.
+//! A checker that panics gives `unknown` with the panic message. The time limit applies per checker, the
+//! memory limit to the whole process. Verdicts are deterministic unless a limit is reached.
 
 use std::{
     any::Any,
@@ -21,17 +21,16 @@ use crate::{
     worker::panic_text,
 };
 
-/// Time between two looks at what the process takes: one costs as much as some hundred steps of a checker.
+/// Minimum interval between memory measurements, each of which costs several hundred checker steps.
 const MEASURE_EVERY: Duration = Duration::from_millis(2);
 
-/// Limits of judging.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// How long each checker may take.
     pub time: Duration,
     /// How much memory the whole process may take, in bytes.
     pub memory_bytes: u64,
-    /// What sets that, as a refusal names it: a flag, where there is one.
+    /// The flag or command that sets the memory limit, for error messages.
     pub memory_set_by: &'static str,
 }
 
@@ -46,7 +45,7 @@ impl Limits {
     }
 }
 
-/// What is left of the limits for one checker, or for loading.
+/// The budget of one checker, or of loading a history.
 #[derive(Debug)]
 pub struct LimitedBudget {
     start: Instant,
@@ -57,9 +56,9 @@ pub struct LimitedBudget {
 
 #[derive(Debug, Default)]
 struct Measured {
-    /// What the process takes, and when that was measured.
+    /// The last measurement and its time.
     memory: Option<(Instant, MemoryUse)>,
-    /// The largest need that was refused.
+    /// The largest refused request.
     refusal: Option<Refusal>,
 }
 
@@ -163,7 +162,7 @@ fn crashed(name: &str, panic: &(dyn Any + Send)) -> CheckResult {
     result
 }
 
-/// Fills in how long it took and why it had too little memory, and keeps to the limits of a result.
+/// Adds the duration and any memory refusal, and truncates notes and witnesses.
 fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
     result.duration_ms = budget.start.elapsed().as_secs_f64() * 1000.0;
     if let Some(refusal) = budget.refusal()
@@ -193,7 +192,7 @@ pub fn judge(checkers: &[Box<dyn Checker>], input: &CheckInput<'_>, limits: Limi
     merge(results.collect())
 }
 
-/// A verdict file of results.
+/// Merges results into a verdict file.
 #[must_use]
 pub fn merge(results: Vec<CheckResult>) -> VerdictFile {
     VerdictFile {

@@ -1,4 +1,4 @@
-//! The run's clock: nanoseconds since the run began, monotonic.
+//! The run's clock: nanoseconds since the run started, monotonic.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ pub struct RunClock {
 }
 
 impl RunClock {
-    /// The run begins now.
+    /// Sets time 0 to now.
     #[must_use]
     pub fn start() -> Self {
         Self {
@@ -19,20 +19,20 @@ impl RunClock {
         }
     }
 
-    /// When the run began.
+    /// When the run started.
     #[must_use]
     pub fn origin(self) -> Instant {
         self.origin
     }
 
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the run started.
     #[must_use]
     pub fn now_ns(self) -> u64 {
         u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 }
 
-/// Nanoseconds since 1970 on this machine's wall clock; 0 if that clock stands before 1970.
+/// Nanoseconds since 1970 on this machine's wall clock; 0 if that clock is before 1970.
 #[must_use]
 pub fn wall_ns() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -1,10 +1,10 @@
-//! What is gathered from the nodes besides the history: versions, clocks, how processes ended, core dumps, logs.
+//! Collects versions, clock offsets, process exits, core dumps and logs from the nodes.
 //!
-//! Laws:
-//! - a node that does not answer costs what is on it, never the run; what was not read is recorded, for nothing can be said of it;
-//! - nothing here changes a node;
-//! - a process' end counts as expected only if one of our own faults, a join or a remove of its node, or the beginning or end of
-//!   the run, explains it.
+//! - An unreachable node does not fail the run. Its data is recorded as unread, so checkers treat it as
+//!   unknown.
+//! - Nothing here changes a node.
+//! - An exit is expected only if explained by an injected fault, a join or remove of its node, or the start
+//!   or end of the run.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -21,40 +21,37 @@ use tokio::task::JoinSet;
 
 use crate::{heartbeat::Heartbeat, store::RunFolder};
 
-/// The most of each log file that is fetched, in bytes.
+/// Maximum size fetched of each log file.
 pub const LOG_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
-/// How long one node may take to answer one question.
+/// Timeout of one command on a node.
 const ASK_TIMEOUT: Duration = Duration::from_secs(20);
-/// How far a process' end may lie outside its fault and still be explained by it: clocks and polling.
+/// Tolerance for clock error and polling when matching an exit to a fault.
 const EXPLAIN_SLACK_NS: u64 = 2_000_000_000;
-/// How long after a graceful stop was asked a process may still end by it.
+/// How long after a graceful stop request an exit is still attributed to it.
 const STOP_SLACK_NS: u64 = 90_000_000_000;
-/// SIGKILL's number.
 const SIGKILL: i32 = 9;
-/// SIGTERM's number.
 const SIGTERM: i32 = 15;
 
-/// What explains that a process ended.
+/// The events that can explain a process exit.
 pub struct Causes<'a> {
-    /// The faults as done.
     pub faults: &'a [FaultRecord],
     /// Joins and removes.
     pub changes: &'a [ChangeSpan],
-    /// When forming began; what lies on the nodes from before is another run's.
+    /// When forming started. Older files on the nodes belong to other runs.
     pub began_wall_ns: u64,
-    /// When the run began; what ended before is forming.
+    /// Time 0 of the history. Earlier exits are part of forming.
     pub started_wall_ns: u64,
-    /// When we began to end the system ourselves.
+    /// When the harness started to shut the system down.
     pub ended_wall_ns: u64,
 }
 
-/// A join or a remove of a node: making ready, joining and leaving may end its process.
+/// The interval of a join or remove, during which the node's process may exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeSpan {
     pub node: String,
-    /// When it began, nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     pub start_ns: u64,
-    /// When it ended; never, if that was not recorded.
+    /// `u64::MAX` if no completion was recorded.
     pub end_ns: u64,
 }
 
@@ -78,7 +75,8 @@ pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
         .collect()
 }
 
-/// Versions, kernel, clock and whether core dumps would be seen, of all nodes at once, in their order.
+/// Reads versions, kernel, clock offset and core dump settings of all nodes concurrently, keeping their
+/// order.
 pub async fn describe(nodes: &[Node], system: &Arc<dyn System>) -> (Vec<NodeMeta>, Vec<String>) {
     if system.simulated() {
         return (nodes.iter().map(empty).collect(), Vec::new());
@@ -165,29 +163,25 @@ fn cores_lost(pattern: &str, limit: &str) -> Option<String> {
     }
 }
 
-/// What is wrong with what was gathered.
 #[derive(Debug, Default)]
 pub struct Problems {
-    /// What a node did not give, for people. The checkers find it in the run's `meta.json`.
+    /// Warnings about unread data. Checkers get the same facts from `meta.json`.
     pub remarks: Vec<String>,
-    /// What the harness could not store.
+    /// Failures of the harness to store data.
     pub own: Vec<String>,
 }
 
-/// Where to gather from, and where to.
 pub struct Collecting<'a> {
-    /// The nodes of the run.
     pub nodes: &'a [Node],
-    /// The system on them.
     pub system: &'a Arc<dyn System>,
     /// Where logs go.
     pub run: &'a RunFolder,
-    /// Says which nodes are not worth waiting for; none where nobody asked them.
+    /// Used to stop waiting for lost nodes.
     pub heartbeat: Option<&'a Arc<Heartbeat>>,
 }
 
 impl Collecting<'_> {
-    /// Fetches how processes ended, core dumps and logs, of all nodes at once. What could not be read is noted in `metas`, too.
+    /// Fetches exits, core dumps and logs from all nodes concurrently. Records unread data in `metas`.
     pub async fn gather(&self, metas: &mut [NodeMeta], causes: &Causes<'_>) -> Problems {
         let mut gathering = JoinSet::new();
         for (place, node) in self.nodes.iter().enumerate() {
@@ -213,7 +207,7 @@ impl Collecting<'_> {
                     || wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= causes.ended_wall_ns
                     || explained(exit, wall_ns, &meta.name, causes);
             }
-            // Those of earlier runs lie there still: they may be wanted, and are not ours to remove.
+            // Ignore dumps of earlier runs, but leave them: the user may still need them.
             let of_this_run = gathered
                 .core_dumps
                 .iter()
@@ -235,10 +229,10 @@ impl Collecting<'_> {
     }
 }
 
-/// Waits for something on a node; where nodes are asked whether they are there, until this one is lost.
+/// Awaits `work`. With a heartbeat, gives up when the node is lost.
 ///
 /// # Errors
-/// That it is lost.
+/// If the node is lost.
 pub(crate) async fn unless_lost<T>(
     heartbeat: Option<&Heartbeat>,
     node: &str,
@@ -250,10 +244,10 @@ pub(crate) async fn unless_lost<T>(
     }
 }
 
-/// Whether one of our faults, or a change of the node's membership, explains that a process ended then.
+/// Whether an injected fault or a membership change of the node explains the exit.
 fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &Causes<'_>) -> bool {
     let started_wall_ns = causes.started_wall_ns;
-    // A crash in the middle of a join stays one.
+    // A crash during a join is still a crash.
     let in_order = exit.code == Some(0) || matches!(exit.signal, Some(SIGKILL | SIGTERM));
     let changed = causes.changes.iter().any(|change| {
         let start = started_wall_ns.saturating_add(change.start_ns);
@@ -291,7 +285,7 @@ struct Gathered {
     own: Vec<String>,
 }
 
-/// One node, while it is read.
+/// Collects from one node.
 struct One {
     node: Node,
     system: Arc<dyn System>,
@@ -345,7 +339,7 @@ impl One {
             Ok(Err(error @ TransportError::Local { .. })) => {
                 return self.unstored(remedy::chain(&error));
             }
-            // Nothing of the system ever ran there.
+            // The system never ran on this node.
             Ok(Err(TransportError::Refused { source, .. }))
                 if source.kind() == std::io::ErrorKind::NotFound =>
             {
@@ -358,7 +352,7 @@ impl One {
         self.gathered.unread.push(Unread { what, why });
     }
 
-    /// A log that the node gave and that cannot be stored: a failure of the harness.
+    /// Records a failure of the harness to store a log.
     fn unstored(&mut self, why: String) {
         let log = format!("a log of {} was not stored: {why}", self.node.name);
         self.gathered.own.push(log);

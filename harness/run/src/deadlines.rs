@@ -1,10 +1,10 @@
-//! How long an operation may take, by its kind.
+//! Operation timeouts.
 
 use std::{fmt, sync::Arc, time::Duration};
 
 type OfKind = dyn Fn(&str) -> Option<Duration> + Send + Sync;
 
-/// One deadline for most kinds, others for some.
+/// A default timeout with overrides by operation kind.
 #[derive(Clone)]
 pub struct Deadlines {
     usual: Duration,
@@ -12,7 +12,7 @@ pub struct Deadlines {
 }
 
 impl Deadlines {
-    /// What `of_kind` gives for an operation's kind, else the usual.
+    /// `usual` applies where `of_kind` returns `None`.
     pub fn new(
         usual: Duration,
         of_kind: impl Fn(&str) -> Option<Duration> + Send + Sync + 'static,

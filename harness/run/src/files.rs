@@ -1,6 +1,6 @@
-//! Files that survive a crash, and whose they are.
+//! Crash-safe file writes and file ownership.
 //!
-//! Law: after [`write_atomic`] or [`link_atomic`] a reader sees the old file or the new one, whole, also after a
+//! After [`write_atomic`] or [`link_atomic`] a reader sees the old file or the new one, whole, also after a
 //! power cut (new content is synced before its name, the folder after it).
 
 use std::{
@@ -15,17 +15,15 @@ use serde::Serialize;
 /// How deep [`Owner::take_tree`] goes.
 const TREE_DEPTH_LIMIT: usize = 32;
 
-/// Whose files are to be, where an ordinary user was elevated.
+/// The user who should own new files when the harness runs under `sudo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
-    /// User id.
     pub uid: u32,
-    /// Group id.
     pub gid: u32,
 }
 
 impl Owner {
-    /// Who called `sudo`: from `SUDO_UID` and `SUDO_GID` if we are root.
+    /// Reads `SUDO_UID` and `SUDO_GID`. `None` unless running as root.
     #[must_use]
     pub fn from_sudo() -> Option<Self> {
         let number = |name| std::env::var(name).ok()?.parse().ok();
@@ -37,18 +35,18 @@ impl Owner {
         root.then_some(owner)
     }
 
-    /// Makes it theirs. A link itself, not what it points to.
+    /// Changes the owner of `path`, without following a symbolic link.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn take(self, path: &Path) -> io::Result<()> {
         lchown(path, Some(self.uid), Some(self.gid))
     }
 
-    /// Makes a folder theirs with all that is in it, without following links.
+    /// Changes the owner recursively, without following symbolic links.
     ///
     /// # Errors
-    /// The first that the system gave.
+    /// The first I/O error.
     pub fn take_tree(self, path: &Path) -> io::Result<()> {
         self.take_below(path, TREE_DEPTH_LIMIT)
     }
@@ -65,15 +63,15 @@ impl Owner {
     }
 }
 
-/// Makes it theirs if there is somebody.
+/// Changes the owner of `path` if one is given.
 pub(crate) fn own(owner: Option<Owner>, path: &Path) -> io::Result<()> {
     owner.map_or(Ok(()), |owner| owner.take(path))
 }
 
-/// Makes a folder and those above it; the ones that were not there become the owner's.
+/// Creates a folder and its parents. Only the new ones are given to `owner`.
 ///
 /// # Errors
-/// If the system refuses.
+/// On an I/O error.
 pub fn make_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
@@ -91,7 +89,7 @@ pub fn make_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
 /// Syncs a folder, so that names in it are on the disk.
 ///
 /// # Errors
-/// If the system refuses.
+/// On an I/O error.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -104,7 +102,7 @@ pub(crate) fn folder_of(path: &Path) -> &Path {
     }
 }
 
-/// A name beside `path` that nobody else uses.
+/// A temporary name next to `path`, unique to this process.
 fn beside(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     folder_of(path).join(format!(".{name}.{}.tmp", std::process::id()))
@@ -113,7 +111,7 @@ fn beside(path: &Path) -> PathBuf {
 /// Replaces a file with these bytes.
 ///
 /// # Errors
-/// If the system refuses; then the old file is as it was.
+/// On an I/O error. The file is never left partly written.
 pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<Owner>) -> io::Result<()> {
     let temporary = beside(path);
     let write = || {
@@ -129,10 +127,10 @@ pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<Owner>) -> io::Resu
     })
 }
 
-/// Replaces a file with a value as JSON for people, ending with a newline.
+/// Replaces a file with pretty-printed JSON and a final newline.
 ///
 /// # Errors
-/// If the value is no JSON, or the system refuses.
+/// On a serialization or I/O error.
 pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<Owner>) -> io::Result<()> {
     let mut bytes = serde_json::to_vec_pretty(value)?;
     bytes.push(b'\n');
@@ -142,7 +140,7 @@ pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<Owner>) -> 
 /// Makes a symbolic link, or replaces it.
 ///
 /// # Errors
-/// If the system refuses; then the old link is as it was.
+/// On an I/O error. An existing link is never left missing.
 pub fn link_atomic(target: &Path, link: &Path, owner: Option<Owner>) -> io::Result<()> {
     let temporary = beside(link);
     let _ = fs::remove_file(&temporary);

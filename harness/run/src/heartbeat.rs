@@ -1,13 +1,15 @@
-//! Whether each node still answers the harness: every node is asked again and again, whatever the load does.
+//! Polls every node, independently of the load, to detect outages.
 //!
-//! 1. A node is **silent** when it has not answered for [`Pace::silent_after`]. That is shown while the run goes on and kept with the
-//!    run, since nothing can be said of a node that was out of reach.
-//! 2. It is **lost** after [`Pace::lost_after`]: whatever waits for it gives up. It is asked on, so that its return is seen.
-//! 3. A reboot that the harness injects explains that a node is away and comes back anew. No other fault of ours reaches the agent or
-//!    its connection.
-//! 4. Silence is counted while it is watched: a harness that was itself stopped, or had no processor, finds no node silent.
-//! 5. Any answer counts, an error of the node's kernel too. Process 1 and the boot id tell whether the node was started anew; then nothing
-//!    of the system runs there, since nobody but the harness starts it.
+//! 1. A node is **silent** after [`Pace::silent_after`] without a response. This is shown live and stored
+//!    with the run, since the state of an unreachable node is unknown.
+//! 2. It is **lost** after [`Pace::lost_after`]: all waits for it give up. Polling continues, to detect its
+//!    return.
+//! 3. An injected reboot explains an absence and a restart. No other fault affects the agent or its
+//!    connection.
+//! 4. Silence accumulates only while the harness runs, so a stopped or CPU-starved harness does not blame a
+//!    node.
+//! 5. Any response counts, even an error from the node's kernel. Process 1 and the boot id reveal a restart,
+//!    after which the system is not running, since only the harness starts it.
 
 use std::{
     path::Path,
@@ -25,25 +27,25 @@ use tokio::{
 
 use crate::clock::RunClock;
 
-/// How long an answer is waited for before the node is asked again.
+/// Timeout of one poll.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// How often silence is counted.
 const COUNT_INTERVAL: Duration = Duration::from_millis(200);
-/// What one count adds at most.
+/// Maximum silence added per tick, which discounts stalls of the harness.
 const COUNT_LIMIT: Duration = Duration::from_secs(1);
-/// Bytes that are read of a file that tells one boot from another.
+/// Read limit for the files that identify a boot.
 const BOOT_BYTES: usize = 4096;
-/// Field 22 of `/proc/1/stat`, when process 1 began, counted from the one behind the program's name.
+/// Index of the start time (field 22) in `/proc/1/stat`, counted from the field after the program name.
 const START_FIELD: usize = 19;
 
-/// How soon a node that does not answer is noticed.
+/// Heartbeat timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// Between two questions.
+    /// Interval between polls.
     pub every: Duration,
-    /// After so long without an answer a node is silent.
+    /// Time without a response until a node is silent.
     pub silent_after: Duration,
-    /// After so long nothing waits for it any more.
+    /// Time without a response until a node is lost.
     pub lost_after: Duration,
 }
 
@@ -57,7 +59,7 @@ impl Default for Pace {
     }
 }
 
-/// Asks all nodes until it is dropped.
+/// Polls all nodes until dropped.
 #[derive(Debug)]
 pub struct Heartbeat {
     shared: Arc<Shared>,
@@ -80,19 +82,19 @@ struct Pulse {
 
 #[derive(Debug)]
 struct Heard {
-    /// When it answered last.
+    /// Time of the last response.
     last_ns: u64,
-    /// How long it was watched since, without an answer.
+    /// Silence accumulated since then.
     silence: Duration,
-    /// What told its last boot from others.
+    /// Identifies the node's current boot.
     boot: Option<String>,
-    /// Whether a reboot of ours was in force since its last answer.
+    /// Whether an injected reboot was active since the last response.
     is_rebooted: bool,
     outages: Vec<Outage>,
 }
 
 impl Heartbeat {
-    /// Begins to ask these nodes, all of which answer now.
+    /// Starts polling. All nodes initially count as responsive.
     #[must_use]
     pub fn start(nodes: &[Node], clock: RunClock, pace: Pace) -> Self {
         let pulse = |node: &Node| Pulse {
@@ -122,9 +124,9 @@ impl Heartbeat {
         }
     }
 
-    /// Names the faults that may explain that a node is away.
+    /// Registers the faults that may explain a node's absence.
     pub fn explain_by(&self, faults: Arc<Faults>) {
-        // There is one nemesis a run.
+        // A run has only one nemesis.
         let _ = self.shared.faults.set(faults);
     }
 
@@ -139,17 +141,17 @@ impl Heartbeat {
             .collect()
     }
 
-    /// Whether nothing should wait for this node any more. One that is not asked is never lost.
+    /// Whether to stop waiting for this node. A node that is not polled is never lost.
     #[must_use]
     pub fn is_lost(&self, node: &str) -> bool {
         let pulse = self.shared.nodes.iter().find(|pulse| pulse.name == node);
         pulse.is_some_and(|pulse| pulse.lock().silence >= self.shared.pace.lost_after)
     }
 
-    /// Waits for something on a node, until the node is lost.
+    /// Awaits `work`, but gives up when the node is lost.
     ///
     /// # Errors
-    /// That it is lost, in words.
+    /// If the node is lost.
     pub async fn unless_lost<T>(
         &self,
         node: &str,
@@ -167,7 +169,7 @@ impl Heartbeat {
         }
     }
 
-    /// When each node was out of reach, by its name. One that is silent now has an outage without an end.
+    /// Outages by node name. A currently silent node has one without an end.
     #[must_use]
     pub fn outages(&self) -> Vec<(String, Vec<Outage>)> {
         let of = |node: &Pulse| {
@@ -193,7 +195,7 @@ impl Pulse {
 }
 
 impl Shared {
-    /// A node that is booting by our hand is expected to be away.
+    /// Excuses the silence of nodes during an injected reboot.
     fn note_reboots(&self) {
         let Some(faults) = self.faults.get() else {
             return;
@@ -215,7 +217,6 @@ impl Shared {
         }
     }
 
-    /// The node has answered.
     fn note_answer(&self, at: usize, boot: Option<String>) {
         let now_ns = self.clock.now_ns();
         let mut heard = self.nodes[at].lock();
@@ -264,7 +265,8 @@ async fn ask(shared: Arc<Shared>, at: usize, node: Node) {
     }
 }
 
-/// What tells a boot of the node from others: the kernel's id, which a container may share with its host, and when process 1 began.
+/// Identifies a boot by the boot id and the start time of process 1. A container may share its host's boot
+/// id.
 async fn boot(node: &Node) -> Result<String, TransportError> {
     let read = |path| node.transport.read_file(Path::new(path), 0, BOOT_BYTES);
     let stat = read("/proc/1/stat").await?;

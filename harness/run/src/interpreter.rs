@@ -1,16 +1,16 @@
-//! The interpreter: asks a generator what to do, has workers do it, and records what came of it.
+//! The interpreter takes operations from a generator, dispatches them to workers and records the results.
 //!
-//! 1. One event loop owns the generator, its context and the free threads; workers own their clients; between
-//!    them go messages only.
-//! 2. Every `invoke` that is recorded gets exactly one `ok`, `fail` or `info` by the time [`Interpreter::run`]
-//!    returns.
-//! 3. An `info` retires its process: the thread goes on as the next number that is equal modulo the concurrency. A
-//!    number is never used again in a run, also not by a later call with the same recorder.
-//! 4. It ends in bounded time after the generator is done or somebody cancels: open operations have their deadline,
-//!    and a worker that does not even answer then is given up [`GRACE`] later.
-//! 5. Memory is bounded by what is in flight: if the disk does not keep up, nothing is generated.
+//! 1. One event loop owns the generator, its context and the free threads. Workers own their clients. They
+//!    communicate only by messages.
+//! 2. Every `invoke` that is recorded gets exactly one `ok`, `fail` or `info` by the time
+//!    [`Interpreter::run`] returns.
+//! 3. An `info` retires its process; the thread continues as that number plus the concurrency. Numbers are
+//!    never reused in a run, even by later calls with the same recorder.
+//! 4. It ends in bounded time after the generator is done or the run is cancelled: pending operations time
+//!    out, and an unresponsive worker is abandoned [`GRACE`] later.
+//! 5. Memory is bounded: generation pauses while the disk is behind.
 //!
-//! After Jepsen's interpreter, with deadlines that are its own.
+//! Modelled on Jepsen's interpreter, but enforces the deadlines itself.
 
 use std::{collections::BTreeSet, future::pending, sync::Arc, time::Duration};
 
@@ -37,45 +37,40 @@ use crate::{
     worker::{Finished, HOLD_LIMIT, Job, Worker},
 };
 
-/// How long after an operation's deadline, which counts from when it was let go if it was kept back, its worker is given up.
+/// How long after an operation's deadline its worker is abandoned. A held operation's deadline starts on
+/// release.
 pub const GRACE: Duration = Duration::from_secs(2);
-/// How often open operations are looked at for that.
+/// How often to check for overdue operations.
 pub const WATCH_INTERVAL: Duration = Duration::from_millis(500);
-/// Threads at most.
+/// Maximum number of threads.
 pub const CONCURRENCY_LIMIT: usize = 65_536;
-/// Operations generated in a row before completions are looked at.
+/// Maximum number of operations generated before completions are processed.
 const GENERATE_BATCH: usize = 256;
-/// Completions taken at once.
+/// Maximum number of completions processed at once.
 const RECEIVE_BATCH: usize = 1024;
-/// How long to wait for the disk before looking again.
+/// Pause while the disk is behind.
 const BACKLOG_PAUSE: Duration = Duration::from_millis(1);
-/// Failures of the harness that a summary keeps, each once.
+/// Maximum number of distinct harness failures in a summary.
 pub const FAILURE_LIMIT: usize = 100;
 
-/// What to run.
 pub struct RunSpec {
-    /// What to do.
     pub generator: BoxGenerator,
-    /// Who does it.
     pub clients: Arc<dyn Clients>,
     /// Number of threads, 1 to [`CONCURRENCY_LIMIT`].
     pub concurrency: usize,
-    /// How long an operation may take.
     pub deadlines: Deadlines,
-    /// Where events go; its clock is the run's.
+    /// Also provides the run's clock.
     pub recorder: Recorder,
-    /// Whether to go on.
     pub cancel: Cancel,
     /// Live counters.
     pub stats: Arc<Stats>,
 }
 
-/// Why it ended.
+/// Why the interpreter stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
     /// The generator was done.
     Done,
-    /// Somebody cancelled.
     Cancelled,
     /// The generator waited for an event, and none could come any more.
     Stuck,
@@ -83,37 +78,30 @@ pub enum Ended {
     Unrecorded,
 }
 
-/// What came of it.
 #[derive(Clone, Debug)]
 pub struct RunSummary {
-    /// Why it ended.
     pub ended: Ended,
-    /// Operations invoked.
     pub invoked: u64,
-    /// Ended ok.
     pub ok: u64,
-    /// Ended fail, `no_client` included.
+    /// Includes `no_client`.
     pub fail: u64,
-    /// Ended info.
     pub info: u64,
     /// Operations for which no client could be opened.
     pub no_client: u64,
-    /// When it began, nanoseconds since the run began.
+    /// Nanoseconds since the start of the run.
     pub start_ns: u64,
-    /// When its last operation had ended.
+    /// When the last operation completed.
     pub end_ns: u64,
-    /// What went wrong with the harness: at most [`FAILURE_LIMIT`], each once.
+    /// At most [`FAILURE_LIMIT`].
     pub harness_failures: BTreeSet<String>,
 }
 
-/// Why nothing was run.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum InterpreterError {
     /// No threads, or too many.
-    #[error("concurrency {found} is not within 1 and {CONCURRENCY_LIMIT}")]
+    #[error("concurrency {found} is not between 1 and {CONCURRENCY_LIMIT}")]
     Concurrency {
-        /// What was asked.
         found: usize,
     },
 }
@@ -136,12 +124,12 @@ pub struct Interpreter {
     workers: JoinSet<()>,
     finished: mpsc::UnboundedSender<Finished>,
     open: usize,
-    /// Why nothing is generated any more.
+    /// Set once generation has stopped.
     ended: Option<Ended>,
     summary: RunSummary,
 }
 
-/// A worker as the loop sees it.
+/// The event loop's handle to a worker.
 struct Thread {
     jobs: mpsc::Sender<Job>,
     abort: AbortHandle,
@@ -149,25 +137,25 @@ struct Thread {
     open: Option<Open>,
 }
 
-/// An operation that is open.
+/// A pending operation.
 struct Open {
     f: Arc<str>,
     since_ns: u64,
-    /// Whether it may have to wait before it begins.
+    /// Whether the nemesis may delay its start.
     held: bool,
 }
 
-/// Which open operations are given up.
+/// Which pending operations to abandon.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Abandon {
-    /// Those whose deadline is over.
+    /// Those past their deadline.
     Overdue,
     All,
 }
 
-/// When to ask the generator again.
+/// When to poll the generator again.
 enum Wake {
-    /// After letting others go on.
+    /// After yielding to other tasks.
     Soon,
     /// At this time, or after an event.
     At(u64),
@@ -178,10 +166,10 @@ enum Wake {
 }
 
 impl Interpreter {
-    /// Runs a generator to its end. Can be called again with the same recorder, one after the other: processes go on.
+    /// Runs a generator to its end. Consecutive calls may share a recorder; process numbers then continue.
     ///
     /// # Errors
-    /// If the concurrency makes no sense. What goes wrong later is in the summary.
+    /// If the concurrency is out of range. Later failures are in the summary.
     pub async fn run(spec: RunSpec) -> Result<RunSummary, InterpreterError> {
         if spec.concurrency == 0 || spec.concurrency > CONCURRENCY_LIMIT {
             return Err(InterpreterError::Concurrency {
@@ -196,7 +184,7 @@ impl Interpreter {
         if let Some(failure) = this.recorder.failure() {
             this.note_failure(failure.to_string());
         }
-        // Clients that are left are dropped with their workers: an operation of theirs is not open any more.
+        // Drops the remaining clients. None has a pending operation.
         this.workers.shutdown().await;
         Ok(this.summary)
     }
@@ -242,9 +230,8 @@ impl Interpreter {
         this
     }
 
-    /// A new worker for a thread.
     fn hire(&mut self, thread: usize) -> Thread {
-        // One operation at a time: a second could never be sent.
+        // A worker has at most one operation at a time.
         let (jobs, theirs) = mpsc::channel(1);
         let worker = Worker {
             thread,
@@ -300,10 +287,10 @@ impl Interpreter {
             };
             tokio::select! {
                 biased;
-                // First, or a busy run would never come to it.
+                // Comes first so that a busy run cannot starve it.
                 _ = watch.tick() => {
                     self.abandon(Abandon::Overdue);
-                    // What cannot be written down cannot be judged.
+                    // Unrecorded operations cannot be checked.
                     if self.recorder.failure().is_some() {
                         self.ended.get_or_insert(Ended::Unrecorded);
                     }
@@ -318,7 +305,7 @@ impl Interpreter {
         }
     }
 
-    /// Invokes what is due, and says when to ask again.
+    /// Invokes the operations that are due and returns when to poll again.
     fn generate(&mut self) -> Wake {
         for _ in 0..GENERATE_BATCH {
             if self.ended.is_some() || self.free.is_empty() {
@@ -388,7 +375,7 @@ impl Interpreter {
             since_ns: event.time_ns,
             held: is_held,
         });
-        // A worker that died (its client's end panicked) never answers; it is given up like one that hangs.
+        // A dead worker (its client panicked on drop) is later abandoned like one that hangs.
         let _ = slot.jobs.try_send(job);
     }
 
@@ -400,7 +387,7 @@ impl Interpreter {
             completion,
             failure,
         } = finished;
-        // From a worker that was given up: its operation has its `info` already.
+        // From an abandoned worker: the operation is already recorded as `info`.
         if self.processes[thread] != process {
             return;
         }
@@ -427,7 +414,7 @@ impl Interpreter {
             self.summary.no_client += 1;
         }
         self.open -= 1;
-        // Free before the generator hears of it: what it is told is how things are then.
+        // Free the thread first, so that the generator's `update` sees the current state.
         self.free.insert(thread);
         self.record(thread, event_type, &open.f, stamp_ns, value, error);
         if event_type == EventType::Info {
@@ -436,14 +423,14 @@ impl Interpreter {
         }
     }
 
-    /// The number after this one for the same thread, which is claimed for good.
+    /// Reserves the thread's next process number.
     fn next_process(&self, process: u64, count: u64) -> u64 {
         let next = process + count;
         self.recorder.claim_up_to(next + 1);
         next
     }
 
-    /// Counts, records and tells the generator. Gives the event back with its index and time.
+    /// Records and counts an event and updates the generator. Returns the event and any holds on it.
     fn record(
         &mut self,
         thread: usize,
@@ -489,7 +476,7 @@ impl Interpreter {
         }
     }
 
-    /// Completes as `info` what has been open for too long, or all, and replaces its workers.
+    /// Completes the selected operations as `info` and replaces their workers.
     fn abandon(&mut self, which: Abandon) {
         let now_ns = self.clock.now_ns();
         for thread in 0..self.threads.len() {
@@ -509,7 +496,7 @@ impl Interpreter {
             }
             let f = Arc::clone(&open.f);
             let failure = (which == Abandon::Overdue).then(|| {
-                format!("a client ignored its deadline in `{f}`; its worker was given up")
+                format!("a client ignored its deadline in `{f}`; its worker was abandoned")
             });
             self.threads[thread].abort.abort();
             let fresh = self.hire(thread);

@@ -1,7 +1,8 @@
 //! Judges a run folder or a history file.
 //!
-//! Checkers that can read the history's bytes run before it is loaded, so that memory holds their structures or the loaded
-//! history, never both. A history that does not fit the memory limit makes the other checkers unknown; it is no error.
+//! Checkers that can read the history's bytes run before it is loaded, so that memory holds their structures
+//! or the loaded history, never both. A history that does not fit the memory limit makes the other checkers
+//! unknown; it is not an error.
 
 use std::{
     fs,
@@ -32,14 +33,14 @@ use crate::{
     store::RunFolder,
 };
 
-/// The path that stands for standard input.
+/// The path that means stdin.
 pub const STDIN: &str = "-";
 
 /// All of these are errors in the user's input.
 #[derive(Debug, Error)]
 pub enum JudgeError {
     #[error(
-        "options: a run is judged by several checkers; add --checker NAME to say whose these are"
+        "options: a run is judged by several checkers; add --checker NAME to select one"
     )]
     OptionsWithoutChecker,
     #[error("{}: a history file does not say how it is to be judged; add --checker NAME (one of {})", path.display(), registry::names().join(", "))]
@@ -75,7 +76,7 @@ pub struct JudgedRun {
 pub struct JudgedFile {
     /// `None` if the checker read the bytes itself, or the history does not fit.
     pub history: Option<History>,
-    /// What the reader noticed, such as a torn last line.
+    /// Parser warnings, such as a torn last line.
     pub remarks: Vec<String>,
     pub verdict: VerdictFile,
     /// The verifier's finding for each witness, if requested.
@@ -190,7 +191,8 @@ impl Judging<'_> {
         Ok(())
     }
 
-    /// Judges a history file; its format is detected if not given. `load_history` rules out the fast path over bytes.
+    /// Judges a history file; its format is detected if not given. `load_history` rules out the fast path
+    /// over bytes.
     pub fn file(
         &self,
         path: &Path,
@@ -269,7 +271,7 @@ impl JudgedFile {
     }
 }
 
-/// Maps a regular file; reads standard input or a pipe to its end.
+/// Maps a regular file; reads stdin or a pipe to its end.
 fn open(path: &Path) -> io::Result<Box<dyn Bytes>> {
     if path == Path::new(STDIN) {
         let mut bytes = Vec::new();

@@ -1,8 +1,8 @@
-//! `ledger.jsonl` while it is written: each line is on the disk before the call returns, in the run's folder and in
-//! the active ledger, from which `harness lab heal` heals after this process was killed.
+//! Writes `ledger.jsonl`. Each line is synced to the run's folder and to the active ledger, which
+//! `harness lab heal` replays if this process is killed.
 //!
-//! Law: an active ledger with a fault that nobody healed is never overwritten, unless all that is left of it are data of a cluster that is no
-//! more.
+//! An active ledger with an unhealed fault is never overwritten, unless only damage to the old cluster's data
+//! remains.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -18,34 +18,27 @@ use thiserror::Error;
 
 use crate::files::{Owner, folder_of, make_folder, sync_folder, write_atomic};
 
-/// Why there is no ledger.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LedgerOpenError {
-    /// The system refused.
     #[error("open the ledger {}", path.display())]
     Io {
-        /// Which file.
         path: PathBuf,
-        /// What it said.
         source: io::Error,
     },
-    /// The active ledger makes no sense; faults in it may be in force.
+    /// The active ledger is malformed; its faults may still be active.
     #[error("the active ledger {} cannot be read", path.display())]
     Broken {
-        /// Which file.
         path: PathBuf,
         source: fault::LedgerError,
     },
     /// An earlier run left faults.
     #[error(
-        "an earlier run left {count} faults that nobody healed ({}); `harness lab heal` heals them",
+        "an earlier run left {count} unhealed faults ({}); `harness lab heal` heals them",
         path.display()
     )]
     NotHealed {
-        /// Which file.
         path: PathBuf,
-        /// How many faults.
         count: usize,
     },
 }
@@ -76,10 +69,10 @@ fn append_to(path: &Path) -> Result<File, LedgerOpenError> {
 }
 
 impl LedgerWriter {
-    /// Begins the ledger of a run with that configuration, and mirrors it to `active`, whose folder is made if need be.
+    /// Creates a run's ledger and mirrors it to `active`, creating that folder if needed.
     ///
     /// # Errors
-    /// If the active ledger has faults that must be undone first or makes no sense, or the system refuses.
+    /// If the active ledger is malformed or has faults that must be healed first, or on an I/O error.
     pub fn create(
         path: &Path,
         active: Option<&Path>,
@@ -93,7 +86,7 @@ impl LedgerWriter {
         let mut files = Vec::new();
         if let Some(active) = active {
             refuse(active, FaultRecord::blocks_a_run)?;
-            // Not the user's: it belongs to the state folder.
+            // Files in the state folder are not handed to the user.
             let made = make_folder(folder_of(active), None)
                 .and_then(|()| write_atomic(active, &header, None));
             made.map_err(|source| LedgerOpenError::Io {
@@ -114,10 +107,10 @@ impl LedgerWriter {
         })
     }
 
-    /// Goes on with a ledger that is there, as `lab heal` does. A torn last line is cut off: nothing was done after it.
+    /// Reopens a ledger, as `lab heal` does. Truncates a torn last line, whose step was never executed.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn resume(path: &Path) -> Result<Self, LedgerOpenError> {
         let cut = || {
             let bytes = fs::read(path)?;
@@ -149,7 +142,7 @@ impl LedgerWriter {
     /// Appends a line to both files; returns when it is on the disk. Blocks.
     ///
     /// # Errors
-    /// If it may not be on the disk in one of them.
+    /// If writing or syncing either file fails.
     pub fn append(&self, line: &LedgerLine) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
@@ -161,7 +154,7 @@ impl LedgerWriter {
         Ok(())
     }
 
-    /// Takes the active ledger away if nothing in it is open; says whether it did.
+    /// Removes the active ledger if all its faults are healed. Returns whether it is gone.
     ///
     /// # Errors
     /// If it cannot be read or removed.
@@ -194,7 +187,7 @@ impl Ledger for LedgerWriter {
     }
 }
 
-/// An error if this ledger has such faults. One that is not there has none.
+/// Fails if a fault in the ledger matches the predicate. A missing ledger has no faults.
 fn refuse(path: &Path, such: impl Fn(&FaultRecord) -> bool) -> Result<(), LedgerOpenError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

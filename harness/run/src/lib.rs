@@ -1,8 +1,9 @@
 //! Running: the interpreter with its workers, the recorder, the run store, signals.
 //!
-//! What the pure crates must not know is here: tokio, the file system, the clock. A run is put together by the
-//! command line with [`conduct`] from these parts: [`store`] makes its folder, [`recorder`] writes its history, [`ledger`] its
-//! faults, [`interpreter`] drives it, [`load`] reads it again and [`judge`] judges it, within the limits of [`check`].
+//! This crate has the I/O that the pure crates avoid: tokio, the file system, the clock. The CLI calls
+//! [`conduct`], which combines the parts of a run: [`store`] creates its folder, [`recorder`] writes its
+//! history, [`ledger`] its faults, and [`interpreter`] drives it. [`load`] reads it back and [`judge`] checks
+//! it, within the limits of [`check`].
 
 pub mod bench;
 pub mod cancel;

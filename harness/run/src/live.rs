@@ -1,4 +1,4 @@
-//! What is shown of a run while it goes on: written by [`crate::conduct`], read by anybody at any time.
+//! State for the live progress display. Written by [`crate::conduct`], readable from any thread.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -11,7 +11,6 @@ use crate::{
     stats::{Snapshot, Stats},
 };
 
-/// What is shown while a run goes on.
 #[derive(Default)]
 pub struct Live {
     inner: Mutex<Inner>,
@@ -28,20 +27,20 @@ struct Inner {
     heartbeat: Option<Arc<Heartbeat>>,
 }
 
-/// A moment of a run.
+/// A snapshot of a run's progress.
 #[derive(Clone, Debug, Default)]
 pub struct Moment {
     pub phase: String,
-    /// Time left in it, if it has a length.
+    /// Time left in the phase, if it has a limit.
     pub left: Option<Duration>,
     pub leader: Option<String>,
     /// Operations of this phase so far.
     pub operations: Snapshot,
-    /// Faults in force.
+    /// Labels of the active faults.
     pub faults: Vec<String>,
-    /// Sources, and how many members each has now: least and most of the places that have any. Empty if none is read.
+    /// For each source, the minimum and maximum member count among its non-empty views.
     pub members: Vec<(&'static str, usize, usize)>,
-    /// Nodes that do not answer the harness, and for how long, though no fault of ours explains it.
+    /// Nodes that are unresponsive without an injected fault to explain it, and for how long.
     pub silent: Vec<(String, Duration)>,
 }
 
@@ -73,12 +72,11 @@ impl Live {
         self.change(|inner| inner.heartbeat = Some(Arc::clone(heartbeat)));
     }
 
-    /// Where whoever watches the leader writes its name.
+    /// The slot for the current leader's name.
     pub(crate) fn leader(&self) -> Arc<Mutex<Option<String>>> {
         Arc::clone(&self.leader)
     }
 
-    /// As it is now.
     #[must_use]
     pub fn moment(&self) -> Moment {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,7 +1,7 @@
-//! A stored run, read again: what checkers and reports look at.
+//! Loads a stored run for checkers and reports.
 //!
-//! Law: what is missing or torn is said in `remarks`; what is there and makes no sense is an error. A run that was
-//! killed in the middle can be loaded.
+//! Missing and torn files are reported in `remarks`, so a killed run can be loaded. Malformed files are
+//! errors.
 
 use std::{
     fs, io,
@@ -28,11 +28,11 @@ use crate::{
     store::{RunFolder, StoreError, failed},
 };
 
-/// Logs of a run at most; further ones are left out with a remark.
+/// Maximum number of log files; further ones are skipped with a remark.
 pub const LOG_FILE_LIMIT: usize = 10_000;
-/// How deep folders of logs are looked into.
+/// Maximum directory depth under `logs`.
 const LOG_DEPTH_LIMIT: usize = 16;
-/// Threads that help to read a history, at most.
+/// Maximum number of helper threads for parsing a history.
 const READERS_LIMIT: usize = 4;
 
 /// Why a run cannot be loaded.
@@ -42,34 +42,26 @@ pub enum LoadError {
     /// A file cannot be read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// There is no `meta.json`: nobody knows what was run.
     #[error("{} has no meta.json", path.display())]
     NoMeta {
-        /// The folder.
         path: PathBuf,
     },
-    /// The history makes no sense.
+    /// The history is malformed or exceeds the budget.
     #[error("read {}", path.display())]
     History {
-        /// The file.
         path: PathBuf,
-        /// Where and why.
         source: FormatError,
     },
-    /// The ledger makes no sense.
+    /// The ledger is malformed.
     #[error("read {}", path.display())]
     Ledger {
-        /// The file.
         path: PathBuf,
-        /// Where and why.
         source: LedgerError,
     },
-    /// The membership views make no sense.
+    /// The membership views are malformed.
     #[error("read {}", path.display())]
     Views {
-        /// The file.
         path: PathBuf,
-        /// Where and why.
         source: ViewError,
     },
 }
@@ -87,23 +79,21 @@ pub struct LoadedLog {
 #[derive(Debug)]
 pub struct LoadedRun {
     pub folder: RunFolder,
-    /// What was run.
     pub meta: Meta,
     /// The faults as planned.
     pub plan: Plan,
-    /// The faults as done.
+    /// The faults recorded in the ledger.
     pub faults: Vec<FaultRecord>,
-    /// The operations.
     pub history: History,
-    /// False if they did not fit into memory: then nothing was read but the files that are small.
+    /// False if the history did not fit into memory; then only the small files were loaded.
     pub history_fits: bool,
-    /// What the places where membership is kept said; empty if nobody sampled them.
+    /// Membership views; empty if the run had no sampler.
     pub views: Vec<View>,
-    /// What was said of it before.
+    /// The stored verdict, if any.
     pub verdict: Option<VerdictFile>,
     /// Logs of the nodes, by node and path.
     pub logs: Vec<LoadedLog>,
-    /// What was missing or torn, for people.
+    /// Warnings about missing or torn files.
     pub remarks: Vec<String>,
 }
 
@@ -111,15 +101,15 @@ impl LoadedRun {
     /// Reads a run's folder.
     ///
     /// # Errors
-    /// If there is no `meta.json`, or a file makes no sense.
+    /// If there is no `meta.json`, or a file is malformed.
     pub fn load(folder: RunFolder) -> Result<Self, LoadError> {
         Self::load_within(folder, &Unlimited)
     }
 
-    /// Reads a run's folder, if the budget allows its operations.
+    /// Reads a run's folder within a memory budget.
     ///
     /// # Errors
-    /// If there is no `meta.json`, a file makes no sense, or there are too many operations.
+    /// If there is no `meta.json`, a file is malformed, or there are too many operations.
     pub fn load_within(folder: RunFolder, budget: &dyn Budget) -> Result<Self, LoadError> {
         let meta = load_meta(&folder)?;
         let mut remarks = Vec::new();
@@ -149,10 +139,10 @@ impl LoadedRun {
         })
     }
 
-    /// Reads what is small of a run whose history does not fit into memory.
+    /// Reads only the small files, for a run whose history does not fit into memory.
     ///
     /// # Errors
-    /// If there is no `meta.json`, or a file makes no sense.
+    /// If there is no `meta.json`, or a file is malformed.
     pub fn load_without_history(folder: RunFolder) -> Result<Self, LoadError> {
         let mut remarks = Vec::new();
         Ok(Self {
@@ -182,7 +172,7 @@ impl LoadedRun {
             .collect()
     }
 
-    /// What checkers look at; `logs` from [`Self::log_texts`].
+    /// Builds the checker input. `logs` comes from [`Self::log_texts`].
     #[must_use]
     pub fn input<'a>(&'a self, logs: &'a [LogText<'a>]) -> CheckInput<'a> {
         CheckInput {
@@ -195,10 +185,10 @@ impl LoadedRun {
     }
 }
 
-/// What was run, by a run's folder.
+/// Reads a run's `meta.json`.
 ///
 /// # Errors
-/// If there is no `meta.json`, or it makes no sense.
+/// If there is no `meta.json`, or it is malformed.
 pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
     let mut meta = folder
         .read_json("meta.json")?
@@ -209,7 +199,7 @@ pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
     Ok(meta)
 }
 
-/// How many threads help to read a large history. None where address space is limited: each reserves a part of it.
+/// The number of helper threads for parsing. 0 if address space is limited, since each thread reserves some.
 #[must_use]
 pub fn readers() -> usize {
     static PROCESSORS: OnceLock<usize> = OnceLock::new();
@@ -220,7 +210,7 @@ pub fn readers() -> usize {
     (*PROCESSORS.get_or_init(count)).min(READERS_LIMIT)
 }
 
-/// Tells a budget what the system refused.
+/// Reports to the budget an allocation that the OS refused.
 pub fn refused(budget: &dyn Budget, memory_bytes: u64) -> Exhausted {
     let _ = budget.spend(memory_bytes);
     Exhausted::Memory
@@ -256,10 +246,10 @@ fn load_history(
     Ok(history)
 }
 
-/// The faults of a ledger, as done.
+/// Reads a ledger's fault records.
 ///
 /// # Errors
-/// If the file cannot be read or makes no sense.
+/// If the file cannot be read or is malformed.
 pub fn load_faults(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<FaultRecord>, LoadError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -275,8 +265,8 @@ pub fn load_faults(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<FaultRe
     Ok(fault::fold(&lines))
 }
 
-/// Only runs that judge membership have views, so a missing file is nothing to say; nor is an empty one, which a
-/// controller leaves that was killed before its first line was written.
+/// Only membership runs have views, so a missing file needs no remark. An empty one, left by a controller
+/// that was killed before writing the header, is not an error either.
 fn load_views(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<View>, LoadError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -294,7 +284,7 @@ fn load_views(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<View>, LoadE
     Ok(views)
 }
 
-/// Logs in order of node and path. One that cannot be read is a remark: the others still count.
+/// Returns logs sorted by node and path. Unreadable ones are skipped with a remark.
 fn load_logs(root: &Path, remarks: &mut Vec<String>) -> Vec<LoadedLog> {
     let mut paths = Vec::new();
     collect(root, LOG_DEPTH_LIMIT, &mut paths, remarks);
@@ -342,7 +332,7 @@ fn collect(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>, remarks: &mut 
         let path = entry.path();
         match entry.file_type() {
             Ok(kind) if kind.is_dir() && depth > 0 => collect(&path, depth - 1, paths, remarks),
-            // One more than allowed, so that it shows.
+            // Collect one more than the limit, so that the caller detects the overflow.
             Ok(kind) if kind.is_file() && paths.len() <= LOG_FILE_LIMIT => paths.push(path),
             _ => {}
         }

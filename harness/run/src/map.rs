@@ -1,8 +1,8 @@
-//! Files as bytes without reading them: mapped into memory. The only unsafe code of this crate.
+//! Memory-mapped files. The only unsafe code in this crate.
 
 #![expect(
     unsafe_code,
-    reason = "mapping a file is unsafe; the argument stands with the call"
+    reason = "mapping a file is unsafe; see the SAFETY comments"
 )]
 
 use std::{
@@ -15,10 +15,10 @@ use std::{
 use harness_core::lazy::Bytes;
 use memmap2::{Mmap, UncheckedAdvice};
 
-/// The largest page of the machines that Linux runs on.
+/// The largest common page size on Linux.
 const PAGE_BYTES: usize = 64 * 1024;
 
-/// A file's bytes as they were when it was opened. What is appended later is not in them.
+/// A file's bytes at the time it was opened, without later appends.
 #[derive(Debug, Default)]
 pub struct Mapped {
     /// None for an empty file, which cannot be mapped.
@@ -29,7 +29,7 @@ impl Mapped {
     /// Maps a regular file.
     ///
     /// # Errors
-    /// If it cannot be opened or mapped, or is no regular file.
+    /// If it cannot be opened or mapped, or is not a regular file.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let metadata = file.metadata()?;
@@ -42,11 +42,10 @@ impl Mapped {
         if metadata.len() == 0 {
             return Ok(Self::default());
         }
-        // SAFETY: the bytes must not change while they are borrowed, and the file must not become shorter. The
-        // histories and logs that are mapped are written by this harness only, which appends to them (bytes beyond the mapped
-        // length) or replaces them by rename (another inode; ours stays as it is). The mapping is private
-        // and for reading, so nothing in this process can write through it. Whoever truncates a run's file by hand
-        // while it is being read ends this process with SIGBUS, which is no memory error.
+        // SAFETY: the bytes must not change while borrowed, and the file must not shrink. The harness only
+        // appends to histories and logs (beyond the mapped length) or replaces them by rename (a new inode).
+        // The mapping is read-only, so this process cannot write through it. Truncating a file by hand while
+        // it is mapped ends this process with SIGBUS, which does not corrupt memory.
         let map = unsafe { Mmap::map(&file)? };
         Ok(Self { map: Some(map) })
     }
@@ -59,8 +58,8 @@ impl AsRef<[u8]> for Mapped {
 }
 
 impl Bytes for Mapped {
-    /// The bytes are read from the file again if they are needed after all. Only whole pages that end within the range go; if the
-    /// kernel refuses, they stay.
+    /// Releases the whole pages that end within the range, on a best-effort basis. A later access reads them
+    /// from the file again.
     fn release(&self, range: Range<usize>) {
         let Some(map) = &self.map else { return };
         let start = range.start / PAGE_BYTES * PAGE_BYTES;
@@ -68,8 +67,8 @@ impl Bytes for Mapped {
         if start >= end {
             return;
         }
-        // SAFETY: the advice is unchecked because it throws away what was written to anonymous or private pages. These
-        // are pages of a file, mapped for reading: the next look at them finds the same bytes in the file.
+        // SAFETY: the advice is unchecked because it throws away what was written to anonymous or private
+        // pages. These are read-only file pages, so the next access finds the same bytes.
         let given =
             unsafe { map.unchecked_advise_range(UncheckedAdvice::DontNeed, start, end - start) };
         drop(given);

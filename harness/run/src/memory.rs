@@ -1,6 +1,6 @@
-//! How much memory this process takes, and how much it can have.
+//! Memory use and memory limits of this process.
 //!
-//! An allocation that the system refuses ends the process, so whoever needs much asks [`MemoryLimits::refusal`] before.
+//! A failed allocation aborts the process, so check [`MemoryLimits::refusal`] before large ones.
 
 use std::{fmt, fs, sync::OnceLock};
 
@@ -10,29 +10,28 @@ use rustix::{
     system::sysinfo,
 };
 
-/// Bytes of the flags' unit.
+/// The unit of the memory flags.
 pub const MIB: u64 = 1024 * 1024;
-/// The unit of the kernel's tables.
+/// The unit in `/proc`.
 const KIB: u64 = 1024;
-/// Address space that is kept for what nobody asks for, but half of what there is at most.
+/// Address space reserved for untracked allocations, capped at half of the remaining space.
 const RESERVE_BYTES: u64 = 128 * MIB;
-/// Beyond what the program took before it judged anything, this is always allowed: small histories are judged under any limit.
+/// Growth over the baseline that is always allowed, so that small histories are checked under any limit.
 const SMALL_BYTES: u64 = 4 * MIB;
 
-/// What a process takes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemoryUse {
     /// In RAM, mapped files included, as `ps` shows it.
     pub resident_bytes: u64,
-    /// Address space, with what was never written to.
+    /// Address space, including untouched pages.
     pub space_bytes: u64,
 }
 
 impl MemoryUse {
-    /// Of this process now; zeros where the kernel does not say.
+    /// Measures this process; zeros if unavailable.
     #[must_use]
     pub fn now() -> Self {
-        // Of all places that say so the one that costs least: this is asked for each of many small histories.
+        // `statm` is the cheapest source, which matters when checking many small histories.
         let pages = fs::read_to_string("/proc/self/statm").unwrap_or_default();
         let mut fields = pages.split(' ').map(|pages| pages.parse().unwrap_or(0));
         let mut bytes = || fields.next().unwrap_or(0) * page_size() as u64;
@@ -43,32 +42,31 @@ impl MemoryUse {
     }
 }
 
-/// The most that this process ever had in RAM; zero where the kernel does not say.
+/// Peak resident memory of this process; zero if unavailable.
 #[must_use]
 pub fn peak_bytes() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     in_kib(&status, "VmHWM:").unwrap_or(0)
 }
 
-/// What this process can have.
 #[derive(Clone, Debug)]
 pub struct MemoryLimits {
-    /// What there was when the limits were looked up.
+    /// Memory use when the limits were created.
     before: MemoryUse,
-    /// What the program took before it judged anything.
+    /// The baseline: resident memory before the first check.
     least_bytes: u64,
     allowed_bytes: u64,
-    /// What sets `allowed_bytes`.
+    /// The flag that sets `allowed_bytes`.
     allowed_by: &'static str,
-    /// Looked up for the first history that takes more than what lies idle.
+    /// Looked up only once a request exceeds the unused RAM.
     system_bytes: OnceLock<Option<u64>>,
     space_bytes: Option<u64>,
 }
 
-/// Memory that a process cannot have.
+/// A memory request that exceeds a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// What the process would take in all.
+    /// The total that the process would need.
     pub needed_bytes: u64,
     limit_bytes: u64,
     source: &'static str,
@@ -88,7 +86,7 @@ impl fmt::Display for Refusal {
 }
 
 impl MemoryLimits {
-    /// What the user allows, by the flag `allowed_by`, and the system.
+    /// Combines the user's limit, set by the flag `allowed_by`, with those of the OS.
     #[must_use]
     pub fn new(allowed_bytes: u64, allowed_by: &'static str) -> Self {
         static FIRST: OnceLock<u64> = OnceLock::new();
@@ -103,12 +101,12 @@ impl MemoryLimits {
         }
     }
 
-    /// Why the process cannot have so much more than before, if it cannot; `now` is what it takes already.
+    /// Returns the limit that growing by `more_bytes` since creation would exceed. `now` is the current use.
     #[must_use]
     pub fn refusal(&self, now: MemoryUse, more_bytes: u64) -> Option<Refusal> {
         let resident = self.before.resident_bytes.saturating_add(more_bytes);
         let resident = resident.max(now.resident_bytes);
-        // What grows is moved to twice the space, and may be about to.
+        // A growing collection may be about to reallocate to twice its size.
         let grown = self
             .before
             .space_bytes
@@ -146,8 +144,8 @@ impl MemoryLimits {
             })
     }
 
-    /// What this process can have in RAM, by the free memory of the machine and the limit of its container. None if so much is there
-    /// without anything being given up for it, which costs less to find out.
+    /// The RAM limit from the machine's available memory and the cgroup. `None` if unused RAM alone suffices,
+    /// which is cheaper to check.
     fn system_bytes(&self, now: MemoryUse, needed_bytes: u64) -> Option<u64> {
         static CONTAINER: OnceLock<Option<u64>> = OnceLock::new();
         if let Some(known) = self.system_bytes.get() {
@@ -179,7 +177,7 @@ pub fn space_limit_bytes() -> Option<u64> {
     getrlimit(Resource::As).current
 }
 
-/// A line of one of the kernel's tables, in bytes.
+/// Parses a `kB` field of a `/proc` file into bytes.
 fn in_kib(table: &str, name: &str) -> Option<u64> {
     let rest = table.lines().find_map(|line| line.strip_prefix(name))?;
     let number = rest.trim().strip_suffix("kB")?.trim_end();
@@ -193,7 +191,7 @@ mod tests {
     #[test]
     fn what_is_written_to_is_counted() {
         const WRITTEN: usize = 64 << 20;
-        // Far more than what other threads of the test take and give back meanwhile.
+        // Far more than other test threads allocate or free meanwhile.
         const ASKED_FOR: usize = 4 << 30;
         let before = MemoryUse::now();
         let bytes = vec![1_u8; WRITTEN];
@@ -233,7 +231,7 @@ mod tests {
         );
         let told = refused(&limits, before, 1000).unwrap();
         assert!(told.ends_with("--memory allows 400"), "{told}");
-        // What a checker does not count is there all the same.
+        // Memory that a checker does not report still counts.
         let grown = MemoryUse {
             resident_bytes: 500 * MIB,
             ..before

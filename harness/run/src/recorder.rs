@@ -1,12 +1,12 @@
-//! The recorder: gives events their index and time, and appends them to `history.jsonl`.
+//! The recorder assigns each event its index and time, and appends it to `history.jsonl`.
 //!
 //! 1. One lock orders everything: indices have no gaps, and times never decrease with the index.
-//! 2. A time is only ever moved to later. An invocation is recorded before it is handed on and a completion after
-//!    it came back, so an operation's interval can only become wider, never narrower than it was.
-//! 3. What is recorded is in the file at most [`WRITE_INTERVAL`] later, whatever happens to this process after
-//!    that; it is on the disk (fsync) when [`Recorder::finish`] returns.
-//! 4. Memory is two buffers: one that fills, one that is being written. Whoever generates operations asks
-//!    [`Recorder::is_backed_up`] and waits. Joins and removes, which are few, are kept as well ([`Recorder::changes`]).
+//! 2. Times are only adjusted forward. An invocation is recorded before dispatch and a completion after it
+//!    returns, so the recorded interval always contains the real one.
+//! 3. An event reaches the file within [`WRITE_INTERVAL`] and then survives a kill of this process. The file
+//!    is synced when [`Recorder::finish`] returns.
+//! 4. Writes are double-buffered, and producers must pause while [`Recorder::is_backed_up`]. Joins and
+//!    removes, which are few, are also kept in memory ([`Recorder::changes`]).
 
 use std::{
     fs::{File, OpenOptions},
@@ -30,29 +30,27 @@ use crate::clock::RunClock;
 
 /// How long an event may wait in memory before it is written.
 pub const WRITE_INTERVAL: Duration = Duration::from_millis(500);
-/// A buffer of this size is written at once, in bytes.
+/// Buffer size that triggers an immediate write.
 pub const CHUNK_BYTES: usize = 256 * 1024;
-/// From this size on, nothing more should be generated, in bytes.
+/// Buffer size at which generation should pause.
 pub const BACKLOG_BYTES: usize = 8 * 1024 * 1024;
 
-/// Phases of operations that a slow reader may be behind; older ones are lost to it.
+/// How many phase events a subscriber may lag before it loses the oldest.
 const PHASES_KEPT: usize = 4096;
 
 /// Why a history cannot be written.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// The file cannot be made.
+    /// The file cannot be created.
     #[error("create {path}: {detail}")]
     Create {
         path: String,
-        /// What the system said.
         detail: String,
     },
     /// A write or an fsync failed: events were lost.
     #[error("write the history: {detail}")]
     Write {
-        /// What the system said.
         detail: String,
     },
     /// The writer is gone.
@@ -60,7 +58,7 @@ pub enum RecordError {
     Panicked,
 }
 
-/// What was recorded in all.
+/// Totals of a finished history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recorded {
     pub events: u64,
@@ -90,7 +88,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// Tells whoever waits for a phase of an operation. Costs nothing while nobody does.
+    /// Broadcasts an operation's phase. Does nothing without subscribers.
     fn tell(&self, event: &Event) {
         if event.process == Process::Nemesis || self.phases.receiver_count() == 0 {
             return;
@@ -103,7 +101,7 @@ impl Shared {
             .value
             .get("member")
             .and_then(serde_json::Value::as_str);
-        // Nobody may be left to hear it.
+        // The last subscriber may have just left.
         let _ = self.phases.send(PhaseEvent {
             index: event.index,
             time_ns: event.time_ns,
@@ -118,7 +116,7 @@ impl Shared {
     }
 }
 
-/// Ends the writer when nobody can record any more.
+/// Stops the writer when the last handle is dropped.
 #[derive(Debug)]
 struct Closing {
     shared: Arc<Shared>,
@@ -155,10 +153,10 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Makes the file, which must not be there yet, and writes its first line.
+    /// Creates the file, which must not exist, and writes the header.
     ///
     /// # Errors
-    /// If the file or the writer's thread cannot be made.
+    /// If the file or the writer's thread cannot be created.
     pub fn create(path: &Path, clock: RunClock) -> Result<Self, RecordError> {
         let failed = |error: std::io::Error| RecordError::Create {
             path: path.display().to_string(),
@@ -197,8 +195,8 @@ impl Recorder {
         self.shared.clock
     }
 
-    /// Records an event: its index is given, its time may be moved to later; both can be read from it afterwards.
-    /// After [`Self::finish`] it goes nowhere. An operation whose invocation this is waits for what is returned before it begins.
+    /// Records an event, setting its index and possibly advancing its time. Ignored after [`Self::finish`].
+    /// For an invocation, returns the holds that must be released before the operation starts.
     pub fn record(&self, event: &mut Event) -> Vec<Held> {
         let mut state = self.shared.lock();
         if state.closed {
@@ -245,7 +243,7 @@ impl Recorder {
         });
     }
 
-    /// Numbers for so many processes, the first of which is a multiple of `multiple`; nobody else gets them.
+    /// Reserves `count` process numbers and returns the first, a multiple of `multiple`.
     #[must_use]
     pub fn claim_processes(&self, count: u64, multiple: u64) -> u64 {
         let mut state = self.shared.lock();
@@ -254,25 +252,25 @@ impl Recorder {
         first
     }
 
-    /// Makes every process number below `end` taken.
+    /// Reserves all process numbers below `end`.
     pub(crate) fn claim_up_to(&self, end: u64) {
         let mut state = self.shared.lock();
         state.next_process = state.next_process.max(end);
     }
 
-    /// Whether so much waits for the disk that nothing more should be generated.
+    /// Whether the write backlog is so large that generation should pause.
     #[must_use]
     pub fn is_backed_up(&self) -> bool {
         self.shared.lock().buffer.len() >= BACKLOG_BYTES
     }
 
-    /// Why events are being lost, if they are.
+    /// The first write error, if any.
     #[must_use]
     pub fn failure(&self) -> Option<RecordError> {
         self.shared.lock().failure.clone()
     }
 
-    /// Writes what is left and syncs it to the disk. Blocks. Further events go nowhere; calling it again is harmless.
+    /// Flushes and syncs the file. Blocking and idempotent. Later events are ignored.
     ///
     /// # Errors
     /// If events were lost, now or before.
@@ -296,7 +294,7 @@ impl Phases for Recorder {
 
     fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, Hold) {
         let (hold, held) = Hold::new();
-        // Under the lock, so that what is heard first is what is held.
+        // Subscribe under the lock, so that the first matching invocation received is the held one.
         let mut state = self.shared.lock();
         state.holds.push((f.to_owned(), held));
         (self.shared.phases.subscribe(), hold)
@@ -309,7 +307,7 @@ impl NemesisLog for Recorder {
     }
 }
 
-/// The writer's thread. It goes on emptying the buffer after a failure: memory stays bounded, and the failure is known.
+/// The writer thread. After recording a failure it keeps draining the buffer, so memory stays bounded.
 fn write_all(shared: &Shared, mut file: File) {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES * 2);
     loop {

@@ -1,7 +1,7 @@
-//! The mark of a run that goes on: the file `running` in its folder, locked by the process that does the run.
+//! Marks a run as in progress: its process locks the file `running` in the run's folder.
 //!
-//! The kernel releases the lock when that process ends, also by SIGKILL, so a run that was killed does not count as running; the
-//! file that it leaves behind means nothing. Where the file system has no locks, no run counts as running.
+//! The kernel releases the lock when the process dies, even by SIGKILL, so a leftover file is harmless. On
+//! file systems without locks, no run counts as running.
 
 use std::{
     fs::{self, File},
@@ -15,10 +15,10 @@ use crate::files::{Owner, own};
 
 /// The file's name in a run's folder.
 pub const FILE: &str = "running";
-/// Digits of a process id, at most.
+/// Maximum length of a pid.
 const PID_LIMIT_BYTES: u64 = 20;
 
-/// Held while a run goes on; dropping it takes the mark away.
+/// Holds the lock. Dropping it removes the file.
 #[derive(Debug)]
 pub(crate) struct Running {
     path: PathBuf,
@@ -30,7 +30,7 @@ impl Running {
     /// Marks a run's folder.
     ///
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub(crate) fn begin(folder: &Path, owner: Option<Owner>) -> io::Result<Self> {
         let path = folder.join(FILE);
         let mut file = File::create_new(&path)?;
@@ -45,12 +45,12 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Left behind it is without a lock, which means the same.
+        // An unlocked leftover file also means "not running".
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// The process that does the run of this folder, if one does.
+/// The pid of the process that is executing this run, if any.
 #[must_use]
 pub fn process(folder: &Path) -> Option<String> {
     let file = File::open(folder.join(FILE)).ok()?;

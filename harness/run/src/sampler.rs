@@ -1,13 +1,13 @@
-//! The sampler: reads every place where membership is kept, on every node, again and again, into `views.jsonl`.
+//! The sampler periodically reads every membership source on every node into `views.jsonl`.
 //!
-//! 1. Each reading of a place on a node is a task of its own with a deadline: a slow or dead node delays nobody else's.
-//! 2. A place that is still being read from an earlier round is left out of the next.
-//! 3. Readings of one round share its number, and carry start and end on the run's clock.
-//! 4. A **complete round** reads every place, costly ones too, waits for those that are being read first, and has ended once each
-//!    of its readings is handed to the writer.
-//! 5. What was read is in the file at most [`FLUSH_INTERVAL`] later. The queue to the writer is bounded: if the disk does not
-//!    keep up, places stay busy and rounds get thinner, and nothing is lost.
-//! 6. What goes wrong with reading is a view that says so; what goes wrong with writing is a failure of the harness.
+//! 1. Each read is a separate task with a deadline, so a slow or dead node does not delay the others.
+//! 2. A round skips sources that an earlier round is still reading.
+//! 3. Reads of one round share its number, and carry start and end times on the run's clock.
+//! 4. A **complete round** reads every source, including costly ones, and waits for busy ones instead of
+//!    skipping them. It ends when all its views are queued for the writer.
+//! 5. A view reaches the file within [`FLUSH_INTERVAL`]. The queue is bounded: with a slow disk, sources stay
+//!    busy and rounds skip more of them, but no view is lost.
+//! 6. A read error becomes an unread view; a write error is a failure of the harness.
 
 use std::{
     collections::HashMap,
@@ -35,58 +35,53 @@ pub use harness_workloads::systems::sampling::COSTLY_ONE_IN;
 
 use crate::{clock::RunClock, collect::unless_lost, heartbeat::Heartbeat, worker::panic_text};
 
-/// How long one reading may take.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much longer a reader that does not keep to its deadline is waited for.
+/// Extra wait for a reader that ignores its deadline.
 const READ_GRACE: Duration = Duration::from_secs(1);
 /// How long a view may wait in memory before it is written.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
-/// Views that may wait for the writer.
+/// Capacity of the writer's queue.
 const QUEUE_LIMIT: usize = 4096;
-/// A buffer of this size is written at once, in bytes.
+/// Buffer size that triggers an immediate write.
 const CHUNK_BYTES: usize = 256 * 1024;
-/// Complete rounds that may wait for their turn.
+/// Maximum number of queued requests for a complete round.
 const REQUEST_LIMIT: usize = 8;
 
 /// Why views are not recorded.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum SampleError {
-    /// The file, or the thread that writes it, cannot be made.
+    /// The file, or the thread that writes it, cannot be created.
     #[error("create {path}: {detail}")]
     Create {
-        /// The file's path.
         path: String,
-        /// What the system said.
         detail: String,
     },
     /// Views were lost.
     #[error("write the views: {0}")]
     Write(String),
     /// A reader panicked: its views are missing.
-    #[error("reading a place where membership is kept panicked: {0}")]
+    #[error("reading a membership source panicked: {0}")]
     Panicked(String),
     /// The sampler is gone.
     #[error("the sampler ended early: {0}")]
     Gone(String),
 }
 
-/// What to sample, and how.
+/// Sampler configuration.
 pub struct Sampling {
     /// The nodes of the lab.
     pub nodes: Vec<Node>,
-    /// The places.
     pub sources: Arc<dyn Sources>,
     /// Between the starts of two rounds.
     pub interval: Duration,
-    /// How long one reading may take.
     pub read_timeout: Duration,
     pub clock: RunClock,
-    /// Says which nodes are lost: they are not waited for.
+    /// Used to stop waiting for lost nodes.
     pub heartbeat: Option<Arc<Heartbeat>>,
 }
 
-/// A sampler at work.
+/// A running sampler.
 pub struct Sampler {
     changes: Arc<Changes>,
     requests: mpsc::Sender<oneshot::Sender<()>>,
@@ -96,10 +91,10 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Makes the file with its first line, and begins the first round.
+    /// Creates the file with its header and starts the first round.
     ///
     /// # Errors
-    /// If the file or the writer's thread cannot be made.
+    /// If the file or the writer's thread cannot be created.
     pub fn start(path: &Path, sampling: Sampling) -> Result<Self, SampleError> {
         let failed = |error: std::io::Error| SampleError::Create {
             path: path.display().to_string(),
@@ -135,24 +130,24 @@ impl Sampler {
     /// # Errors
     /// If the sampler is gone.
     pub async fn complete_round(&self) -> Result<(), SampleError> {
-        let gone = || SampleError::Gone("nobody takes rounds any more".to_owned());
+        let gone = || SampleError::Gone("the sampling task has stopped".to_owned());
         let (done, ended) = oneshot::channel();
         self.requests.send(done).await.map_err(|_| gone())?;
         ended.await.map_err(|_| gone())
     }
 
-    /// What every place said last, kept up to date.
+    /// A live handle to the latest content of every source.
     pub(crate) fn said(&self) -> Arc<Changes> {
         Arc::clone(&self.changes)
     }
 
-    /// How long no place has said anything else than before; why one cannot be read counts, the words for it do not.
+    /// Time since any source last changed. For a failed read, the error kind counts but the message does not.
     #[must_use]
     pub fn unchanged_for(&self) -> Duration {
         self.changes.lock().since.elapsed()
     }
 
-    /// Ends the rounds, and writes what is left to the disk. Gives the number of views.
+    /// Stops sampling and syncs the file. Returns the number of views.
     ///
     /// # Errors
     /// If views were lost, or a part of the sampler panicked.
@@ -173,23 +168,23 @@ impl Sampler {
     }
 }
 
-/// What a place says, as far as it is compared.
+/// The part of a view that is compared to detect changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Says {
     Members(Vec<Member>),
     Unread(UnreadKind),
 }
 
-/// A place on a node: node, source, label.
+/// Node, source and label.
 type Key = (Arc<str>, &'static str, Option<Arc<str>>);
 
-/// When what is read last differed from what was read before.
+/// The latest contents and the time of the last change.
 struct Seen {
     last: HashMap<Key, Says>,
     since: Instant,
 }
 
-/// What every place said last.
+/// Tracks the latest content of every source.
 pub(crate) struct Changes(std::sync::Mutex<Seen>);
 
 impl Default for Changes {
@@ -206,7 +201,7 @@ impl Changes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many members each source has now, least and most of the places that have any: nodes outside of the cluster have none.
+    /// For each source, the minimum and maximum member count. Ignores empty views, which non-members have.
     pub(crate) fn members(&self) -> Vec<(&'static str, usize, usize)> {
         let seen = self.lock();
         let of = |source: Source| {
@@ -227,7 +222,7 @@ impl Changes {
     }
 
     fn note(&self, view: &View) {
-        // Older configurations in a log are no word of what is now.
+        // Past configurations from the log are not current state.
         if view.label.as_deref() == Some(view::LOG) {
             return;
         }
@@ -252,7 +247,7 @@ impl Changes {
     }
 }
 
-/// One place on one node.
+/// One source on one node.
 struct Slot {
     node: Node,
     place: Place,
@@ -297,7 +292,7 @@ impl Rounds {
 
     async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) -> Option<String> {
         let mut tick = interval(self.sampling.interval);
-        // After a stall, rounds go on at their pace: what was missed is missed.
+        // Do not catch up on rounds missed during a stall.
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -364,7 +359,7 @@ impl Rounds {
                     std::panic::resume_unwind(error.into_panic());
                 }
             }
-            // Whoever asked may have gone meanwhile.
+            // The requester may be gone.
             let _ = done.send(());
         });
     }
@@ -384,7 +379,7 @@ impl Rounds {
     }
 }
 
-/// One reading.
+/// One read of one source on one node.
 struct Read {
     node: Node,
     place: Place,
@@ -432,14 +427,14 @@ impl Read {
                 raft: reading.raft,
             };
             self.changes.note(&view);
-            // A writer that is gone has said why.
+            // If the writer is gone, `finish` reports it.
             let _ = self.views.send(view).await;
         }
         drop(held);
     }
 }
 
-/// Writes until nobody sends any more. It goes on taking views after a failure: readers must not wait for ever.
+/// Writes until the queue closes. Keeps draining it after a failure, so that readers never block.
 async fn write_all(mut file: File, mut queue: mpsc::Receiver<View>) -> Result<u64, SampleError> {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES * 2);
     let mut count = 0;

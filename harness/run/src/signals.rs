@@ -1,4 +1,4 @@
-//! SIGINT, SIGTERM and SIGHUP: the first ends the run in order, the second heals and leaves at once.
+//! SIGINT, SIGTERM and SIGHUP: the first stops the run gracefully, the second heals and exits immediately.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use tokio::{
 
 use crate::cancel::{Cancel, Level};
 
-/// Listens for signals until dropped; from then on they are ignored (tokio does not give a signal's old action back).
+/// Listens until dropped. Signals are ignored afterwards, because tokio does not restore their handlers.
 #[derive(Debug)]
 pub struct Signals {
     task: JoinHandle<()>,
@@ -21,7 +21,7 @@ impl Drop for Signals {
     }
 }
 
-/// Listens from now on. Needs a tokio runtime. `said` is called with the signal's name and the level that it led to.
+/// Starts listening; needs a tokio runtime. The callback receives each signal's name and the new level.
 ///
 /// # Errors
 /// If the handlers cannot be set.

@@ -1,6 +1,6 @@
-//! Live counters for progress display: written by the interpreter's loop, read by anybody at any time.
+//! Operation counters for the progress display. Written by the interpreter, readable from any thread.
 //!
-//! Rates are the reader's matter: the difference of two [`Snapshot`]s over the time between them.
+//! Readers compute rates from the difference between two [`Snapshot`]s.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +12,7 @@ use std::{
 
 use harness_core::event::EventType;
 
-/// Kinds of operations that are counted apart; further ones count under [`OTHER`].
+/// Number of operation kinds counted separately; further ones count under [`OTHER`].
 pub const KIND_LIMIT: usize = 64;
 /// Where kinds beyond [`KIND_LIMIT`] are counted.
 pub const OTHER: &str = "other";
@@ -26,21 +26,17 @@ pub struct Counters {
     info: AtomicU64,
 }
 
-/// Their values.
+/// A snapshot of counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Operations begun.
     pub invoked: u64,
-    /// Ended ok.
     pub ok: u64,
-    /// Ended fail.
     pub fail: u64,
-    /// Ended info.
     pub info: u64,
 }
 
 impl Counts {
-    /// Operations that are open.
+    /// The number of pending operations.
     #[must_use]
     pub fn open(self) -> u64 {
         self.invoked.saturating_sub(self.ok + self.fail + self.info)
@@ -67,7 +63,7 @@ impl Counters {
     }
 
     fn read(&self) -> Counts {
-        // Ends before beginnings, so that nothing seems to have ended that did not begin.
+        // Read completions first, so that they do not exceed the invocations.
         let (ok, fail, info) = (
             self.ok.load(Relaxed),
             self.fail.load(Relaxed),
@@ -98,7 +94,7 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// The counters of a kind of operation; keep them instead of asking for each operation.
+    /// The counters of an operation kind. Takes a lock, so callers should cache the result.
     pub fn of(&self, f: &Arc<str>) -> Arc<Counters> {
         let mut kinds = self.kinds.write().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, counters)) = kinds.iter().find(|(known, _)| known == f) {
@@ -119,7 +115,6 @@ impl Stats {
         counters
     }
 
-    /// How they stand now.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         let kinds = self.kinds.read().unwrap_or_else(PoisonError::into_inner);

@@ -5,8 +5,8 @@
 //! results/runs/latest -> the newest
 //! ```
 //!
-//! JSON files are replaced as a whole or not at all; `history.jsonl` and `ledger.jsonl` only grow. So a killed run
-//! leaves a folder that can be read, listed and checked.
+//! JSON files are replaced as a whole or not at all; `history.jsonl` and `ledger.jsonl` only grow. So a
+//! killed run leaves a folder that can be read, listed and checked.
 
 use std::{
     collections::hash_map::RandomState,
@@ -35,9 +35,9 @@ use crate::{
 
 /// The link to the newest run.
 pub const LATEST: &str = "latest";
-/// Names that are tried for a new run before that is given up.
+/// Attempts to find an unused name for a new run.
 const NAME_TRIES: usize = 16;
-/// Bytes of a folder's name at most; file systems allow 255.
+/// Maximum length of a folder name; file systems allow 255.
 const NAME_LIMIT_BYTES: usize = 120;
 /// Hexadecimal digits of an id after its time.
 const SUFFIX_DIGITS: usize = 4;
@@ -47,36 +47,29 @@ const SUFFIX_MASK: u64 = (1 << (4 * SUFFIX_DIGITS)) - 1;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The system refused.
     #[error("{action} {}", path.display())]
     Io {
-        /// What was tried: `create`, `write`, `read`.
+        /// For example `create`, `write` or `read`.
         action: &'static str,
-        /// On what.
         path: PathBuf,
-        /// What it said.
         source: io::Error,
     },
     /// There is no such run.
     #[error("no run {which:?} in {}", root.display())]
     NotFound {
-        /// What was asked.
         which: String,
-        /// Where it was looked for.
         root: PathBuf,
     },
-    /// There are several.
+    /// Several runs match.
     #[error("{which:?} may be {}", .candidates.join(" or "))]
     Ambiguous {
-        /// What was asked.
         which: String,
-        /// Ids that fit.
+        /// The matching ids.
         candidates: Vec<String>,
     },
-    /// Something else is in the way.
+    /// Every name tried already exists.
     #[error("found no free name for a run in {}", path.display())]
     NoName {
-        /// The folder.
         path: PathBuf,
     },
 }
@@ -103,18 +96,17 @@ pub struct RunEntry {
     pub folder: RunFolder,
     /// `<system-workload-nemesis>`.
     pub name: String,
-    /// What was run, if that can be read.
+    /// `None` if `meta.json` is missing or unreadable.
     pub meta: Option<Meta>,
     /// The verdict; none if it was never judged.
     pub verdict: Option<Verdict>,
-    /// Whether the run still goes on.
     pub running: bool,
-    /// What is wrong with the folder, for people.
+    /// Warnings about the folder.
     pub remarks: Vec<String>,
 }
 
 impl RunStore {
-    /// `results` is the folder of results; runs are in `runs` below it. New files become `owner`'s if there is one.
+    /// Stores runs in `runs` under `results`. New files are given to `owner`, if any.
     #[must_use]
     pub fn new(results: &Path, owner: Option<Owner>) -> Self {
         Self {
@@ -129,12 +121,12 @@ impl RunStore {
         &self.root
     }
 
-    /// Makes the folder of a new run, which counts as running until the last clone of what is returned is dropped, and points
-    /// `latest` to it. `kind` is `<system-workload-nemesis>`; what does
-    /// not belong into a name becomes `-`. `wall_ns` is when it begins, nanoseconds since 1970.
+    /// Creates a run's folder and points `latest` to it. The run counts as running until the last clone of
+    /// the result is dropped. `kind` is `<system-workload-nemesis>`, with unsafe characters replaced by `-`.
+    /// `wall_ns` is the start time in nanoseconds since 1970.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn create(&self, kind: &str, wall_ns: u64) -> Result<RunFolder, StoreError> {
         let kind = plain_name(kind);
         let parent = self.root.join(&kind);
@@ -173,7 +165,7 @@ impl RunStore {
         Err(StoreError::NoName { path: parent })
     }
 
-    /// Finds a run by its path, by its id or the beginning of one, or by the word `latest`.
+    /// Finds a run by path, id, id prefix, or `latest`.
     ///
     /// # Errors
     /// If there is none, or several.
@@ -210,10 +202,10 @@ impl RunStore {
         }
     }
 
-    /// All runs, the newest first. Broken ones are in it, with remarks.
+    /// Lists all runs, newest first. Broken runs are included, with remarks.
     ///
     /// # Errors
-    /// If the folder of runs cannot be read; one that is not there has none.
+    /// If the store exists but cannot be read.
     pub fn list(&self) -> Result<Vec<RunEntry>, StoreError> {
         let mut entries: Vec<RunEntry> = self.folders()?.into_iter().map(entry).collect();
         entries.sort_by(|a, b| b.folder.id.cmp(&a.folder.id));
@@ -241,7 +233,7 @@ impl RunStore {
     }
 }
 
-/// Real folders in a folder, links left out; none if it is not there.
+/// Lists subdirectories, without symbolic links. Empty if `path` does not exist.
 fn subfolders(path: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -280,7 +272,7 @@ fn entry(folder: RunFolder) -> RunEntry {
         remarks.push("never judged; `harness check` does it".to_owned());
     }
     if running {
-        // What is missing is still to come.
+        // Missing files are expected while the run is in progress.
         remarks.clear();
     }
     let parent = folder.path.parent().and_then(Path::file_name);
@@ -294,7 +286,7 @@ fn entry(folder: RunFolder) -> RunEntry {
     }
 }
 
-/// A message with its source's, for a remark.
+/// Formats an error together with its source.
 fn with_source(error: &StoreError) -> String {
     match std::error::Error::source(error) {
         Some(source) => format!("{error}: {source}"),
@@ -309,7 +301,7 @@ fn split<T>(read: Result<Option<T>, StoreError>) -> (Option<T>, Option<StoreErro
     }
 }
 
-/// Letters, digits, `.`, `_`, `+` and `-` only, not too long, and never a name with a meaning of its own.
+/// Sanitizes a file name: only letters, digits and `._+-`, limited in length, and never a reserved name.
 fn plain_name(text: &str) -> String {
     let plain = |c: char| {
         if c.is_ascii_alphanumeric() || "._+-".contains(c) {
@@ -330,12 +322,12 @@ pub struct RunFolder {
     path: PathBuf,
     id: String,
     owner: Option<Owner>,
-    /// Where this process does the run.
+    /// Set if this process is executing the run.
     running: Option<Arc<Running>>,
 }
 
 impl RunFolder {
-    /// A folder that is there, wherever it lies.
+    /// Refers to an existing run folder at any path.
     #[must_use]
     pub fn at(path: &Path) -> Self {
         let id = path.file_name().unwrap_or_default();
@@ -358,7 +350,7 @@ impl RunFolder {
         &self.path
     }
 
-    /// The process that does this run, if it still goes on and that process is not this one.
+    /// The pid of another process that is still executing this run, if any.
     #[must_use]
     pub fn process(&self) -> Option<String> {
         if self.running.is_some() {
@@ -367,27 +359,27 @@ impl RunFolder {
         running::process(&self.path)
     }
 
-    /// A file in it.
+    /// The path of a file in the folder.
     #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Begins `history.jsonl`. Once in a run's life.
+    /// Creates `history.jsonl`. Call once per run.
     ///
     /// # Errors
-    /// If it is there already, or the system refuses.
+    /// If the file exists or cannot be created.
     pub fn recorder(&self, clock: RunClock) -> Result<Recorder, RecordError> {
         let path = self.path("history.jsonl");
         let recorder = Recorder::create(&path, clock)?;
-        // The history's content matters more than whose it is.
+        // A wrong owner is not worth failing the run.
         if let Err(error) = files::own(self.owner, &path) {
-            tracing::warn!(%error, "the history keeps its owner");
+            tracing::warn!(%error, "cannot change the owner of the history");
         }
         Ok(recorder)
     }
 
-    /// Begins `ledger.jsonl` of a run with that configuration, mirrored to the active ledger.
+    /// Creates `ledger.jsonl`, mirrored to the active ledger.
     ///
     /// # Errors
     /// See [`LedgerWriter::create`].
@@ -402,7 +394,7 @@ impl RunFolder {
     /// Replaces `meta.json`.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn write_meta(&self, meta: &Meta) -> Result<(), StoreError> {
         self.write_json("meta.json", meta)
     }
@@ -410,7 +402,7 @@ impl RunFolder {
     /// Replaces `plan.json`.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn write_plan(&self, plan: &Plan) -> Result<(), StoreError> {
         self.write_json("plan.json", plan)
     }
@@ -418,7 +410,7 @@ impl RunFolder {
     /// Replaces `verdict.json`.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn write_verdict(&self, verdict: &VerdictFile) -> Result<(), StoreError> {
         self.write_json("verdict.json", verdict)
     }
@@ -426,7 +418,7 @@ impl RunFolder {
     /// Replaces a file, such as `report.html`.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), StoreError> {
         let path = self.path(name);
         files::write_atomic(&path, bytes, self.owner).map_err(failed("write", &path))
@@ -437,11 +429,11 @@ impl RunFolder {
         files::write_json(&path, value, self.owner).map_err(failed("write", &path))
     }
 
-    /// Where to store a log of a node: `logs/<node>/<file>`, its folders made. `file` may have folders; what leads
-    /// out of the node's is left away.
+    /// Returns `logs/<node>/<file>` and creates its parents. `file` may contain directories; `..` and a
+    /// leading `/` are dropped.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn log_path(&self, node: &str, file: &str) -> Result<PathBuf, StoreError> {
         let mut path = self.path("logs").join(plain_name(node));
         let inside = |part| match part {
@@ -454,10 +446,10 @@ impl RunFolder {
         Ok(path)
     }
 
-    /// Makes all files in it, also those that others wrote, the owner's, if there is one.
+    /// Gives all files in the folder to the owner, if any, including those written by other code.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// On an I/O error.
     pub fn hand_over(&self) -> Result<(), StoreError> {
         let owner = self.owner.map(|owner| owner.take_tree(&self.path));
         owner
@@ -465,7 +457,7 @@ impl RunFolder {
             .map_err(failed("hand over", &self.path))
     }
 
-    /// Reads a JSON file; none if it is not there.
+    /// Reads a JSON file; `None` if it does not exist.
     pub(crate) fn read_json<T: serde::de::DeserializeOwned>(
         &self,
         name: &str,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::DateTime;
 
-/// `20261122T041421Z` of nanoseconds since 1970. Sorts as time does.
+/// Formats nanoseconds since 1970 as `20261122T041421Z`, which sorts chronologically.
 #[must_use]
 pub fn compact(wall_ns: u64) -> String {
     let time = DateTime::UNIX_EPOCH + Duration::from_nanos(wall_ns);

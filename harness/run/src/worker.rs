@@ -1,13 +1,12 @@
-//! A worker: owns one thread's current client and does one operation after the other with it.
+//! A worker owns one thread's current client and runs that thread's operations.
 //!
 //! - Each operation has one deadline, for opening the client and for the call together.
 //! - Past the deadline the call is dropped, and its client with it: `info`, kind `timeout`.
-//! - A client that cannot be opened is `fail`, kind `no-client`: nothing was sent. The answer waits a little, so that
-//!   a cluster that is down does not fill the history with failures.
+//! - A client that cannot be opened is `fail`, kind `no-client`, since nothing was sent. The worker backs
+//!   off, so that a cluster outage does not flood the history.
 //! - A client that panics is `info`, kind `panic`, and a failure of the harness.
 //!
-//! What a deadline cannot do is to stop a call that blocks its operating system thread; the interpreter gives
-//! such a worker up.
+//! A deadline cannot interrupt a call that blocks its OS thread; the interpreter abandons such a worker.
 
 use std::{
     any::Any,
@@ -34,30 +33,29 @@ use crate::{
     deadlines::Deadlines,
 };
 
-/// How long the first operation without a client takes; doubles with each further one in a row.
+/// Initial backoff after a client fails to open. Doubles with each consecutive failure.
 pub const NO_CLIENT_BACKOFF: Duration = Duration::from_millis(50);
-/// How long it takes at most.
+/// Maximum backoff.
 pub const NO_CLIENT_BACKOFF_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long an operation may be kept back before it begins; its deadline counts from then on.
+/// How long the nemesis may hold an operation. The operation's deadline starts afterwards.
 pub const HOLD_LIMIT: Duration = Duration::from_secs(20);
 
-/// An operation to be done.
 pub(crate) struct Job {
     pub(crate) f: Arc<str>,
     pub(crate) value: Value,
     pub(crate) process: u64,
-    /// What it waits for first.
+    /// Holds that must be released before the operation starts.
     pub(crate) held: Vec<Held>,
 }
 
-/// How it ended.
+/// The result of a job.
 pub(crate) struct Finished {
     pub(crate) thread: usize,
     pub(crate) process: u64,
     pub(crate) stamp_ns: u64,
     pub(crate) completion: Completion,
-    /// What went wrong with the harness.
+    /// A failure of the harness, such as a client panic.
     pub(crate) failure: Option<String>,
 }
 
@@ -149,7 +147,7 @@ impl Worker {
         (completion, failure)
     }
 
-    /// A client, or why there is none and what went wrong with the harness.
+    /// Opens a client. The error has the operation's message and, after a panic, a harness failure.
     async fn open(
         &self,
         job: &Job,
@@ -181,7 +179,7 @@ impl Worker {
     }
 }
 
-/// Waits until nobody keeps an operation back any more, at most [`HOLD_LIMIT`].
+/// Waits until all holds are released, at most [`HOLD_LIMIT`].
 async fn wait_for(held: Vec<Held>) {
     let released = async {
         for held in held {
@@ -189,16 +187,16 @@ async fn wait_for(held: Vec<Held>) {
         }
     };
     if timeout(HOLD_LIMIT, released).await.is_err() {
-        tracing::warn!("an operation was kept back for {HOLD_LIMIT:?}, and goes on");
+        tracing::warn!("an operation was held for {HOLD_LIMIT:?}; starting it anyway");
     }
 }
 
-/// Drops a client whose own end may panic.
+/// Drops a client, ignoring a panic in its destructor.
 fn discard(client: Option<Box<dyn Client>>) {
     let _ = catch_unwind(AssertUnwindSafe(move || drop(client)));
 }
 
-/// The future's result, or what it panicked with.
+/// Awaits a future, turning a panic into its message.
 async fn caught<F: Future>(future: F) -> Result<F::Output, String> {
     let mut future = pin!(future);
     poll_fn(|context| {
@@ -212,13 +210,13 @@ async fn caught<F: Future>(future: F) -> Result<F::Output, String> {
     .await
 }
 
-/// What a panic said.
+/// Extracts a panic's message.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     if let Some(text) = panic.downcast_ref::<&str>() {
         (*text).to_owned()
     } else if let Some(text) = panic.downcast_ref::<String>() {
         text.clone()
     } else {
-        "a panic without words".to_owned()
+        "a panic without a message".to_owned()
     }
 }

@@ -1,6 +1,6 @@
 //! Runs in which a node goes away: on the simulated system, with nodes that can be switched off.
 
-#![expect(clippy::unwrap_used, reason = "in a test a panic is the answer")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::{
     collections::BTreeMap,
@@ -52,7 +52,7 @@ const PACE: Pace = Pace {
     lost_after: Duration::from_millis(800),
 };
 const LOAD: Duration = Duration::from_secs(1);
-/// Longer than any test may take: nobody waits that long for a node that is gone.
+/// Longer than any test may take, so waiting for a lost node fails the test.
 const RECOVERY: Duration = Duration::from_secs(600);
 
 /// A node that hangs when it is switched off, as a dead machine does.
@@ -151,7 +151,7 @@ impl Transport for Wire {
 #[derive(Clone)]
 struct OnMachines {
     sim: Sim,
-    /// Switched off when the processes of a node are asked about.
+    /// This machine is switched off when process exits are collected.
     dies_when_read: Option<Arc<Machine>>,
 }
 
@@ -248,7 +248,7 @@ impl Client for Probe {
     }
 }
 
-/// Three nodes, of which something happens to the second.
+/// Three nodes; the tests disturb the second.
 struct Bench {
     folder: tempfile::TempDir,
     nodes: Vec<Node>,
@@ -270,7 +270,7 @@ impl Bench {
         }
     }
 
-    /// Does a run, and judges it from its folder.
+    /// Executes a run and checks it from its folder.
     async fn run(&self, dies_when_read: bool, live: &Live) -> VerdictFile {
         let folder = RunStore::new(self.folder.path(), None)
             .create("machines", clock::wall_ns())

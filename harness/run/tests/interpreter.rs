@@ -1,6 +1,6 @@
 //! The interpreter with clients that follow a script.
 
-#![expect(clippy::unwrap_used, reason = "in a test a panic is the answer")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::{
     collections::HashMap,
@@ -35,7 +35,7 @@ use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Does what the operation's kind says.
+/// A client whose behaviour is selected by the operation's kind.
 struct Scripted {
     process: u64,
 }
@@ -79,7 +79,7 @@ impl Client for Scripted {
 #[derive(Default)]
 struct Scripts {
     opened: AtomicUsize,
-    /// Opening fails that often first.
+    /// Number of initial attempts to open that fail.
     refusals: AtomicUsize,
 }
 
@@ -247,7 +247,7 @@ async fn each_outcome_is_recorded_as_what_it_is() {
     );
 }
 
-/// What is kept back is the first of its kind that is heard, and its deadline counts from when it goes on.
+/// Only the first matching operation is held, and its deadline starts on release.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operation_that_is_held_begins_when_it_is_let_go() {
     let bench = Bench::new();
@@ -333,7 +333,7 @@ async fn a_client_that_blocks_its_thread_is_given_up() {
     let start = Instant::now();
     let run = bench.run(operations(["block", "ok"].map(op)), 1);
     let summary = run.await;
-    // The end also waits for the blocked thread to let go, which here it does.
+    // Shutdown also waits for the blocked thread, which returns after 4 s.
     assert!(start.elapsed() < Duration::from_secs(7));
     let history = bench.history();
     assert_eq!(kinds(&history)[0].2, "timeout");
@@ -405,7 +405,7 @@ async fn what_is_recorded_is_soon_in_the_file_and_a_torn_line_is_left_out() {
     let bench = Bench::new();
     bench.run(repeat(op("ok")).limit(10), 2).await;
     tokio::time::sleep(Duration::from_millis(1000)).await;
-    // As if killed now: nothing was finished.
+    // Read the file without calling `finish`, as after a kill.
     let path = bench.folder.path().join("history.jsonl");
     let mut bytes = std::fs::read(&path).unwrap();
     assert_eq!(format::read(&bytes, Format::Ours).unwrap().event_count, 20);

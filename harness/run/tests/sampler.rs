@@ -1,7 +1,7 @@
-//! The sampler on readers that are made up: slow, dead, costly, and one that panics.
+//! Tests the sampler with fake readers: slow, dead, costly and panicking.
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "a panic fails the test"
 )]
 
 use std::{
@@ -41,7 +41,7 @@ const PLACES: [Place; 2] = [
     },
 ];
 
-/// How reading on a node goes.
+/// How a node's reader behaves.
 #[derive(Clone, Copy)]
 enum Mood {
     Well,
@@ -53,7 +53,7 @@ enum Mood {
 struct Made {
     moods: BTreeMap<String, Mood>,
     reading: Mutex<BTreeMap<String, usize>>,
-    /// The most readings of one place on one node at a time.
+    /// Peak number of concurrent reads of one source on one node.
     most: AtomicUsize,
 }
 
@@ -87,7 +87,7 @@ impl Sources for Made {
         self.most.fetch_max(now, Ordering::SeqCst);
         match self.moods.get(node.name.as_str()) {
             Some(Mood::Slow(time)) => sleep(*time).await,
-            // Does not keep to its deadline either.
+            // Also ignores its deadline.
             Some(Mood::Dead) => std::future::pending().await,
             Some(Mood::Panicking) => panic!("a reader's own fault"),
             Some(Mood::Well) | None => {}
@@ -128,7 +128,7 @@ fn of<'a>(views: &'a [View], node: &'a str, source: Source) -> impl Iterator<Ite
         .filter(move |view| &*view.node == node && view.source == source)
 }
 
-/// Waits until the file has that many views of a place: rounds come at their own pace.
+/// Waits until the file has `count` views of a source.
 async fn until(path: &Path, node: &str, source: Source, count: usize) {
     let enough = async {
         // The last line may be half written at any moment.
@@ -155,7 +155,7 @@ async fn a_slow_and_a_dead_node_delay_nobody_else() {
     let all = views(&path);
     let well = of(&all, "sim1", Source::Raft).count();
     let slow = of(&all, "sim2", Source::Raft).count();
-    // The dead one took its deadline and the grace; the slow one was read again and again meanwhile, the other in each round.
+    // While the dead node timed out, the slow one was read repeatedly and the healthy one in every round.
     assert!(slow >= 2 && well > 4 * slow, "{well} well, {slow} slow");
     for dead in of(&all, "sim3", Source::Raft) {
         let Reading::Unread { kind, .. } = &dead.reading else {
@@ -164,7 +164,7 @@ async fn a_slow_and_a_dead_node_delay_nobody_else() {
         assert_eq!(*kind, UnreadKind::Timeout);
         assert!(dead.end_ns - dead.start_ns >= 1_000_000_000);
     }
-    // A place that is busy is left out, never read twice at once.
+    // A busy source is skipped, never read twice at once.
     assert_eq!(
         of(&all, "sim2", Source::Raft)
             .filter(|view| view.sample == 1)
@@ -191,7 +191,7 @@ async fn costly_places_are_read_less_often_but_in_every_complete_round() {
     let views_before_end = sampler.finish().await.unwrap();
     let all = views(path);
     assert_eq!(all.len() as u64, views_before_end);
-    // Rounds in which each of three nodes has both places: the complete ones, and perhaps those whose turn it was.
+    // Rounds with both sources on all three nodes: the complete ones, and possibly the scheduled costly ones.
     let mut by_round: BTreeMap<u64, BTreeSet<(Arc<str>, Source)>> = BTreeMap::new();
     for view in &all {
         let places = by_round.entry(view.sample).or_default();
@@ -226,7 +226,7 @@ async fn a_complete_round_has_ended_when_it_says_so() {
     let sampling = Sampling {
         nodes: harness_workloads::systems::sim::nodes(3),
         sources: made,
-        // Nothing but what is asked for, after the first round.
+        // After the first round, only requested rounds run.
         interval: Duration::from_secs(3600),
         read_timeout: Duration::from_secs(5),
         clock: RunClock::start(),

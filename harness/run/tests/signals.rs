@@ -1,6 +1,6 @@
-//! Signals, sent to this process: alone in its file, since they concern the whole process.
+//! Sends signals to the test process, and therefore needs a test binary of its own.
 
-#![expect(clippy::unwrap_used, reason = "in a test a panic is the answer")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::{process::Command, time::Duration};
 

@@ -1,6 +1,6 @@
 //! Runs stored, listed, found, loaded and judged again.
 
-#![expect(clippy::unwrap_used, reason = "in a test a panic is the answer")]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::{fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
@@ -131,7 +131,7 @@ fn the_list_is_newest_first_and_stands_broken_ones() {
     let broken = store.create("../x y", 900_000_000 * SECOND_NS).unwrap();
     fs::write(broken.path("meta.json"), "{").unwrap();
     let ids = [new.id(), old.id(), broken.id()].map(str::to_owned);
-    // They go on as long as somebody holds them, and what is missing is still to come.
+    // Runs count as running while their handles live, and missing files are expected then.
     let list = store.list().unwrap();
     assert!(
         list.iter()
@@ -218,7 +218,7 @@ fn the_ledger_is_mirrored_and_open_faults_are_kept() {
         refused,
         Err(LedgerOpenError::NotHealed { count: 1, .. })
     ));
-    // What is left of a fault that damaged data goes with the cluster that a run forms.
+    // Damage to data alone does not block a run, which forms a new cluster.
     let damage = LedgerLine {
         step: Step::HealFailed {
             reason: "n2 is no member any more".to_owned(),
@@ -233,7 +233,7 @@ fn the_ledger_is_mirrored_and_open_faults_are_kept() {
         .append(&damage)
         .unwrap();
     LedgerWriter::create(&other, Some(&data_only), None, &Value::Null).unwrap();
-    // The controller is killed in the middle of a line; `lab heal` goes on after it.
+    // The controller is killed in the middle of a line; `lab heal` resumes the ledger.
     let mut torn = fs::read(&active).unwrap();
     torn.extend_from_slice(b"{\"fault\":1");
     fs::write(&active, torn).unwrap();
@@ -273,7 +273,7 @@ fn files_are_replaced_as_a_whole() {
 fn files_become_the_owners() {
     let folder = tempfile::tempdir().unwrap();
     let me = fs::metadata(folder.path()).unwrap();
-    // Only root can give files away; to oneself everybody can.
+    // Only root can give files to another user.
     let uid = if me.uid() == 0 { 1234 } else { me.uid() };
     let owner = Owner { uid, gid: me.gid() };
     let store = RunStore::new(&folder.path().join("results"), Some(owner));

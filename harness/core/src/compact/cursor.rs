@@ -1,12 +1,12 @@
-//! Steps through bytes: numbers, texts, names.
+//! A byte cursor that parses integers, strings and keywords.
 
-/// A place in bytes. Every step gives None where the bytes are not as expected.
+/// Each method returns `None` on unexpected input.
 pub(super) struct Cursor<'a> {
     pub bytes: &'a [u8],
     pub at: usize,
 }
 
-/// A piece of the bytes: where it starts, and its length.
+/// A range of the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Piece {
     pub start: usize,
@@ -19,7 +19,7 @@ impl Piece {
     }
 }
 
-/// Digits that surely fit.
+/// This many digits always fit in an `i64`.
 const DIGITS_LIMIT: usize = 18;
 
 impl Cursor<'_> {
@@ -32,7 +32,7 @@ impl Cursor<'_> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    /// Whether these bytes come next; takes them if so.
+    /// Consumes `text` if it comes next.
     pub fn take(&mut self, text: &[u8]) -> bool {
         let next = self.bytes[self.at..].starts_with(text);
         if next {
@@ -52,7 +52,7 @@ impl Cursor<'_> {
         }
     }
 
-    /// A whole number; what follows it must not make it another kind of number.
+    /// Parses an integer that is followed by a delimiter.
     #[inline]
     pub fn integer(&mut self) -> Option<i64> {
         let negative = self.peek()? == b'-';
@@ -78,7 +78,7 @@ impl Cursor<'_> {
         Some(if negative { -number } else { number })
     }
 
-    /// A text in quotes without escapes and control characters.
+    /// A quoted string without escapes and control characters.
     #[inline]
     pub fn quoted(&mut self) -> Option<Piece> {
         self.expect(b'"')?;
@@ -95,7 +95,7 @@ impl Cursor<'_> {
         Some(Piece { start, len })
     }
 
-    /// The rest of a keyword behind its colon.
+    /// Parses a keyword after its colon.
     pub fn keyword(&mut self) -> Option<Piece> {
         let start = self.at;
         while self.peek().is_some_and(|byte| {

@@ -1,4 +1,4 @@
-//! One event out of a line of JSON; of EDN and of a log of etcd in `foreign`, of lines exactly as we write them in `written`.
+//! Parses one JSON event. `foreign` parses EDN and etcd logs; `written` is the fast path for our own output.
 
 mod foreign;
 mod written;
@@ -24,7 +24,7 @@ pub(super) const NEMESIS: u64 = u64::MAX;
 pub(super) const NO_INDEX: u64 = u64::MAX;
 const LENGTH_BITS: u32 = 26;
 
-/// One event as it stands there. Texts are pieces of the bytes.
+/// A parsed event. Strings are ranges of the input.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Raw {
     pub process: u64,
@@ -36,13 +36,13 @@ pub(super) struct Raw {
     pub atoms: [Atom; 3],
     /// It failed with a kind of error that is an observation.
     pub observed: bool,
-    /// Where it begins and ends.
+    /// Byte offsets of the event.
     pub start: usize,
     pub end: usize,
 }
 
 impl Raw {
-    /// Of what nothing but its place is known.
+    /// An empty event that starts at this offset.
     fn begins(start: usize) -> Self {
         Self {
             process: NEMESIS,
@@ -59,14 +59,14 @@ impl Raw {
     }
 }
 
-/// A text that has no number yet.
+/// Encodes a string that is not interned yet.
 fn unnumbered(piece: Piece) -> Option<Atom> {
     let place = (piece.start as u64) << LENGTH_BITS | u64::from(piece.len);
     let fits = piece.start < 1 << (64 - TAG_BITS - LENGTH_BITS) && piece.len < 1 << LENGTH_BITS;
     fits.then_some(Atom(place << TAG_BITS | TAG_TEXT))
 }
 
-/// The piece of a text that has no number yet.
+/// The input range of a string that is not interned yet.
 pub(super) fn piece(atom: Atom) -> Option<Piece> {
     (atom.0 & 3 == TAG_TEXT).then_some(Piece {
         start: (atom.0 >> (TAG_BITS + LENGTH_BITS)) as usize,
@@ -79,7 +79,7 @@ pub(super) struct Lines<'a> {
     bytes: &'a [u8],
     format: Format,
     observing: &'a [String],
-    /// Events begin and end here.
+    /// The part of `bytes` that contains events.
     range: Range<usize>,
     remark: Option<String>,
 }
@@ -115,7 +115,6 @@ impl<'a> Lines<'a> {
         })
     }
 
-    /// How many pieces of so many bytes there are.
     pub fn piece_count(&self, bytes: usize) -> usize {
         pieces::count(&self.range, bytes)
     }
@@ -129,7 +128,7 @@ impl<'a> Lines<'a> {
         self.remark.clone()
     }
 
-    /// Hands out every event of a piece. None: something does not fit, or the receiver does not want more.
+    /// Passes each event of a piece to the callback. `None`: unsupported input, or the callback stopped.
     pub fn each(
         &self,
         piece: Range<usize>,
@@ -160,7 +159,7 @@ impl<'a> Lines<'a> {
                 Format::JepsenJson => self.json(&mut cursor, &mut raw, false)?,
                 Format::Edn | Format::PorcupineKv => self.edn(&mut cursor, &mut raw)?,
                 Format::PorcupineEtcd => self.log(&mut cursor, &mut raw)?,
-                // Transactions are no simple values, and the error of a text is any text.
+                // Transactions are not simple values, and errors in the text format are free text.
                 Format::JepsenText | Format::Awdit | Format::Plume | Format::Dbcop => return None,
             }
             raw.end = cursor.at;
@@ -286,8 +285,7 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Whether what began there is alone in its line, which may be the last one without a newline: an event of ours does not go on in the
-/// next one.
+/// Checks that the event at `start` fills exactly one line. The last line may lack its newline.
 fn one_line(cursor: &Cursor<'_>, start: usize) -> Option<()> {
     let rest = &cursor.bytes[cursor.at..];
     let newline = rest.iter().position(|byte| *byte == b'\n');
@@ -366,7 +364,7 @@ fn value(
     close(cursor)
 }
 
-/// Reads any JSON value and goes behind it.
+/// Consumes any JSON value.
 fn skip_json<T: serde::de::DeserializeOwned>(cursor: &mut Cursor<'_>) -> Option<T> {
     let rest = &cursor.bytes[cursor.at..];
     let mut stream = serde_json::Deserializer::from_slice(rest).into_iter::<T>();

@@ -1,12 +1,13 @@
-//! Large histories of simple values, read straight from bytes into rows of 40 bytes, without a tree of values.
+//! Large histories of simple values, read straight from bytes into rows of 40 bytes, without a tree of
+//! values.
 //!
-//! The values that fit are null, whole numbers, texts, pairs of them, and `[key, [old, new]]`: what registers and
-//! key-value stores use. Laws:
-//! - whatever does not fit, is malformed or does not pair up gives None; then [`crate::format::read`] reads the
-//!   history, or names line and column of what is wrong with it. So both ways agree on every history that both take;
-//! - positions are places of events in the file, from 1: the order in which things happened;
-//! - texts are numbered, equal texts alike; they are not copied;
-//! - the bytes are read front to back. What lies behind may be given back to the system ([`Reading::release`]).
+//! Supports the values of registers and key-value stores: null, integers, strings, pairs of them, and
+//! `[key, [old, new]]`.
+//! - Unsupported, malformed or unpaired input returns `None`. The caller then uses [`crate::format::read`],
+//!   which reports errors with line and column. Both readers agree on every history that both accept.
+//! - Positions count events in file order, from 1.
+//! - Strings are interned without copying.
+//! - Input is read sequentially, so consumed pages can be released ([`Reading::release`]).
 //!
 //! ```text
 //! {"index":7,…,"process":3,"type":"invoke","f":"write","value":[4,9]}   row: call 8, ret 12, f write,
@@ -31,17 +32,17 @@ pub use select::select;
 use line::{Lines, Raw};
 use pair::Pairer;
 
-/// Bytes of an event, about, as we write it.
+/// Approximate size of an event in our format.
 const EVENT_BYTES: usize = 80;
-/// Bytes that are given back at once.
+/// Consumed input is released in steps of this size.
 const RELEASE_BYTES: usize = 1024 * 1024;
 /// Histories shorter than this are read by one thread.
 const PARALLEL_FROM_BYTES: usize = 2 * 1024 * 1024;
 
-/// A position that is never reached: the end of an operation whose outcome is not known.
+/// The completion position of an indeterminate operation.
 pub const NEVER: u32 = u32::MAX;
 
-/// Null, a whole number or a text, in 64 bits.
+/// Null, an integer or an interned string, in 64 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Atom(u64);
 
@@ -52,35 +53,32 @@ const TAG_TEXT: u64 = 2;
 const INTEGER_LIMIT: i64 = 1 << 60;
 
 impl Atom {
-    /// Null.
     pub const NULL: Self = Self(0);
 
-    /// A whole number, if it is not too large.
+    /// Returns `None` if the integer is too large.
     #[must_use]
     pub fn integer(number: i64) -> Option<Self> {
         (number.abs() < INTEGER_LIMIT).then_some(Self(((number as u64) << TAG_BITS) | TAG_INTEGER))
     }
 
-    /// The text of that number.
+    /// The interned string with this id.
     #[must_use]
     pub fn text(id: u32) -> Self {
         Self((u64::from(id) << TAG_BITS) | TAG_TEXT)
     }
 
-    /// The whole number, if it is one.
     #[must_use]
     pub fn as_integer(self) -> Option<i64> {
         (self.0 & 3 == TAG_INTEGER).then_some((self.0 as i64) >> TAG_BITS)
     }
 
-    /// The number of the text, if it is one.
+    /// The id of the interned string, if this is one.
     #[must_use]
     pub fn as_text(self) -> Option<usize> {
         (self.0 & 3 == TAG_TEXT).then_some((self.0 >> TAG_BITS) as usize)
     }
 }
 
-/// What a value looks like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// `a`.
@@ -100,51 +98,47 @@ pub struct Row {
     pub call: u32,
     /// Position of its completion, ok or fail; [`NEVER`] for an outcome that is not known.
     pub ret: u32,
-    /// Its kind: a number of [`Compact::names`].
+    /// Index into [`Compact::names`].
     pub f: u8,
-    /// How it ended.
     pub outcome: Outcome,
     /// The shape of `atoms`.
     pub shape: Shape,
-    /// What else is to be known, as bits: [`Row::PAIR`], [`Row::ASKS`], [`Row::OTHER_KEY`], [`Row::OBSERVED`].
+    /// Flags: [`Row::PAIR`], [`Row::ASKS`], [`Row::OTHER_KEY`], [`Row::OBSERVED`].
     pub bits: u8,
-    /// Its argument; of a kind in [`Reading::observers`] that ended `ok`: its result.
+    /// The argument, or the result if the operation is `ok` and in [`Reading::observers`].
     pub atoms: [Atom; 3],
 }
 
 impl Row {
     /// Its argument was an array of two.
     pub const PAIR: u8 = 1;
-    /// The second of them was null.
+    /// The second element of the argument was null.
     pub const ASKS: u8 = 2;
     /// The result is not `[key, …]` with the argument's key.
     pub const OTHER_KEY: u8 = 4;
     /// It failed with one of [`Reading::observing`].
     pub const OBSERVED: u8 = 8;
 
-    /// Whether a bit is set.
     #[must_use]
     pub fn has(&self, bit: u8) -> bool {
         self.bits & bit != 0
     }
 }
 
-/// A history.
 #[derive(Debug)]
 pub struct Compact<'a> {
     /// Operations in the order of their invocations.
     pub rows: Vec<Row>,
     /// Kinds of operations.
     pub names: Vec<&'a str>,
-    /// Texts by number.
+    /// Interned strings by id.
     pub texts: Vec<&'a str>,
     /// Number of events of all kinds.
     pub event_count: u32,
-    /// What was noticed while reading, for people.
+    /// Parser warnings for the user.
     pub remarks: Vec<String>,
 }
 
-/// How to read.
 pub struct Reading<'a> {
     /// Kinds of operations that are left out.
     pub ignore: &'a [String],
@@ -152,13 +146,13 @@ pub struct Reading<'a> {
     pub observers: &'a [&'a str],
     /// Error kinds of failures that count as observations.
     pub observing: &'a [String],
-    /// Threads that take lines apart, beside the one that calls. 0: none.
+    /// Parser threads in addition to the calling thread.
     pub threads: usize,
-    /// Is told which bytes will not be looked at for a while.
+    /// Called with byte ranges that have been consumed.
     pub release: &'a (dyn Fn(Range<usize>) + Sync),
 }
 
-/// Reads a history whose values are simple. None: it is not one, or something is wrong with it.
+/// Reads a history of simple values. Returns `None` for unsupported or malformed input.
 #[must_use]
 pub fn read<'a>(bytes: &'a [u8], format: Format, reading: &Reading<'_>) -> Option<Compact<'a>> {
     let lines = Lines::new(bytes, format, reading)?;
@@ -178,7 +172,7 @@ pub fn read<'a>(bytes: &'a [u8], format: Format, reading: &Reading<'_>) -> Optio
     Some(compact)
 }
 
-/// Gives back what was read.
+/// Releases consumed input in batches.
 struct Released<'a, 'r> {
     reading: &'a Reading<'r>,
     from: usize,
@@ -189,7 +183,7 @@ impl<'a, 'r> Released<'a, 'r> {
         Self { reading, from: 0 }
     }
 
-    /// All up to there was read.
+    /// Marks the input up to `end` as consumed.
     fn until(&mut self, end: usize) {
         if end >= self.from + RELEASE_BYTES {
             (self.reading.release)(self.from..end);
@@ -198,7 +192,7 @@ impl<'a, 'r> Released<'a, 'r> {
     }
 }
 
-/// Threads take pieces apart in turn; what they find is paired up in the order of the file.
+/// Parses pieces on several threads and pairs their events in file order.
 fn parallel(
     lines: &Lines<'_>,
     reading: &Reading<'_>,

@@ -1,4 +1,4 @@
-//! Invocations and completions to rows; texts and kinds to numbers.
+//! Pairs invocations and completions into rows, and interns strings and operation names.
 
 use std::collections::HashMap;
 
@@ -9,12 +9,11 @@ use super::{
 };
 use crate::{event::EventType, fast::FastMap, history::Outcome};
 
-/// Processes below this number are found by their place in a list.
+/// Processes below this number are stored in a vector, others in a map.
 const LISTED_PROCESSES: u64 = 1 << 22;
-/// Kinds of operations.
 const NAMES_LIMIT: usize = 250;
 const NOBODY: u32 = u32::MAX;
-/// The process has an operation open that is left out.
+/// Marks a process whose pending operation is ignored.
 const LEFT_OUT: u32 = u32::MAX - 1;
 
 pub(super) struct Pairer<'a> {
@@ -47,7 +46,7 @@ impl<'a> Pairer<'a> {
                 .iter()
                 .map(|name| name.as_bytes().to_vec())
                 .collect(),
-            // What is not needed takes no memory, and never has to be moved.
+            // Untouched capacity costs no memory and avoids reallocation.
             rows: Vec::with_capacity(bytes.len() / (2 * super::EVENT_BYTES)),
             names: Vec::new(),
             observer: Vec::new(),
@@ -133,7 +132,7 @@ impl<'a> Pairer<'a> {
         match raw.kind {
             EventType::Ok => row.outcome = Outcome::Ok,
             EventType::Fail => row.outcome = Outcome::Fail,
-            // Its end bounds nothing.
+            // An indeterminate operation may take effect after its completion.
             EventType::Info | EventType::Invoke => return Some(()),
         }
         row.ret = self.events;

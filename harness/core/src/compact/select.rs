@@ -1,4 +1,4 @@
-//! Some operations of a large history, whole: for the story of what is wrong with them.
+//! Reads selected operations of a large history in full, to explain a violation.
 
 use super::{
     Reading,
@@ -12,8 +12,9 @@ use crate::{
     history::{self, History},
 };
 
-/// Reads these operations, by their number in [`super::Compact::rows`], as [`crate::format::read`] would: indices and
-/// times are those of the whole history. `rows` must be sorted. None: the bytes are not those that were read before.
+/// Reads these operations, by their number in [`super::Compact::rows`], as [`crate::format::read`] would:
+/// indices and times are those of the whole history. `rows` must be sorted. None: the bytes are not those
+/// that were read before.
 #[must_use]
 pub fn select(
     bytes: &[u8],
@@ -28,7 +29,7 @@ pub fn select(
     if format == Format::Ours {
         text.extend_from_slice(history::encode_header().as_bytes());
     }
-    // Index, place and whether there is a time, of each event chosen.
+    // For each selected event: index, position, and whether it has a time.
     let mut chosen: Vec<(u64, u64, bool)> = Vec::new();
     let (mut place, mut last_index, mut row) = (0_u64, None, 0_u32);
     let ignored = |f: Piece| {

@@ -10,9 +10,9 @@ use serde_json::{Number, Value};
 use super::nameless::Nameless;
 use crate::event::{Event, EventType, OpError, Process};
 
-/// Names of processes that judge nothing which are told, at most.
+/// Maximum number of non-client process names in a remark.
 const NAMES_TOLD: usize = 5;
-/// Names of clients that are told with their numbers, at most.
+/// Maximum number of client names in a remark.
 const CLIENTS_TOLD: usize = 20;
 
 /// The fields of one operation map, as found.
@@ -31,7 +31,7 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// Where to put the field of that name; None for fields that judge nothing.
+    /// The slot for the named field; `None` for ignored fields.
     pub fn slot(&mut self, name: &str) -> Option<&mut Option<Value>> {
         Some(match name {
             "index" => &mut self.index,
@@ -48,19 +48,19 @@ impl Fields {
     }
 }
 
-/// What an event has besides what its line says.
+/// An event's index and time, with defaults filled in.
 pub(super) struct Stamp {
     pub index: u64,
     pub time_ns: u64,
 }
 
-/// Numbers of clients. One that has a name gets a number that no client had before, and from then on numbers are names too: a later
-/// client whose own number was given away gets another one.
+/// Assigns unused numbers to named clients. A later client whose own number may already be assigned is
+/// renumbered too.
 #[derive(Default)]
 struct Clients {
     /// The first number that no client had.
     free: u64,
-    /// Where the numbers begin that were given away.
+    /// The first number assigned to a name.
     given_from: u64,
     given: HashMap<String, u64>,
     /// Names in the order of their numbers, the first few.
@@ -115,40 +115,39 @@ pub(super) struct Assembler {
     count: u64,
     names: HashMap<String, Arc<str>>,
     without_time: u64,
-    /// Events whose time is no number, and the first such time.
+    /// Count of events with a non-numeric time, and the first such time.
     odd_times: u64,
     odd_time: Option<Value>,
     without_process: u64,
     nameless: Nameless,
     clients: Clients,
-    /// Processes with names that only have events of type `info`, and how many these are.
+    /// Named processes that have only `info` events, and the count of those events.
     others: BTreeSet<String>,
     of_others: u64,
-    /// Events of process -1 that a nemesis does not have.
+    /// Count of events of process -1 that are not `info`.
     of_minus_one: u64,
     last_index: Option<u64>,
     renumbered: bool,
 }
 
 impl Assembler {
-    /// Adds an operation map; the error is a fragment for people.
+    /// Adds an operation map; the error is a message fragment.
     pub fn push(&mut self, fields: Fields) -> Result<(), String> {
         let event = self.make(fields)?;
         self.events.push(event);
         Ok(())
     }
 
-    /// Events that were made.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// Who a client is that has this number in the file. None: process -1 does what clients do, so that there can be no others.
+    /// Maps a client number from the file. `None` if process -1 has acted as a client, which excludes others.
     pub fn client(&mut self, number: u64) -> Option<Process> {
         (self.of_minus_one == 0).then(|| Process::Client(self.clients.numbered(number)))
     }
 
-    /// Index and time of the next event: those of its line, or what stands in for them.
+    /// Returns the next event's index and time, filling in missing ones.
     pub fn stamp(&mut self, index: Option<u64>, time_ns: Option<u64>) -> Stamp {
         let place = self.count;
         self.count += 1;
@@ -169,21 +168,21 @@ impl Assembler {
         }
     }
 
-    /// The event of an operation map; the error is a fragment for people.
+    /// The event of an operation map; the error is a message fragment.
     pub fn make(&mut self, fields: Fields) -> Result<Event, String> {
         let event_type = match fields.kind.as_ref().and_then(Value::as_str) {
             Some("invoke") => EventType::Invoke,
             Some("ok") => EventType::Ok,
             Some("fail") => EventType::Fail,
             Some("info") => EventType::Info,
-            Some(other) => return Err(format!("{other:?} is no type of event")),
+            Some(other) => return Err(format!("{other:?} is not an event type")),
             None => return Err("an operation without :type".to_owned()),
         };
         let f = match fields.f {
             Some(Value::String(name)) => self.intern(name),
-            // The paper's example of Elle has none: they are transactions.
+            // The example in the Elle paper omits `:f` on transactions.
             Some(Value::Null) | None => self.intern("txn".to_owned()),
-            Some(other) => return Err(format!("{other} is no kind of operation")),
+            Some(other) => return Err(format!("{other} is not an operation name")),
         };
         let value = match fields.key {
             Some(key) => Value::Array(vec![key, fields.value]),
@@ -196,7 +195,7 @@ impl Assembler {
         let time = match fields.time {
             None | Some(Value::Null) => None,
             Some(Value::Number(time)) => Some(time_ns(&time)?),
-            // As files have them that a spreadsheet wrote.
+            // Spreadsheets export numbers as strings.
             Some(Value::String(time)) if is_number(&time) => time.parse().ok(),
             Some(odd) => {
                 self.odd_times += 1;
@@ -223,7 +222,7 @@ impl Assembler {
         })
     }
 
-    /// What was filled in, for people.
+    /// Describes the defaults that were filled in.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if self.without_time > self.odd_times {
@@ -231,14 +230,14 @@ impl Assembler {
         }
         if let Some(odd) = &self.odd_time {
             remarks.push(format!(
-                "{} of {} events have a time that is no number ({odd}, for one): their place in the file stands for nanoseconds",
+                "{} of {} events have a time that is not a number (such as {odd}): their position in the file is used as nanoseconds",
                 self.odd_times, self.count
             ));
         }
         remarks.extend(self.clients.remark());
         if self.of_minus_one > 0 {
             remarks.push(format!(
-                "{} events are of process -1, which is the nemesis, and judge nothing: number clients from 0",
+                "{} events are of process -1, which is the nemesis, and are not checked: number clients from 0",
                 self.of_minus_one
             ));
         }
@@ -266,9 +265,9 @@ impl Assembler {
         shared
     }
 
-    /// Who an event is of, by what its line says.
+    /// Interprets an event's `process` field.
     fn process(&mut self, process: Value, event_type: EventType) -> Result<Process, String> {
-        // What is no client only has events of this type.
+        // Non-client processes have only `info` events.
         let is_info = event_type == EventType::Info;
         match process {
             Value::Number(number) => match number_of_process(&number) {
@@ -315,9 +314,9 @@ impl Assembler {
     }
 }
 
-/// Times from here on are none: 292 years.
+/// Times must be below 2^63 ns (292 years).
 const TIME_LIMIT_NS: f64 = 9_223_372_036_854_775_808.0;
-/// Processes below this are exact in floating numbers, which some JSON writers make of all numbers.
+/// Processes below this are exact in floats, which some JSON writers make of all numbers.
 const FLOAT_LIMIT: f64 = 9_007_199_254_740_992.0;
 
 fn number_of_process(number: &Number) -> Option<Process> {
@@ -345,29 +344,29 @@ fn is_number(name: &str) -> bool {
 }
 
 fn two_kinds() -> String {
-    "process -1 is the nemesis, and yet it has operations beside those of clients: number clients from 0, or write \"nemesis\" for -1 if it is no client".to_owned()
+    "process -1 is the nemesis, and yet it has operations beside those of clients: number clients from 0, or write \"nemesis\" for -1 if it is not a client".to_owned()
 }
 
 fn no_process(found: &str) -> String {
     format!(
-        "{found} is no process: a client has a name or a whole number of 64 bits from 0 on, and -1 is the nemesis"
+        "{found} is not a process: a client has a name or an unsigned 64-bit integer, and -1 is the nemesis"
     )
 }
 
 /// The remark that some events have no process.
 fn without_process(without: u64, ambiguous: u64) -> String {
     let remark = format!(
-        "{without} events have no process: each invocation got one of its own, and a completion ends an open one of its kind that its value fits"
+        "{without} events have no process: each invocation got one of its own, and a completion is paired with a pending one of the same kind and a matching value"
     );
     if ambiguous == 0 {
         return remark;
     }
     format!(
-        "{remark}; {ambiguous} completions fit several that differ or that may have got other answers, and end one of these: the oldest of those that ask the same, else the youngest. A violation may come of that; give events their :process"
+        "{remark}; {ambiguous} completions fit several invocations and were paired with the oldest if the arguments are equal, else with the newest. This can cause a false violation; give events their :process"
     )
 }
 
-/// The remark that some events are of processes that are no clients.
+/// The remark about events of non-client processes.
 fn of_others(events: u64, names: &BTreeSet<String>) -> String {
     let told: Vec<&str> = names.iter().take(NAMES_TOLD).map(String::as_str).collect();
     let more = if names.len() > NAMES_TOLD {
@@ -376,17 +375,17 @@ fn of_others(events: u64, names: &BTreeSet<String>) -> String {
         ""
     };
     format!(
-        "{events} events are of {}{more}: all of type info, so they are taken for the nemesis' and judge nothing",
+        "{events} events are of {}{more}: all of type info, so they are treated as nemesis events and not checked",
         told.join(", ")
     )
 }
 
 /// The remark that some events have no time.
 pub(crate) fn without_time(without: u64, of: u64) -> String {
-    format!("{without} of {of} events have no time: their place in the file stands for nanoseconds")
+    format!("{without} of {of} events have no time: their position in the file is used as nanoseconds")
 }
 
-/// Jepsen's times are integers; some JSON writers made floating numbers of them.
+/// Jepsen's times are integers; some JSON writers made floats of them.
 fn time_ns(time: &Number) -> Result<u64, String> {
     if let Some(time) = time.as_u64() {
         return Ok(time);
@@ -401,7 +400,7 @@ fn time_ns(time: &Number) -> Result<u64, String> {
         return Ok(float.max(0.0) as u64);
     }
     Err(format!(
-        "time {time} is no whole number of nanoseconds; write seconds times 1000000000, or leave times out"
+        "time {time} is not a whole number of nanoseconds; write seconds times 1000000000, or leave times out"
     ))
 }
 

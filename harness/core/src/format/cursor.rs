@@ -1,5 +1,4 @@
-//! Steps through the bytes of values without making values of them. What is not of the usual shape gives None, and is then a matter
-//! for the general reader.
+//! Scans values without allocating. Unusual syntax returns `None`; the caller then uses the general reader.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -7,10 +6,9 @@ use serde_json::Value;
 use super::edn::Reader;
 use crate::huge;
 
-/// Digits of a number that surely fits.
+/// This many digits always fit in an `i64`.
 const DIGITS_LIMIT: usize = 18;
 
-/// How values are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syntax {
     /// Clojure's data notation: commas are white space.
@@ -18,7 +16,6 @@ pub enum Syntax {
     Json,
 }
 
-/// A place in bytes.
 #[derive(Clone, Debug)]
 pub struct Cursor<'a> {
     bytes: &'a [u8],
@@ -27,31 +24,27 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// At a place.
     #[must_use]
     pub fn new(bytes: &'a [u8], at: usize, syntax: Syntax) -> Self {
         Self { bytes, at, syntax }
     }
 
-    /// Where it stands, in bytes.
+    /// The current byte offset.
     #[must_use]
     pub fn at(&self) -> usize {
         self.at
     }
 
-    /// How values are written.
     #[must_use]
     pub fn syntax(&self) -> Syntax {
         self.syntax
     }
 
-    /// The byte here.
     #[must_use]
     pub fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
     }
 
-    /// Over white space.
     pub fn skip_space(&mut self) {
         while let Some(byte) = self.peek() {
             match byte {
@@ -62,12 +55,12 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Over this byte.
+    /// Consumes `byte` if it comes next.
     pub fn eat(&mut self, byte: u8) -> Option<()> {
         (self.peek()? == byte).then(|| self.at += 1)
     }
 
-    /// Over the colon between name and value of JSON.
+    /// Consumes a colon and the white space around it.
     pub fn colon(&mut self) -> Option<()> {
         self.skip_space();
         self.eat(b':')?;
@@ -75,7 +68,7 @@ impl<'a> Cursor<'a> {
         Some(())
     }
 
-    /// To the next item of a sequence; false, and over the closing byte, if there is none. `first`: none was read yet.
+    /// Advances to the next item, or consumes `close` and returns false. `first`: no item was read yet.
     pub fn next_item(&mut self, first: bool, close: u8) -> Option<bool> {
         self.skip_space();
         if self.peek()? == close {
@@ -110,7 +103,7 @@ impl<'a> Cursor<'a> {
             digits += 1;
         }
         self.at = start + digits;
-        // Zeros at the front are octal here, an error there; minus zero is a floating number in JSON.
+        // Leading zeros are octal in EDN and an error in JSON; minus zero is a float in JSON.
         let odd = digits == 0
             || digits > 1 && self.bytes[start] == b'0'
             || negative && number == 0
@@ -186,7 +179,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// What a byte means to [`value_end`].
+/// Byte classes for [`value_end`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     Plain,
@@ -199,7 +192,6 @@ enum Class {
     Odd,
 }
 
-/// By byte.
 static CLASSES: [Class; 256] = {
     let mut classes = [Class::Plain; 256];
     let mut at = 0;
@@ -219,7 +211,7 @@ static CLASSES: [Class; 256] = {
     classes
 };
 
-/// Over a value, by its brackets alone; where it ends.
+/// Skips a value by matching brackets only, and returns its end offset.
 pub(super) fn value_end(cursor: &mut Cursor<'_>) -> Option<usize> {
     let first = CLASSES[usize::from(cursor.peek()?)];
     match first {
@@ -259,7 +251,7 @@ pub(super) fn value_end(cursor: &mut Cursor<'_>) -> Option<usize> {
     }
 }
 
-/// To the closing byte of a string.
+/// Advances to the closing quote.
 fn string_end(cursor: &mut Cursor<'_>) -> Option<()> {
     loop {
         cursor.at += 1;

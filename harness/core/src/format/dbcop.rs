@@ -2,16 +2,15 @@
 //!
 //! ```text
 //! // comment
-//! [x:=1 y:=2] [x==1 y==?]     x was set to 1, y to 2; then x was seen to be 1, and y what it was at first
+//! [x:=1 y:=2] [x==1 y==?]     x was set to 1, y to 2; then x was seen to be 1, and y its initial value
 //! [x:=3]!                     one that did not commit
 //! ---                         the next session
 //! [y==2]
 //! ```
 //!
-//! A key is letters, digits and `_`; one of digits alone is read as a whole number. A value is a whole number that is not negative. There
-//! are no times: only the order within a session means anything. What the format cannot say is not written: an outcome that is not
-//! known, another kind of operation, other keys and values. Source: the grammar in the documentation of
-//! github.com/rnbguy/dbcop.
+//! A key consists of letters, digits and `_`; an all-digit key is read as an integer. Values are unsigned
+//! integers. There are no times, only session order. Indeterminate outcomes and other operations, keys or
+//! values cannot be written. Source: the grammar in the documentation of github.com/rnbguy/dbcop.
 
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ use super::{
 };
 use crate::event::{Event, EventType, Process};
 
-/// Whether the bytes look like it: a transaction, behind comments and blank lines.
+/// Whether the first line that is not blank or a comment starts a transaction.
 pub(super) fn detect(start: &[u8]) -> bool {
     let line = start
         .split(|byte| *byte == b'\n')
@@ -47,7 +46,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
     let mut session = 0;
     let mut text = Text { bytes, at: 0 };
     let f: Arc<str> = Arc::from("txn");
-    // What may come next: a transaction beside one before, or anything that begins a line.
+    // Comments and session separators are allowed only at the start of a line.
     let mut fresh = true;
     while let Some(byte) = text.peek() {
         match byte {
@@ -123,7 +122,7 @@ impl Text<'_> {
         line.is_none_or(|line| line.trim_ascii().is_empty())
     }
 
-    /// What it asked for, and what it did.
+    /// Returns the micro-operations of the invocation and of the completion.
     fn transaction(&mut self) -> Result<(Vec<Value>, Vec<Value>), FormatError> {
         let (mut asked, mut told) = (Vec::new(), Vec::new());
         self.at += 1;
@@ -171,7 +170,7 @@ impl Text<'_> {
         if key.is_empty() {
             return Err(self.wrong("expected a key"));
         }
-        // Only what is written so again: 007 stays a text.
+        // Only canonical integers: 007 stays a string.
         let number = key.parse::<u64>().ok();
         let number = number.filter(|number| number.to_string() == *key);
         Ok(number.map_or_else(|| json!(key), |number| json!(number)))
@@ -196,7 +195,7 @@ impl Text<'_> {
 /// Appends the text of a history, sessions one after the other in the order of their first transactions.
 ///
 /// # Errors
-/// If the history holds something that the format cannot say.
+/// If the format cannot represent the history.
 pub fn write(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
     let mut sessions = Sessions::default();
     for (event, committed) in transactions(events)? {
@@ -217,7 +216,7 @@ pub fn write(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
     Ok(())
 }
 
-/// A step's text; nothing for a read whose answer nobody got; None if there is no text for it.
+/// Encodes a micro-operation. `Some(None)`: an uncommitted read, which is omitted. `None`: not representable.
 fn said(step: &Value, committed: bool) -> Option<Option<String>> {
     let [name, key, value] = step.as_array().map_or(&[][..], Vec::as_slice) else {
         return None;

@@ -1,37 +1,37 @@
-//! Telling formats by their first bytes.
+//! Detects a history's format from its first bytes.
 //!
 //! ```text
 //! {"format_version": 1}              ours
 //! [ {"process" : 0, …}               Jepsen's JSON: an object, bare or first in an array
-//! ===== / --- / // …                 AWDIT, dbcop: their sessions may be empty, so the first line that says something tells
+//! ===== / --- / // …                 AWDIT, dbcop: their sessions may be empty, so the first line with content decides
 //! 4⇥:invoke⇥:read⇥nil                Jepsen's text
 //! 2014-… INFO  jepsen.util - 4⇥…     a log of etcd: other lines may come first
 //! INFO [jepsen worker 4] jepsen.util: 4⇥…    another log of Jepsen's: likewise
 //! {:process 9, … :key "0", …}        EDN, or its kin of Porcupine
 //! ```
 //!
-//! Law: the mark that some editors put at the beginning of a text in UTF-8 changes nothing.
+//! A UTF-8 byte order mark is ignored.
 
 use super::{Format, dbcop, sessions, text};
 use crate::history;
 
-/// The mark of UTF-8.
+/// The UTF-8 byte order mark.
 const MARK: &[u8] = b"\xef\xbb\xbf";
-/// Bytes that are looked at for words.
+/// Size of the prefix that is searched for keywords.
 const HEAD_BYTES: usize = 4096;
 /// Bytes of other lines that may come before the first operation in a log.
 const LOG_BYTES: usize = 64 * 1024 * 1024;
 
-/// What begins an operation in a log of etcd.
+/// Precedes each operation in an etcd log.
 const LOG_WORD: &str = "jepsen.util - ";
 
-/// A text without the mark of UTF-8 (EF BB BF) at its beginning.
+/// Strips a UTF-8 byte order mark.
 #[must_use]
 pub fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(MARK).unwrap_or(bytes)
 }
 
-/// What the bytes are if they are no text in UTF-8, by how they begin, and what makes one of them.
+/// Recognizes compressed and UTF-16 input. Returns a description and a remedy.
 pub(crate) fn no_text(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     Some(match bytes {
         [0x1f, 0x8b, ..] => ("compressed by gzip", "gunzip it first"),
@@ -40,7 +40,7 @@ pub(crate) fn no_text(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
         [b'B', b'Z', b'h', b'1'..=b'9', ..] => ("compressed by bzip2", "bunzip2 it first"),
         [b'P', b'K', 3, 4, ..] => ("a zip archive", "unzip it first"),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=127, 0, ..] | [0, 1..=127, ..] => {
-            ("UTF-16", "iconv -f UTF-16 -t UTF-8 makes one of it")
+            ("UTF-16", "iconv -f UTF-16 -t UTF-8 converts it")
         }
         _ => return None,
     })
@@ -64,7 +64,7 @@ pub(super) fn detect(bytes: &[u8]) -> Format {
     if text::is_operation(first_line(head)) {
         return Format::JepsenText;
     }
-    // A log's lines begin with a word or a time, or `[thread]`.
+    // A log's lines start with a word or a time, or `[thread]`.
     let log = match start.first() {
         Some(b'{' | b'[' | b'(' | b'#' | b';' | b'^') | None => head,
         Some(_) => &start[..start.len().min(LOG_BYTES)],
@@ -96,7 +96,7 @@ fn first_line(text: &[u8]) -> &[u8] {
         .unwrap_or_default()
 }
 
-/// Whether a line is a header of ours: whole, or as far as it goes.
+/// Whether a line is our header, possibly truncated.
 fn is_header(line: &[u8]) -> bool {
     let Some(inner) = line.strip_prefix(b"{") else {
         return false;
@@ -105,7 +105,7 @@ fn is_header(line: &[u8]) -> bool {
     first.starts_with(b"\"format_version\"") || history::has_version(line)
 }
 
-/// From the first line on that ends no session and no transaction, and is no comment.
+/// Skips leading separator lines and comments.
 fn behind_rules(text: &[u8]) -> &[u8] {
     let mut rest = text;
     // Other lines may be as long as the text.
@@ -123,7 +123,7 @@ fn behind_rules(text: &[u8]) -> &[u8] {
     rest
 }
 
-/// Whether a JSON object begins here, bare or as the first of an array: its first key is a text.
+/// Whether a JSON object starts here, bare or as the first of an array: its first key is a text.
 fn begins_object(text: &[u8]) -> bool {
     let item = match text {
         [b'[', rest @ ..] => rest.trim_ascii_start(),

@@ -1,11 +1,12 @@
 //! A small reader of EDN, Clojure's data notation, straight to JSON values.
 //!
-//! What Jepsen's histories hold is read: nil, booleans, numbers, strings, characters, keywords, symbols, vectors, lists,
-//! sets, maps, tagged forms (the tag is dropped), comments and discarded forms; and what Clojure prints beside: `##NaN` and regular
-//! expressions as their text, `#object[Name 0x5b464ce8 "…"]` as a vector, metadata as nothing. Source: the EDN specification
-//! (github.com/edn-format/edn) and Clojure's reader (clojure.org/reference/reader).
+//! Supports nil, booleans, numbers, strings, characters, keywords, symbols, vectors, lists,
+//! sets, maps, tagged forms (the tag is dropped), comments and discarded forms; and what Clojure prints
+//! beside: `##NaN` and regular expressions as their text, `#object[Name 0x5b464ce8 "…"]` as a vector,
+//! metadata as nothing. Source: the EDN specification (github.com/edn-format/edn) and Clojure's reader
+//! (clojure.org/reference/reader).
 //!
-//! Law: equal sets give equal arrays, in whatever order their items stand.
+//! Equal sets produce equal arrays, regardless of item order.
 
 use serde_json::{Map, Number, Value};
 
@@ -16,13 +17,13 @@ use super::{DEPTH_LIMIT, FormatError};
 pub struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
-    /// Discarded forms and metadata around this place.
+    /// Nesting depth of discarded forms and metadata.
     aside: usize,
-    /// Printed objects around it: what looks like a number there may be a name.
+    /// Nesting depth of `#object` forms, in which a name may start with a digit.
     objects: usize,
 }
 
-/// Discarded forms and metadata within one another, at most.
+/// Maximum nesting of discarded forms and metadata.
 const ASIDE_LIMIT: usize = 8;
 
 /// Why a form cannot be read.
@@ -30,7 +31,7 @@ const ASIDE_LIMIT: usize = 8;
 pub struct EdnError {
     /// Where, in bytes from the start.
     pub offset: usize,
-    /// What was expected.
+    /// Describes the expected input.
     pub detail: String,
     /// Whether the text ended too early, as a torn last line does.
     pub torn: bool,
@@ -45,13 +46,11 @@ impl EdnError {
 }
 
 impl<'a> Reader<'a> {
-    /// Starts at the first byte.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self::starting_at(bytes, 0)
     }
 
-    /// Starts somewhere.
     #[must_use]
     pub fn starting_at(bytes: &'a [u8], at: usize) -> Self {
         Self {
@@ -62,18 +61,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Goes on somewhere else.
     pub fn seek(&mut self, at: usize) {
         self.at = at;
     }
 
-    /// How far it came, in bytes.
     #[must_use]
     pub fn offset(&self) -> usize {
         self.at
     }
 
-    /// The next byte that is no white space and no comment; None at the end.
+    /// Skips white space and comments and returns the next byte.
     pub fn peek(&mut self) -> Result<Option<u8>, EdnError> {
         loop {
             let Some(byte) = self.bytes.get(self.at).copied() else {
@@ -99,7 +96,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Over a form that means nothing.
+    /// Skips a discarded form or metadata.
     fn skip_aside(&mut self) -> Result<(), EdnError> {
         if self.aside == ASIDE_LIMIT {
             return Err(self.error(format!(
@@ -117,7 +114,7 @@ impl<'a> Reader<'a> {
         self.at += 1;
     }
 
-    /// Skips tags such as `#jepsen.history.Op` before a form; whether one says that an object was printed there.
+    /// Skips tags such as `#jepsen.history.Op`. Returns whether one was `#object`.
     pub fn skip_tags(&mut self) -> Result<bool, EdnError> {
         let mut object = false;
         while self.peek()? == Some(b'#')
@@ -178,7 +175,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What begins with `#`.
+    /// Reads a form that starts with `#`.
     fn dispatched(&mut self, depth: usize) -> Result<Value, EdnError> {
         match self.bytes.get(self.at + 1) {
             Some(b'{') => {
@@ -345,7 +342,7 @@ impl<'a> Reader<'a> {
         String::from_utf8(text).map_err(|_| self.error("a string that is not UTF-8"))
     }
 
-    /// A regular expression, as it stands there: a backslash escapes nothing but for its own reader.
+    /// Reads a regular expression verbatim, keeping its backslashes.
     fn pattern(&mut self) -> Result<String, EdnError> {
         self.at += 1;
         let start = self.at;
@@ -410,7 +407,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Digits of a decimal that a floating number keeps.
+/// Digits of a decimal that a float keeps.
 const DECIMAL_DIGITS: usize = 15;
 
 /// Integers keep their value where JSON can hold it; larger ones, ratios and longer exact decimals stay text.

@@ -13,7 +13,7 @@ use crate::{
     huge,
 };
 
-/// What is said of a text that ends too early.
+/// The remark for truncated EDN.
 pub(super) const TORN: &str = "the text ends within a form; what was torn was left out";
 
 /// Reads maps, bare or within one vector or list.
@@ -48,7 +48,7 @@ pub(super) fn read_edn(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), Format
     Ok((assembler.events, remarks))
 }
 
-/// Vectors and lists around operations that are open.
+/// The closing brackets of the vectors and lists that enclose the operations.
 #[derive(Default)]
 pub(super) struct Around(Vec<u8>);
 
@@ -107,7 +107,7 @@ pub(super) fn operation(reader: &mut Reader<'_>) -> Result<Fields, EdnError> {
     }
 }
 
-/// What is said of a text whose last object does not end.
+/// The remark for truncated JSON.
 const TORN_JSON: &str = "the last object is torn and was left out";
 
 /// Reads objects, bare or within one array.
@@ -126,14 +126,14 @@ pub(super) fn read_json(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), Forma
     Ok((assembler.events, remarks))
 }
 
-/// What is to be said of objects that were read, of which the last is torn or not.
 pub(super) fn json_remarks(assembler: &Assembler, torn: bool) -> Vec<String> {
     let mut remarks = assembler.remarks();
     remarks.extend(torn.then(|| TORN_JSON.to_owned()));
     remarks
 }
 
-/// Tells `one` where each object begins, bare or within one array; it says where that ends, or none if it is torn. Whether the text is.
+/// Calls `one` with the offset of each object, bare or in an array. `one` returns the end offset, or `None`
+/// for a truncated object. Returns whether the input is truncated.
 pub(super) fn each_object(
     bytes: &[u8],
     one: &mut dyn FnMut(usize) -> Result<Option<usize>, FormatError>,
@@ -152,7 +152,7 @@ pub(super) fn each_object(
     Ok(false)
 }
 
-/// The same to the end of the array whose first item, or end, is at `at`.
+/// Like `each_object`, for an array whose first item or closing bracket is at `at`.
 fn array(
     bytes: &[u8],
     mut at: usize,
@@ -179,11 +179,11 @@ fn array(
     let end = skip(at + 1);
     match bytes.get(end) {
         None => Ok(false),
-        Some(_) => Err(wrong(end, "expected the end of the text behind the array")),
+        Some(_) => Err(wrong(end, "expected the end of the text after the array")),
     }
 }
 
-/// The fields of the object that begins here, and where it ends; none if it is torn.
+/// The fields of the object that starts here, and where it ends; none if it is torn.
 pub(super) fn object(bytes: &[u8], at: usize) -> Result<Option<(Fields, usize)>, FormatError> {
     let mut one = serde_json::Deserializer::from_slice(&bytes[at..]).into_iter::<Value>();
     match one.next() {
@@ -198,7 +198,7 @@ pub(super) fn object(bytes: &[u8], at: usize) -> Result<Option<(Fields, usize)>,
     }
 }
 
-/// An error of a text that begins at an offset, in lines and columns of the whole.
+/// Converts an error relative to offset `at` to a line and column of the whole input.
 fn located(bytes: &[u8], at: usize, error: &serde_json::Error) -> FormatError {
     let lines = bytes[at..].split_inclusive(|byte| *byte == b'\n');
     let before: usize = lines
@@ -224,7 +224,7 @@ fn json_fields(item: Value) -> Fields {
     fields
 }
 
-/// Appends an event as a line of JSON in Jepsen's words.
+/// Appends an event as a JSON line with Jepsen's field names.
 pub fn encode_json_event(event: &Event, into: &mut Vec<u8>) {
     let mut map = json!({
         "index": event.index,

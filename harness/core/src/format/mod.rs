@@ -1,11 +1,12 @@
-//! Histories in other people's formats, read and written.
+//! Reads and writes history formats.
 //!
-//! Laws:
-//! - the order of events in the file is the order in which they happened; indices may be sparse or absent, times too;
-//! - what is missing is filled in and *said* in the remarks, never guessed silently: without times the place in the file
-//!   stands for nanoseconds, without processes each invocation gets one of its own and values tell what completions end;
+//! Rules:
+//! - the order of events in the file is the order in which they happened; indices may be sparse or absent,
+//!   times too;
+//! - missing fields are filled in and reported in the remarks: the position in the file replaces a missing
+//!   time; without processes, each invocation gets its own and completions are matched by value;
 //! - an error names line and column;
-//! - a torn last form (a writer that was killed) is dropped and said.
+//! - a torn last form (from a killed writer) is dropped and reported.
 //!
 //! | format | a line of it |
 //! | --- | --- |
@@ -18,9 +19,10 @@
 //! | [`Format::Awdit`], [`Format::Plume`] | `w 0 1`; `w(0,1,0,7)` ([`sessions`]) |
 //! | [`Format::Dbcop`] | `[x:=1 y==2]` ([`dbcop`]) |
 //!
-//! EDN has more types than JSON. Reading: keywords and symbols become their names, integer keys of maps their decimal
-//! digits, sets (in an order of their own) and lists arrays. Integers beyond 64 bits become their text, in JSON too. Writing undoes that where the place tells what Jepsen expects: `:type`, `:f` and the
-//! heads of micro-operations are keywords, keys of maps are integers or keywords where they look like one.
+//! EDN has more types than JSON. Reading: keywords and symbols become their names, integer keys of maps their
+//! decimal digits, sets (sorted) and lists arrays. Integers beyond 64 bits become strings, in JSON too.
+//! Writing restores the types that Jepsen expects: `:type`, `:f` and the heads of micro-operations become
+//! keywords, and map keys become integers or keywords where they look like one.
 
 pub(crate) mod assemble;
 mod cursor;
@@ -55,7 +57,7 @@ pub use jepsen::{encode_edn_event, encode_json_event};
 pub use porcupine::MISMATCH;
 pub use write::{Unsayable, write};
 
-/// The largest number of forms within forms that is read.
+/// Maximum nesting depth.
 pub const DEPTH_LIMIT: usize = 64;
 
 /// A format of histories.
@@ -75,9 +77,9 @@ pub enum Format {
     PorcupineKv,
     /// Transactions on registers by sessions, as in AWDIT's tests.
     Awdit,
-    /// The same as Plume writes them.
+    /// Register transactions in Plume's format.
     Plume,
-    /// The same as dbcop's text.
+    /// Register transactions in dbcop's text format.
     Dbcop,
 }
 
@@ -95,7 +97,6 @@ impl Format {
         (Self::Dbcop, "dbcop"),
     ];
 
-    /// The format of that name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
@@ -112,7 +113,7 @@ impl Format {
             .map_or("unknown", |(_, name)| name)
     }
 
-    /// Tells the format by the first bytes.
+    /// Detects the format from the first bytes.
     #[must_use]
     pub fn detect(bytes: &[u8]) -> Self {
         detect::detect(bytes)
@@ -123,14 +124,13 @@ impl Format {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FormatError {
-    /// Something is not as the format says.
     #[error("line {line}, column {column}: {detail}")]
     Syntax {
         /// From 1.
         line: usize,
         /// From 1.
         column: usize,
-        /// What was expected.
+        /// Describes the expected input.
         detail: String,
     },
     /// There is no event in it.
@@ -143,7 +143,7 @@ pub enum FormatError {
     #[error("this is {what}, not a text in UTF-8: {mend}")]
     NoText {
         what: &'static str,
-        /// What makes a text of it.
+        /// How to convert the input.
         mend: &'static str,
     },
     /// Our own format, or events that do not pair up.
@@ -154,7 +154,7 @@ pub enum FormatError {
     Exhausted(Exhausted),
 }
 
-/// Lines with the places where they begin. A console that wrote over a line, and some old systems, end one with CR alone.
+/// Yields lines with their offsets. A lone CR also ends a line, as in console output.
 fn lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let mut end = 0;
     let lines = bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r'));
@@ -188,11 +188,11 @@ impl FormatError {
     }
 }
 
-/// Spends what the first events of a text take. Of memory that is refused the budget is told what all events take, with the part of a
-/// mapped file that is read before its memory is given back.
+/// Charges the budget for the events read so far. On refusal, also reports to the budget an estimate for
+/// the whole input, including mapped pages that are not yet released.
 ///
 /// # Errors
-/// Those of the budget.
+/// If the budget is exhausted.
 pub fn spend_for_events(
     budget: &dyn Budget,
     memory_bytes: u64,
@@ -213,7 +213,7 @@ fn refuse_no_text(bytes: &[u8]) -> Result<(), FormatError> {
     }
 }
 
-/// Reads events in order, and remarks for people. A mark of UTF-8 at the beginning is no part of the text.
+/// Returns the events in order, and remarks for the user. Ignores a byte order mark.
 pub fn read_events(bytes: &[u8], format: Format) -> Result<(Vec<Event>, Vec<String>), FormatError> {
     refuse_no_text(bytes)?;
     let bytes = without_mark(bytes);
@@ -235,13 +235,13 @@ pub fn read_events(bytes: &[u8], format: Format) -> Result<(Vec<Event>, Vec<Stri
     Ok((events, remarks))
 }
 
-/// Reads a copy of the bytes with [`open`], without help or limit.
+/// Reads a copy of the bytes with [`open`], on one thread and without a budget.
 pub fn read(bytes: &[u8], format: Format) -> Result<History, FormatError> {
     let text = HistoryText::new(Box::new(bytes.to_vec()), format);
     open(&Arc::new(text), 0, &Unlimited)
 }
 
-/// Reads and pairs up; values stay text. Where no event begins an operation, each that ends one is taken for all of it.
+/// Reads and pairs events, leaving values unparsed. Without any invocations, each completion is an operation.
 ///
 /// # Errors
 /// If the bytes are not of the format, do not pair up, or if the budget does not allow as many operations.
@@ -269,7 +269,8 @@ pub fn encode_event(event: &Event, format: Format, into: &mut Vec<u8>) {
     }
 }
 
-/// Writes events, as they come; porcupine's formats and those by sessions come out as EDN. [`fn@write`] writes all formats.
+/// Writes events, as they come; porcupine's formats and those by sessions come out as EDN. [`fn@write`]
+/// writes all formats.
 pub fn write_events<'a>(
     events: impl IntoIterator<Item = &'a Event>,
     format: Format,

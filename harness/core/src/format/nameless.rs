@@ -1,16 +1,15 @@
-//! Completions without a process, and the open invocations that they may end.
+//! Pairs completions with pending invocations when events have no process.
 //!
-//! Laws:
-//! - a completion ends an invocation of its kind that says the same; else one that asks for what it says: where that has null, anything
-//!   may stand (`nil`, `[k nil]`, `[[:r k nil] [:append k 1]]`); else whichever is open;
-//! - among invocations that say the same, `ok` ends the oldest, `fail` and `info` the youngest. So no operation that takes effect is
-//!   given less time than it may have had, as long as what they say is also what they do: if an earlier end goes with a later beginning,
-//!   the points in time that this allows are allowed crosswise too;
-//! - among invocations that differ it ends the youngest;
-//! - where another choice might change a verdict, it is counted: invocations that differ, or that ask and may have got other answers.
+//! - A completion matches an invocation of the same kind with an equal value; else one whose nulls it fills
+//!   in (`nil`, `[k nil]`, `[[:r k nil] [:append k 1]]`); else any pending one.
+//! - Among equal invocations, `ok` takes the oldest, `fail` and `info` the newest. If equal values have equal
+//!   effects, this loses no linearization: points that fit nested intervals also fit staggered ones.
+//! - Among different invocations, it takes the newest.
+//! - Choices that could change a verdict are counted as ambiguous: those between different invocations, and
+//!   between equal reads.
 //!
 //! ```text
-//! write 1 ├──────────────┤ ok 1        the value tells
+//! write 1 ├──────────────┤ ok 1        matched by value
 //!      write 2 ├────────────┤ ok 2
 //!   read nil ├────────┤ ok 1           which of the two reads ended first? counted once
 //!        read nil ├──────────┤ ok 2
@@ -34,7 +33,7 @@ pub(super) struct Nameless {
     ambiguous: u64,
 }
 
-/// Invocations that say the same, the oldest first.
+/// Invocations with equal arguments, oldest first.
 struct Group {
     value: Value,
     processes: VecDeque<u64>,
@@ -76,7 +75,7 @@ impl Nameless {
     }
 }
 
-/// The group that a completion belongs to, and whether that or its place in the group is uncertain.
+/// Returns the group that a completion belongs to, and whether the match is ambiguous.
 fn choose(open: &HashMap<String, Group>, value: &Value) -> Option<(String, bool)> {
     let uncertain = |group: &Group| group.processes.len() > 1 && asks(&group.value);
     let same = value.to_string();
@@ -99,7 +98,7 @@ fn choose(open: &HashMap<String, Group>, value: &Value) -> Option<(String, bool)
     youngest(&|group| answers(&group.value, value)).or_else(|| youngest(&|_| true))
 }
 
-/// Whether an argument leaves something to be answered.
+/// Whether an argument contains a null for the result to fill in.
 fn asks(value: &Value) -> bool {
     match value {
         Value::Null => true,
@@ -129,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// Invokes these values in order, then ends by those; which were ended, and how many of these were uncertain.
+    /// Invokes and completes the values in order. Returns the matched processes and the ambiguous count.
     fn ended(asked: &[Value], told: &[(EventType, Value)]) -> (Vec<Option<u64>>, u64) {
         let mut nameless = Nameless::default();
         let f: Arc<str> = Arc::from("f");
@@ -148,7 +147,7 @@ mod tests {
         use EventType::{Fail, Info, Ok};
         let txn = |key: u32, read: Value| json!([["append", 1, 2], ["r", key, read]]);
         let table = [
-            // Writes: by value; the same twice ends in order, and what failed gives way.
+            // Writes match by value. Among equal ones, `ok` takes the oldest, others the newest.
             (
                 vec![json!(1), json!(2)],
                 vec![(Ok, json!(1)), (Ok, json!(2))],
@@ -186,7 +185,7 @@ mod tests {
                 vec![0, 1],
                 1,
             ),
-            // Keys and steps tell too.
+            // Keys and micro-operations disambiguate too.
             (
                 vec![json!([7, null]), json!([8, null])],
                 vec![(Ok, json!([7, 1])), (Ok, json!([8, 1]))],
@@ -199,7 +198,7 @@ mod tests {
                 vec![0],
                 0,
             ),
-            // What fits none, or says nothing, ends the youngest.
+            // A completion without a match takes the newest.
             (
                 vec![json!(1), json!(2)],
                 vec![(Fail, json!(null))],

@@ -1,10 +1,9 @@
-//! From the events of a text to a history: where they do not pair up, and what is made of completions alone.
+//! Pairs the events of a file into a history.
 //!
-//! Laws:
-//! - values stay text ([`LazyValue`]), so that a history of a million operations takes as little memory as its operations without them;
-//! - an error of pairing has line and column, if the text has events; they are looked for only then;
-//! - where no client's event begins an operation, each is one that begins and ends at its place. That there is nothing concurrent
-//!   then is said: an order in time that never was may follow.
+//! - Values stay unparsed ([`LazyValue`]), so they take no extra memory.
+//! - A pairing error has a line and column if the format has events. They are computed only on error.
+//! - If there are no client invocations, each completion becomes an instantaneous operation. A remark warns
+//!   that this can imply a real-time order that never existed.
 
 use std::sync::Arc;
 
@@ -23,12 +22,12 @@ use crate::{
     verdict::Budget,
 };
 
-/// An operation, and what checkers of all operations and a report keep of it at least.
+/// The size of an operation plus the minimum that checkers and the report keep for it.
 const OPERATION_BYTES: usize = size_of::<Operation>() + 64;
-/// Events between two looks at the budget.
+/// Events between budget checks.
 const SPEND_EVERY: usize = 1 << 12;
 
-/// Reads all events and pairs them up; so many threads help.
+/// Reads and pairs all events with `threads` helper threads.
 pub(super) fn read(
     text: &Arc<HistoryText>,
     threads: usize,
@@ -48,7 +47,7 @@ pub(super) fn read(
     let mut remarks = remarks.map_err(|error| pass.located(error))?;
     if pass.answers_alone {
         remarks.push(format!(
-            "none of {} events begins an operation: each is taken to begin and end at its place, with new indices. Nothing is concurrent then, so a violation of the order in time may be none",
+            "none of {} events is an invocation: each is treated as an instantaneous operation, with new indices. Nothing is concurrent then, so a real-time violation may be false",
             pass.event_count
         ));
     }
@@ -57,7 +56,7 @@ pub(super) fn read(
     Ok(history)
 }
 
-/// Whether a client's event begins an operation.
+/// Whether there is any client invocation.
 fn begins_any(text: &HistoryText) -> Result<bool, FormatError> {
     let mut begins = false;
     let mut look = |head: Head, _: Payload<'_>| {
@@ -73,9 +72,9 @@ fn begins_any(text: &HistoryText) -> Result<bool, FormatError> {
 struct Pass<'a> {
     text: &'a Arc<HistoryText>,
     budget: &'a dyn Budget,
-    /// No event begins an operation, so each is read as two.
+    /// There are no invocations, so one is synthesized for each completion.
     answers_alone: bool,
-    /// Whether an event began one.
+    /// Whether a client invocation was read.
     begins: bool,
     event_count: usize,
     next_index: u64,
@@ -95,7 +94,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Gives remarks for people.
+    /// Returns remarks for the user.
     fn read(&mut self, threads: usize) -> Result<Vec<String>, FormatError> {
         let text = self.text;
         each_event_ahead(
@@ -153,7 +152,8 @@ impl<'a> Pass<'a> {
             .map_err(FormatError::Exhausted)
     }
 
-    /// An error of pairing with line and column: every event stands in the text, for with invocations that were added there is none.
+    /// Adds line and column to a pairing error. Synthesized invocations always pair, so the event is in the
+    /// file.
     fn located(&self, error: FormatError) -> FormatError {
         let FormatError::History(error @ HistoryError::Pairing { .. }) = error else {
             return error;
@@ -166,7 +166,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Where an event begins, by its number in the file; None if the format has no events.
+/// Where an event starts, by its number in the file; None if the format has no events.
 fn offset(bytes: &[u8], format: Format, number: usize) -> Option<usize> {
     match format {
         Format::Ours => of_lines(bytes, number),
@@ -202,7 +202,7 @@ fn of_forms(bytes: &[u8], number: usize) -> Option<usize> {
 
 fn of_objects(bytes: &[u8], number: usize) -> Option<usize> {
     let (mut left, mut found) = (number, None);
-    // An end that is none stops the reading.
+    // Returning `None` stops the iteration.
     let read = each_object(bytes, &mut |at| {
         if left == 0 {
             found = Some(at);

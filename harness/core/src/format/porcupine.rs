@@ -6,8 +6,9 @@
 //! INFO  jepsen.util - 2⇥:info⇥:write⇥:timed-out
 //! ```
 //!
-//! A `:fail` of a compare-and-set there is etcd's answer that the comparison failed: it observed the register. It gets
-//! the error kind [`MISMATCH`], by which the checker knows. A `:timed-out` stands where the value would, and is an error.
+//! A `:fail` of a compare-and-set there is etcd's answer that the comparison failed: it observed the
+//! register. It gets the error kind [`MISMATCH`], by which the checker knows. A `:timed-out` stands where the
+//! value would, and is an error.
 
 use serde_json::Value;
 
@@ -61,12 +62,12 @@ pub(super) fn read_etcd(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), Forma
     }
     let mut remarks = assembler.remarks();
     if other_lines > 0 {
-        remarks.push(format!("{other_lines} lines of the log are no operations"));
+        remarks.push(format!("{other_lines} lines of the log are not operations"));
     }
     Ok((assembler.events, remarks))
 }
 
-/// Where the line of an operation begins, by its number.
+/// Where the line of an operation starts, by its number.
 pub(super) fn offset(bytes: &[u8], number: usize) -> Option<usize> {
     let is_one =
         |line| std::str::from_utf8(line).is_ok_and(|text| columns(text.trim_end()).is_some());
@@ -76,7 +77,7 @@ pub(super) fn offset(bytes: &[u8], number: usize) -> Option<usize> {
         .nth(number)
 }
 
-/// Process, type, kind and value of a line with an operation, and where the first of them begins.
+/// Process, type, kind and value of a line with an operation, and where the first of them starts.
 fn columns(text: &str) -> Option<(usize, [&str; 4])> {
     let body = text.find(PREFIX)? + PREFIX.len();
     let (process, rest) = column(&text[body..]);
@@ -87,7 +88,7 @@ fn columns(text: &str) -> Option<(usize, [&str; 4])> {
     full.then_some((body, columns))
 }
 
-/// The first column, and what comes behind it. Some logs have tabs between columns, some spaces.
+/// The first column, and the rest of the line. Some logs have tabs between columns, some spaces.
 fn column(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let (first, rest) = text.split_once([' ', '\t']).unwrap_or((text, ""));

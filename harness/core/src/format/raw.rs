@@ -1,10 +1,9 @@
-//! Events one after the other, their values still as text: for histories that are too large for trees of values.
+//! Streams events with unparsed values, for histories too large to hold as value trees.
 //!
-//! Laws:
-//! - the events are those of [`read_events`](super::read_events), with the same remarks and the same errors. A line of the usual shape is
-//!   taken apart here byte by byte; any other is read by the general reader, so that there is one meaning of a line and not two;
-//! - memory does not grow with the length of the history;
-//! - `consumed` is told how far reading came, so that who mapped a file can give its pages back.
+//! - Events, remarks and errors equal those of [`read_events`](super::read_events). Only common line shapes
+//!   are parsed here; the general reader handles the rest.
+//! - Memory use does not grow with the history.
+//! - `consumed` receives the current offset, so the caller can release pages of a mapped file.
 
 mod ahead;
 mod payload;
@@ -52,13 +51,13 @@ pub struct Head {
     pub error: Option<Arc<OpError>>,
 }
 
-/// What is told of each event.
+/// The callback for each event.
 pub type Each<'e, 'a> = dyn FnMut(Head, Payload<'a>) -> Result<(), FormatError> + 'e;
 
-/// Reads events in order; gives remarks for people.
+/// Passes each event to `each` in order and returns remarks for the user.
 ///
 /// # Errors
-/// If bytes are not of the format, or if `each` says so.
+/// If the input is malformed or `each` fails.
 pub fn each_event<'a>(
     bytes: &'a [u8],
     format: Format,
@@ -103,7 +102,7 @@ pub(crate) fn parts(event: Event) -> (Head, Value) {
     (head, event.value)
 }
 
-/// Says from time to time how far it came.
+/// Reports the current offset periodically.
 struct Progress<'p> {
     consumed: &'p mut dyn FnMut(usize),
     next: usize,
@@ -125,11 +124,10 @@ impl<'p> Progress<'p> {
     }
 }
 
-/// The last names seen: most events have one of a few.
+/// Interns names; most events share a few.
 #[derive(Default)]
 struct Names(Vec<Arc<str>>);
 
-/// Names that are kept.
 const NAMES_LIMIT: usize = 32;
 
 impl Names {
@@ -146,7 +144,7 @@ impl Names {
     }
 }
 
-/// Reads on from the beginning of an operation, or of all.
+/// Reads EDN from `from`, the start of an operation or of the input.
 fn edn<'a>(
     bytes: &'a [u8],
     from: usize,
@@ -158,7 +156,7 @@ fn edn<'a>(
     let mut reader = Reader::starting_at(bytes, from);
     let mut torn = false;
     loop {
-        // Mostly the next line begins with its operation.
+        // Usually the next line starts with its operation.
         let at = reader.offset();
         let next = bytes.get(at..at + 2);
         if next == Some(b"\n{") {
@@ -212,7 +210,7 @@ fn edn<'a>(
     Ok(remarks)
 }
 
-/// Reads objects in Jepsen's words, bare or within one array.
+/// Reads Jepsen's JSON objects, bare or in one array.
 fn json<'a>(
     bytes: &'a [u8],
     (assembler, names): (&mut Assembler, &mut Names),
@@ -292,7 +290,7 @@ fn header_end(bytes: &[u8]) -> Result<usize, FormatError> {
     Ok(end)
 }
 
-/// Reads on from the beginning of a line behind the header.
+/// Reads our format from `from`, the start of a line after the header.
 fn ours<'a>(
     bytes: &'a [u8],
     from: usize,
@@ -305,7 +303,7 @@ fn ours<'a>(
     while at < bytes.len() {
         progress.at(at);
         let mut cursor = Cursor::new(bytes, at, Syntax::Json);
-        // White space of JSON may be the end of a line; an event must not go on behind it.
+        // JSON white space includes newlines, but an event must stay on one line.
         let one_line = |cursor: &Cursor<'_>| {
             cursor.peek().is_none_or(|byte| byte == b'\n')
                 && !bytes[at..cursor.at()].contains(&b'\n')
@@ -451,7 +449,7 @@ mod tests {
                     general(text.as_bytes(), format),
                 );
                 match (&ours, &theirs) {
-                    // Where both refuse, the place in the line is the nearest one that each knows.
+                    // The two readers may report different columns.
                     (Err(_), Err(_)) => {}
                     _ => assert_eq!(ours, theirs, "{text}"),
                 }

@@ -1,12 +1,12 @@
-//! Transactions on registers by sessions, as AWDIT and Plume write them: no times, no failures' answers, one operation a line.
+//! The AWDIT and Plume formats: register transactions by session, one operation per line, without times.
 //!
 //! ```text
 //! w 0 1          AWDIT: key and value            w(0,1,0,7)     Plume: key, value, session, transaction
-//! -----          ends a transaction              r(0,0,1,8)     0 is what was there at first
+//! -----          ends a transaction              r(0,0,1,8)     0 is the initial value
 //! =====          ends a session                  w(0,2,1,-1)    -1: of a transaction that failed
 //! ```
 //!
-//! Only the order within a session means anything. A value is a whole number that is not negative; in Plume's format nobody writes 0.
+//! Only session order is meaningful. Values are unsigned integers; Plume's format forbids writing 0.
 //! Source: the README and the test histories of github.com/lassemoldrup/AWDIT, which reads both.
 
 mod plume;
@@ -18,31 +18,26 @@ use serde_json::{Value, json};
 use super::FormatError;
 use crate::event::{Event, EventType, Process};
 
-/// What is said of a last line that ends too early.
 const TORN: &str = "the last line is torn and was left out; its transaction may be incomplete";
-/// What is said of AWDIT's last line if nothing follows it: a number may have had more digits.
-const UNENDED: &str = "the last line has no newline and counts as it stands; if the file is torn its last number may be";
+/// The remark for an AWDIT file without a final newline, whose last number may be truncated.
+const UNENDED: &str = "the last line has no newline and is read as it is; its last number may be truncated";
 
-/// What is said of histories in these formats.
-pub const WITHOUT_TIMES: &str = "the format has no times: only the order within sessions means anything; sessions stand one after the other";
+pub const WITHOUT_TIMES: &str = "the format has no times: only the order within sessions means anything; sessions are read one after the other";
 
 /// One operation of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Whether it writes.
     pub write: bool,
     pub key: u64,
-    /// What was written or read; None: what was there at first.
+    /// The value written or read; `None` is the initial value.
     pub value: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Transaction<'a> {
-    /// The session, by any number.
     pub session: u64,
     /// Whether it took effect; otherwise it failed.
     pub committed: bool,
-    /// What it did, in order.
     pub accesses: &'a [Access],
 }
 
@@ -55,8 +50,8 @@ pub(super) fn detect(start: &[u8]) -> Option<bool> {
     }
 }
 
-/// Reads transactions in the order in which they stand; `consumed` is told how far reading came. So many threads may help to take lines
-/// of Plume's format apart. Gives remarks for people: also of a last line that ends too early, which is left out.
+/// Passes transactions to `each` in file order and reports the offset to `consumed`. Only Plume's format
+/// uses `threads`. Returns remarks for the user; a torn last line is dropped with a remark.
 ///
 /// # Errors
 /// With line and column, if a line is not of the format.
@@ -165,8 +160,8 @@ pub(super) fn read(bytes: &[u8], plume: bool) -> Result<(Vec<Event>, Vec<String>
     Ok((events, remarks))
 }
 
-/// Appends the lines of a transaction's end in Plume's format. `number` is the transaction's own. What did not end `ok` is left out
-/// unless it failed; so is whatever is no read or write of a number.
+/// Appends a completion as transaction `number` in Plume's format. Skips indeterminate transactions and
+/// micro-operations other than integer reads and writes.
 pub fn encode_plume(event: &Event, number: u64, into: &mut Vec<u8>) {
     let failed = match event.event_type {
         EventType::Ok => false,
@@ -194,15 +189,15 @@ pub fn encode_plume(event: &Event, number: u64, into: &mut Vec<u8>) {
     }
 }
 
-/// Digits of a number that surely fits.
+/// This many digits cannot overflow.
 const DIGITS_SURE: usize = 18;
 
 struct Lines<'a> {
     bytes: &'a [u8],
     at: usize,
-    /// Where the line began.
+    /// Offset of the current line.
     start: usize,
-    /// Whether something was missing where the text ends.
+    /// Whether the input ended unexpectedly.
     torn: bool,
 }
 
@@ -231,7 +226,7 @@ impl<'a> Lines<'a> {
         })
     }
 
-    /// To the next line that is not empty; its first byte.
+    /// Advances to the next non-empty line and returns its first byte.
     fn next_line(&mut self) -> Option<u8> {
         loop {
             match self.bytes.get(self.at)? {
@@ -289,7 +284,7 @@ impl<'a> Lines<'a> {
         Ok(number)
     }
 
-    /// The line ends here.
+    /// Expects the end of the line.
     fn end(&mut self) -> Result<(), FormatError> {
         while matches!(self.bytes.get(self.at), Some(b' ' | b'\t' | b'\r')) {
             self.at += 1;
@@ -300,7 +295,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// A line of one byte again and again.
+    /// Consumes a separator line made of `byte`.
     fn rule(&mut self, byte: u8) -> Result<(), FormatError> {
         while self.bytes.get(self.at) == Some(&byte) {
             self.at += 1;
@@ -360,7 +355,7 @@ mod tests {
         );
     }
 
-    /// What is told, and the error, by so many threads.
+    /// Returns the transactions and the error when reading with `threads` threads.
     fn by_threads(text: &str, threads: usize) -> (Told, Option<String>) {
         let mut all = Vec::new();
         let error = each_transaction(
@@ -398,7 +393,7 @@ mod tests {
             }
         }
         let together = by_threads(&last, 2).1.unwrap_or_default();
-        assert!(together.contains("do not stand together"), "{together}");
+        assert!(together.contains("are not contiguous"), "{together}");
         let wrong = by_threads(&damaged, 2).1.unwrap_or_default();
         let line = format!(
             "line {}, column 7: expected a number",
@@ -467,12 +462,12 @@ mod tests {
                 false,
                 "line 1, column 7: expected the end of the line",
             ),
-            ("w(0,0,1,1)\n", true, "nobody writes it"),
+            ("w(0,0,1,1)\n", true, "cannot be written"),
             ("w(0,1,1,-2)\n", true, "or -1"),
             (
                 "w(0,1,1,1)\nw(0,2,1,2)\nw(0,3,1,1)\n",
                 true,
-                "do not stand together",
+                "are not contiguous",
             ),
             ("w 0 99999999999999999999999\n", false, "beyond 64 bits"),
         ] {

@@ -6,9 +6,9 @@
 //! INFO [2019-04-01 11:25:23,791] jepsen worker 1 - jepsen.util 1⇥:ok⇥:read⇥2
 //! ```
 //!
-//! Laws:
-//! - columns are forms of EDN, so spaces may stand for the tabs between them; only the error may be any text, over several lines;
-//! - in a log any other line is passed over and counted; in `history.txt` it is an error, unless it continues the text of one.
+//! - Columns are EDN forms separated by tabs or spaces. Only the error may be free text, on several lines.
+//! - In a log, other lines are skipped and counted. In `history.txt` they are rejected, unless they continue
+//!   an operation's error text.
 
 use serde_json::{Value, json};
 
@@ -21,9 +21,9 @@ use super::{
 };
 use crate::event::{Event, OpError, Process};
 
-/// What stands before an operation in a log.
+/// Precedes each operation in a log.
 const LOGGER: &str = "jepsen.util";
-/// What the second column can be.
+/// Valid values of the second column.
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 /// Whether a line is an operation by itself. It may be cut off.
@@ -36,13 +36,13 @@ pub(super) fn is_log(text: &[u8]) -> bool {
     lines(text).any(|(_, line)| begins(readable(line)).is_some_and(|begin| begin > 0))
 }
 
-/// As much of a line as is UTF-8.
+/// The longest prefix that is valid UTF-8.
 fn readable(line: &[u8]) -> &str {
     let end = std::str::from_utf8(line).map_or_else(|error| error.valid_up_to(), str::len);
     std::str::from_utf8(&line[..end]).unwrap_or_default()
 }
 
-/// Whether a word can be a process. A map of EDN without commas also has a type for its second word.
+/// Whether a word can be a process. Rules out `{:type :ok …`, whose second word is also a type.
 fn is_process(word: &str) -> bool {
     word.starts_with(|first: char| first.is_alphanumeric() || ":-\"".contains(first))
 }
@@ -56,7 +56,7 @@ fn is_begun(line: &str) -> bool {
         && columns.next().is_none()
 }
 
-/// Where the columns of a line begin, if it is an operation.
+/// The offset of the first column, if the line is an operation.
 fn begins(line: &str) -> Option<usize> {
     let typed = |from: usize| {
         let mut columns = line[from..].split_ascii_whitespace();
@@ -98,7 +98,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
         logged |= begin > 0;
         let fields = match columns(&text[begin..]) {
             Ok(fields) => fields,
-            // Of the last line, without its end, something may be missing.
+            // A last line without a newline may be truncated.
             Err(error) if error.torn && is_cut => {
                 torn = true;
                 break;
@@ -115,7 +115,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
     }
     let mut remarks = assembler.remarks();
     if other_lines > 0 {
-        remarks.push(format!("{other_lines} lines are no operations"));
+        remarks.push(format!("{other_lines} lines are not operations"));
     }
     if torn {
         remarks.push(TORN.to_owned());
@@ -143,7 +143,7 @@ fn columns(text: &str) -> Result<Fields, EdnError> {
     })
 }
 
-/// A form if it is one, else the text itself.
+/// Parses the error column as EDN, or else keeps it as text.
 fn error(text: &str) -> Value {
     let mut reader = Reader::new(text.as_bytes());
     match (reader.next_value(), reader.peek()) {
@@ -152,7 +152,7 @@ fn error(text: &str) -> Value {
     }
 }
 
-/// Where the line of an operation begins, by its number.
+/// The line offset of the operation with this number.
 pub(super) fn offset(bytes: &[u8], number: usize) -> Option<usize> {
     let logged = is_log(bytes);
     let is_one = |line| begins(readable(line)).is_some_and(|begin| begin > 0 || !logged);
@@ -200,7 +200,7 @@ mod tests {
         1\t:invoke\t:txn\t[[:r 3 nil]]\n\
         1\t:fail\t:txn\t[[:r 3 nil]]\t[:abort \"a;b\"]\n";
 
-    /// A log has the same operations behind other words.
+    /// The same history as a log with this line prefix.
     fn logged(prefix: &str) -> String {
         let mut log = "2021-02-26 INFO [main] jepsen.core: Running test\n".to_owned();
         for line in HISTORY.lines() {

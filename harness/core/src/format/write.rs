@@ -1,12 +1,12 @@
-//! Writing whole histories: what a format cannot say is refused, and never left out where a verdict could change by it.
+//! Writes whole histories. Events that a format cannot represent are an error if they could affect a verdict.
 //!
-//! | format | what it can say |
+//! | format | can represent |
 //! | --- | --- |
 //! | ours, EDN, Jepsen's JSON | everything |
 //! | [`Format::JepsenText`] | everything but times and nodes |
 //! | [`Format::PorcupineEtcd`] | `read`, `write` and `cas` of one register, without a key, of whole numbers from 0 |
-//! | [`Format::PorcupineKv`] | `get`, `put` and `append` (and `read` and `write`) of keys, of texts; numbers become texts; no outcome that is not known |
-//! | [`Format::Awdit`] | transactions of reads and writes of whole numbers; no aborted write, no read of what was there at first |
+//! | [`Format::PorcupineKv`] | `get`, `put` and `append` (and `read` and `write`) of keys, of texts; numbers become texts; no indeterminate outcome |
+//! | [`Format::Awdit`] | transactions of reads and writes of whole numbers; no aborted write, no read of the initial value |
 //! | [`Format::Plume`] | the same, with both; 0 is never written |
 //! | [`Format::Dbcop`] | the same, with both ([`super::dbcop`]) |
 
@@ -18,33 +18,31 @@ use thiserror::Error;
 use super::{Format, MISMATCH, dbcop, write_events};
 use crate::event::{Event, EventType, Process};
 
-/// Why a history has no text in a format.
+/// An event that the format cannot represent.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("event {index}: {detail}")]
 pub struct Unsayable {
-    /// Index of the event.
     pub index: u64,
-    /// What the format has no words for.
     pub detail: &'static str,
 }
 
 const UNKNOWN: &str = "its outcome is not known";
 const NEVER_ENDED: &str = "it never ended";
-const NO_TRANSACTION: &str = "it is no transaction of reads and writes";
-pub(super) const NO_NUMBER: &str = "it has a step that is no read or write of a whole number";
+const NO_TRANSACTION: &str = "it is not a transaction of reads and writes";
+pub(super) const NO_NUMBER: &str = "it has a step that is not a read or write of a whole number";
 const NO_REGISTER: &str =
-    "it is no read, write or compare-and-set of one register of whole numbers, without a key";
-const NO_KEY_VALUE: &str = "it is no get, put or append of a key and a text or a whole number";
+    "it is not a read, write or compare-and-set of one register of whole numbers, without a key";
+const NO_KEY_VALUE: &str = "it is not a get, put or append of a key and a text or a whole number";
 const QUOTED: &str = "its text has a quote, a backslash or a line end";
-const ABORTED: &str = "it failed with writes, which the format cannot say (plume and dbcop can)";
+const ABORTED: &str = "it failed with writes, which the format cannot represent (plume and dbcop can)";
 const INITIAL: &str =
-    "it read what was there at first, which the format cannot say (plume and dbcop can)";
-const ZERO: &str = "it writes 0, which stands for what was there at first";
+    "it read the initial value, which the format cannot represent (plume and dbcop can)";
+const ZERO: &str = "it writes 0, which stands for the initial value";
 
 /// Appends a whole history in a format.
 ///
 /// # Errors
-/// If it holds something that the format cannot say; `into` may then have a part of it.
+/// If the format cannot represent an event. `into` may then contain partial output.
 pub fn write(events: &[Event], format: Format, into: &mut Vec<u8>) -> Result<(), Unsayable> {
     match format {
         Format::Ours | Format::Edn | Format::JepsenJson | Format::JepsenText => {
@@ -71,7 +69,7 @@ fn of_clients(events: &[Event]) -> impl Iterator<Item = &Event> {
     events.iter().filter(client)
 }
 
-/// Events of clients without operations that certainly changed nothing and told nothing, by how each ended; None: it did not.
+/// Client events, without the operations for which `nothing` (given invocation and completion) is true.
 fn without(events: &[Event], nothing: impl Fn(&Event, Option<&Event>) -> bool) -> Vec<&Event> {
     let events: Vec<&Event> = of_clients(events).collect();
     let mut open: HashMap<Process, usize> = HashMap::new();
@@ -97,7 +95,7 @@ fn etcd(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
         let error = event.error.as_ref();
         error.is_some_and(|error| error.kind == MISMATCH)
     };
-    // A failure there has seen another value.
+    // In this format, a failure means that a compare-and-set observed another value.
     let nothing = |_: &Event, end: Option<&Event>| {
         end.is_some_and(|end| end.event_type == EventType::Fail && !mismatch(end))
     };
@@ -153,7 +151,7 @@ fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
         let (key, value) = match (text(key), text(value)) {
             (Some(key), _) if unanswered => (key, "nil".to_owned()),
             (Some(key), Some(value)) if !quoted(&value) => (key, format!("\"{value}\"")),
-            // What a key holds at first.
+            // A key's initial value is the empty string.
             (Some(key), None) if value.is_null() && f == "get" => (key, "\"\"".to_owned()),
             (Some(_), Some(_)) => return unsayable(event, QUOTED),
             _ => return unsayable(event, NO_KEY_VALUE),
@@ -202,7 +200,7 @@ fn ended<'a>(events: impl IntoIterator<Item = &'a Event>) -> Result<(), Unsayabl
     }
 }
 
-/// Transactions that ended, in the order in which they did, and whether each took effect.
+/// Returns the completions in order, each with whether it committed.
 pub(super) fn transactions(events: &[Event]) -> Result<Vec<(&Event, bool)>, Unsayable> {
     let mut transactions = Vec::new();
     for event in of_clients(events) {
@@ -255,7 +253,7 @@ fn step(step: &Value) -> Option<(bool, u64, Option<u64>)> {
     }
 }
 
-/// Steps of a transaction; of one that failed only its writes, since nobody got what it read.
+/// A transaction's micro-operations. Omits the reads of a failed one, which have no results.
 fn steps(event: &Event, committed: bool) -> Result<Vec<(bool, u64, Option<u64>)>, Unsayable> {
     let all = event.value.as_array().into_iter().flatten();
     let steps: Option<Vec<_>> = all.map(step).collect();
@@ -333,7 +331,7 @@ mod tests {
             let back = converted(&ours, Format::Ours, format).expect("sayable");
             assert_eq!(back, text, "{format:?}");
         }
-        // Plume's numbers of transactions are ours: what is compared is the history.
+        // Transactions are renumbered, so compare the histories instead of the text.
         let plume = "w(0,1,0,7)\nr(0,0,1,8)\nw(0,2,1,-1)\n";
         let ours = converted(plume, Format::Plume, Format::Ours).expect("sayable");
         let back = converted(&ours, Format::Ours, Format::Plume).expect("sayable");
@@ -353,7 +351,8 @@ mod tests {
         assert_eq!(written, Ok(expected));
     }
 
-    /// Numbers become texts, `read` and `write` what a key-value store calls them; what nobody can have seen is left out.
+    /// Numbers become strings, `read` and `write` become `get` and `put`, and unobservable operations are
+    /// dropped.
     #[test]
     fn registers_by_key_are_a_key_value_store() {
         let text = "{:process 0, :type :invoke, :f :write, :value [1 5]}\n\

@@ -1,7 +1,7 @@
 //! The JSON payloads of the control frames.
 //!
-//! Laws: unknown fields are ignored, so that an older side understands a newer one of the same
-//! protocol version; paths and arguments are UTF-8; an error is the kernel's number where there is one.
+//! Unknown fields are ignored, so an older peer understands a newer one of the same protocol version. Paths
+//! and arguments are UTF-8. Errors carry the errno if there is one.
 //!
 //! ```text
 //! Open  {"exec":{"argv":["uname","-r"],"env":[],"stdin":false,"timeout_ms":30000,"output_limit_bytes":4194304}}
@@ -40,19 +40,19 @@ pub struct Hello {
     pub pid: u32,
     /// The user that it runs as.
     pub uid: u32,
-    /// The kernel's boot id: another one means that the node was booted anew.
+    /// The kernel's boot id, which changes when the node reboots.
     pub boot_id: String,
-    /// The node's own name for itself.
+    /// The host name.
     pub host: String,
     /// The kernel's release, such as `6.1.0-13-amd64`.
     pub release: String,
-    /// The machine's kind, such as `x86_64`.
+    /// The architecture, such as `x86_64`.
     pub machine: String,
-    /// Where the agent's binary lies on the node.
+    /// Path of the agent's binary on the node.
     pub executable: String,
 }
 
-/// What a stream is opened for.
+/// The request that opens a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -63,43 +63,38 @@ pub enum Request {
     Spawn(SpawnRequest),
     /// Sends a file's bytes as data; ends with [`End::File`].
     ReadFile {
-        /// The file.
         path: String,
-        /// Where to begin, in bytes.
         offset_bytes: u64,
-        /// How much to send at most.
         limit_bytes: u64,
     },
     /// Takes data until `Eof` as a file's new content; ends with [`End::File`].
     WriteFile {
-        /// The file.
         path: String,
         /// Its permissions.
         mode: u32,
     },
-    /// Looks at a file without following a last symbolic link; ends with [`End::Stat`].
+    /// Calls `lstat`; ends with [`End::Stat`].
     Stat {
-        /// The file.
         path: String,
     },
     /// Connects; then [`super::Kind::Opened`] and data both ways; ends with [`End::Closed`].
     Connect {
-        /// Where to.
         target: Target,
-        /// How long that may take.
         timeout_ms: u64,
     },
     /// Reads the clocks; ends with [`End::Clock`].
     Clock,
-    /// Watches functions of a program until the controller sends `Eof`; ends with [`End::Probed`]. See [`super::probe`].
+    /// Watches functions of a program until the controller sends `Eof`; ends with [`End::Probed`]. See
+    /// [`super::probe`].
     Probe(ProbeRequest),
-    /// Hands over what undoes the faults that hold here, and renews the lease; ends with [`End::Guarded`]. See [`super::guard`].
+    /// Sets the heal scripts and renews the lease; ends with [`End::Guarded`]. See [`super::guard`].
     Guard(GuardRequest),
-    /// Signals a process, perhaps at an instant; ends with [`End::Signalled`]. See [`super::signal`].
+    /// Signals a process, optionally at a given time; ends with [`End::Signalled`]. See [`super::signal`].
     Signal(SignalRequest),
-    /// Boots the node anew; the connection is lost then. Ends with [`End::Failed`] if that cannot be had.
+    /// Reboots the node, which drops the connection. Ends with [`End::Failed`] on failure.
     Reboot,
-    /// Watches logs or files until the controller sends `Eof`; [`super::Kind::Opened`], then [`End::Watched`]. See [`super::watch`].
+    /// Watches logs or files until the controller sends `Eof`; [`super::Kind::Opened`], then
+    /// [`End::Watched`]. See [`super::watch`].
     Watch(WatchRequest),
 }
 
@@ -110,15 +105,15 @@ pub struct ExecRequest {
     pub argv: Vec<String>,
     /// Variables in addition to the agent's own.
     pub env: Vec<(String, String)>,
-    /// Whether data and an `Eof` for standard input follow; otherwise it is empty.
+    /// Whether data and an `Eof` for stdin follow; otherwise stdin is empty.
     pub stdin: bool,
-    /// Time that it may take, on the node's monotonic clock.
+    /// Measured on the node's monotonic clock.
     pub timeout_ms: u64,
     /// Bytes of each output that are sent; the rest is counted.
     pub output_limit_bytes: u64,
 }
 
-/// A process that lives on without the agent.
+/// A daemon that outlives the agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpawnRequest {
     /// Program and arguments.
@@ -127,9 +122,9 @@ pub struct SpawnRequest {
     pub env: Vec<(String, String)>,
     /// Where `PID STARTTIME` goes.
     pub pid_file: String,
-    /// Where both outputs are appended.
+    /// Receives stdout and stderr, appended.
     pub log_file: String,
-    /// Where its end is recorded.
+    /// Receives the exit status.
     pub exit_file: String,
 }
 
@@ -176,21 +171,19 @@ pub enum End {
         /// Bytes sent or written.
         bytes: u64,
     },
-    /// A file was looked at.
     Stat(Stat),
     /// A connection was closed by both sides.
     Closed,
     /// The clocks were read.
     Clock(Clock),
-    /// Probes were taken away.
+    /// Probes were detached.
     Probed(ProbeEnd),
-    /// The guard was told.
+    /// The guard was updated.
     Guarded(GuardEnd),
     /// A process was signalled.
     Signalled(SignalEnd),
-    /// Logs or files are not watched any more.
+    /// The watch ended.
     Watched(WatchEnd),
-    /// It could not be done.
     Failed(Failure),
 }
 
@@ -205,14 +198,12 @@ pub struct ExecEnd {
     pub stderr_dropped_bytes: u64,
     /// From its start to its end, on the node's monotonic clock.
     pub duration_ns: u64,
-    /// Processes of its group that were still there when killing them was given up.
+    /// Processes of its group that survived all attempts to kill them.
     pub left_over: u32,
 }
 
-/// What was seen of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stat {
-    /// Its size in bytes.
     pub size_bytes: u64,
     /// Its kind and permissions, as in `st_mode`.
     pub mode: u32,
@@ -231,11 +222,10 @@ pub struct Clock {
     pub monotonic_ns: i64,
 }
 
-/// The kernel's answer to what could not be done.
+/// The error of a failed request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The error number; none if it was not the kernel that said no.
+    /// `None` if the error did not come from the kernel.
     pub errno: Option<i32>,
-    /// The same for people.
     pub message: String,
 }

@@ -1,7 +1,8 @@
-//! Probes on functions of a program that runs on the node: the messages of [`super::message::Request::Probe`].
+//! Probes on functions of a program that runs on the node: the messages of
+//! [`super::message::Request::Probe`].
 //!
-//! The stream lives as long as its probes. The agent answers with data, one JSON object a line; `Eof` from the controller
-//! asks it to take the probes away, which it does before it sends [`super::message::End::Probed`]:
+//! The stream lives as long as its probes. The agent sends one JSON object per line. On `Eof` from the
+//! controller it detaches the probes and then sends [`super::message::End::Probed`]:
 //!
 //! ```text
 //! Open  {"probe":{"path":"/usr/bin/lxd","sites":[{"offset":14316736,"entry":18446742961137982796}],"report_hits":0,"fire":{"nth":1,"signal":"kill"}}}
@@ -10,29 +11,28 @@
 //! End   {"probed":{"hits":[1],"elsewhere":3,"lost":0}}
 //! ```
 //!
-//! Laws: a probe counts and fires only for processes of the node's own pid namespace, since containers of one image share
-//! the program's inode; it is gone when its stream is, however that ends, unless it is to be kept ([`Keep`]); hits are counted over all
-//! processes and threads of the node.
+//! A probe counts and fires only in the node's own pid namespace, since containers of one image share the
+//! program's inode. Hits are counted across all processes and threads of the node. A probe is detached when
+//! its stream ends for any reason, unless [`Keep`] is set.
 
 use serde::{Deserialize, Serialize};
 
-/// Sites of one request, at most.
+/// Maximum number of sites in a request.
 pub const MAX_SITES: usize = 16_384;
-/// Sites that may turn out not to be probeable, at most.
+/// Maximum number of sites that may fail to attach.
 pub const MAX_UNPROBED_SITES: usize = 256;
 
-/// What to probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeRequest {
     /// The program or library, as the node's own path.
     pub path: String,
-    /// Where in it; one at least, [`MAX_SITES`] at most.
+    /// 1 to [`MAX_SITES`] sites.
     pub sites: Vec<Site>,
-    /// How many hits of each site are reported from its first on; all are counted.
+    /// Report this many initial hits of each site. All hits are counted.
     pub report_hits: u64,
-    /// What happens at a certain hit; none to count only.
+    /// `None` only counts hits.
     pub fire: Option<Fire>,
-    /// Whether it outlives the channel for a while; of one site only.
+    /// Lets the probe outlive the channel. Requires a single site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<Keep>,
 }
@@ -40,10 +40,10 @@ pub struct ProbeRequest {
 /// The longest time for which a probe is kept, in milliseconds.
 pub const MAX_KEEP_MS: u64 = 60_000;
 
-/// A probe goes on when the channel is lost; who asks for the same key on a new channel gets that very probe, with all that it has counted.
+/// Keeps a probe attached after the channel is lost. A request with the same key resumes it with its counts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keep {
-    /// Letters, digits, `-` and `_`, 1 to 64 of them; one probe has it on a node.
+    /// 1 to 64 letters, digits, `-` and `_`; unique on the node.
     pub key: String,
     /// For how long without a channel, in milliseconds, at most [`MAX_KEEP_MS`].
     pub for_ms: u64,
@@ -52,22 +52,22 @@ pub struct Keep {
 /// An instruction of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Site {
-    /// Where it lies in the file, in bytes.
+    /// File offset in bytes.
     pub offset: u64,
-    /// The eight bytes there, little-endian. Another file has others, and is refused.
+    /// The eight bytes expected there, little-endian. A mismatch means a different file and is refused.
     pub entry: u64,
 }
 
-/// What happens at a certain hit.
+/// The action at a given hit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fire {
     /// At which hit of a site, from 1.
     pub nth: u64,
-    /// What the process that hits it is sent; none to report only.
+    /// The signal for the process; `None` only reports the hit.
     pub signal: Option<ProbeSignal>,
 }
 
-/// What a process is sent at the instruction itself.
+/// The signal sent at the probed instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProbeSignal {
@@ -97,17 +97,17 @@ pub enum ProbeReport {
     Hit(ProbeHit),
 }
 
-/// The probes stand.
+/// Confirms that the probes are attached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeArmed {
-    /// How they were attached.
     pub method: ProbeMethod,
-    /// Sites whose instruction the kernel cannot probe, where several are only counted; a single one is refused.
+    /// Sites that the kernel cannot probe. Tolerated only when counting several sites; a single one is
+    /// refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unprobed: Vec<u32>,
     /// How long attaching took, in nanoseconds.
     pub attach_ns: u64,
-    /// When they stood: the node's `CLOCK_MONOTONIC` in nanoseconds.
+    /// When they were attached, on the node's `CLOCK_MONOTONIC`.
     pub monotonic_ns: i64,
     /// The same on the node's wall clock, in nanoseconds since 1970.
     pub wall_ns: i64,
@@ -121,11 +121,10 @@ pub struct ProbeArmed {
 pub struct ProbeHit {
     /// Which of the request's sites, from 0.
     pub site: u32,
-    /// The how-manieth hit of that site, from 1.
+    /// The hit's number at that site, from 1.
     pub hit: u64,
-    /// The process, as the node numbers it.
+    /// In the node's pid namespace.
     pub pid: u32,
-    /// Its thread.
     pub tid: u32,
     /// The instruction's address in the process.
     pub ip: u64,
@@ -135,17 +134,17 @@ pub struct ProbeHit {
     pub wall_ns: i64,
     /// Whether this is the hit that [`Fire`] names.
     pub fired: bool,
-    /// What the kernel answered when the signal was sent, 0 if it was sent; none if none was to be sent.
+    /// The errno of sending the signal, 0 on success; `None` if no signal was requested.
     pub signal_errno: Option<i32>,
 }
 
-/// The probes are gone, and this is what they counted.
+/// Final counts, after the probes are detached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeEnd {
     /// Hits of each site.
     pub hits: Vec<u64>,
-    /// Hits in processes that are not this node's, which were left alone.
+    /// Ignored hits in processes outside this node.
     pub elsewhere: u64,
-    /// Hits that were counted but whose report found no room.
+    /// Hits that were counted but not reported because the buffer was full.
     pub lost: u64,
 }

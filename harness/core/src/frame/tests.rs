@@ -118,7 +118,7 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         let mut decoder = Decoder::new();
         decoder.push(&bytes);
         assert_eq!(decoder.next_frame(), Err(error.clone()));
-        // An error stays, whatever comes after it, and nothing more is kept.
+        // The error is permanent, and later input is discarded.
         decoder.push(
             &Frame {
                 stream: 1,

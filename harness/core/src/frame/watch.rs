@@ -1,7 +1,7 @@
 //! Watching a node's files: the messages of [`super::message::Request::Watch`].
 //!
-//! `Opened` from the agent says that nothing is missed from then on; the stream ends with the time that was asked for, or when
-//! the controller sends `Eof`:
+//! After the agent sends `Opened`, no event is missed. The stream ends at the nth match, or when the
+//! controller sends `Eof`:
 //!
 //! ```text
 //! Open   {"watch":{"what":{"log":{"paths":["/srv/harness/dqlite/dqlite.log"],"pattern":"became leader"}},"nth":1}}
@@ -9,30 +9,27 @@
 //! End    {"watched":{"hit":{"path":"/srv/harness/dqlite/dqlite.log","text":"… became leader","monotonic_ns":5120004,"wall_ns":1763800000000000000},"seen":1}}
 //! ```
 //!
-//! Laws: only what happens after `Opened` counts; a log is followed across renaming, removing, cutting and making it anew, and so
-//! are folders on the way to it; nothing is polled.
+//! Only events after `Opened` count. A log and its parent directories are followed across renaming, removal,
+//! truncation and re-creation, without polling.
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes of a log's line that are looked at, at most.
+/// Only this prefix of a log line is matched.
 pub const MAX_LINE_BYTES: usize = 64 * 1024;
-/// Characters of a line or path that are told, at most.
+/// Reported lines and paths are truncated to this length.
 pub const MAX_TOLD_CHARS: usize = 300;
-/// Files that are followed at once, at most.
+/// Maximum number of files followed at once.
 pub const MAX_PATHS: usize = 64;
-/// Folders that a glob may lead through, at most.
+/// Maximum number of directories that a glob may traverse.
 pub const MAX_FOLDERS: usize = 4096;
 
-/// What to watch, and which time ends it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchRequest {
-    /// What to watch.
     pub what: WatchTarget,
-    /// Which time ends it, from 1.
+    /// The match that ends the watch, from 1.
     pub nth: u64,
 }
 
-/// What is watched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WatchTarget {
@@ -45,34 +42,31 @@ pub enum WatchTarget {
     },
     /// Files that match a glob.
     File {
-        /// The path, from `/` on: `*` and `?` match within a name, `**` across folders.
+        /// An absolute path: `*` and `?` match within a name, `**` across directories.
         glob: String,
-        /// What happens to them.
         event: FileEvent,
     },
 }
 
-/// What happens to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileEvent {
-    /// It comes to be under that name, also by being renamed.
+    /// Created or renamed to this name.
     Created,
-    /// Its content is written or cut.
+    /// Written or truncated.
     Changed,
-    /// It goes from that name, also by being renamed.
+    /// Deleted or renamed away.
     Removed,
 }
 
 impl FileEvent {
-    /// All, as written.
+    /// All variants with their names.
     pub const ALL: [(Self, &'static str); 3] = [
         (Self::Created, "created"),
         (Self::Changed, "changed"),
         (Self::Removed, "removed"),
     ];
 
-    /// As written.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -83,12 +77,10 @@ impl FileEvent {
     }
 }
 
-/// What was seen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchHit {
-    /// The file.
     pub path: String,
-    /// The line of a log, perhaps cut; empty for a file's event.
+    /// The log line, possibly truncated; empty for a file event.
     pub text: String,
     /// When it was noticed: the node's `CLOCK_MONOTONIC` in nanoseconds.
     pub monotonic_ns: i64,
@@ -96,11 +88,11 @@ pub struct WatchHit {
     pub wall_ns: i64,
 }
 
-/// Nothing is watched any more.
+/// The result of a watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchEnd {
-    /// The time that was asked for, if it came.
+    /// The nth match, if it occurred.
     pub hit: Option<WatchHit>,
-    /// How often it was seen.
+    /// Number of matches.
     pub seen: u64,
 }

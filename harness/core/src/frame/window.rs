@@ -1,15 +1,13 @@
-//! How many bytes of data a stream may have under way, one window each way.
+//! Flow control: each stream has one window per direction.
 //!
-//! Laws:
-//! - both sides begin with [`INITIAL_WINDOW_BYTES`] for every stream and direction;
-//! - a sender never sends what it has no credit for; a receiver treats more as a broken protocol;
-//! - a receiver gives credit back only for what its own consumer has taken, so a consumer that
-//!   stops stops its sender, and nobody else;
-//! - credit is given back in pieces of half a window, so that small messages cost no extra frame each.
+//! - Every window starts at [`INITIAL_WINDOW_BYTES`].
+//! - Sending without credit is a protocol error.
+//! - A receiver returns credit only for consumed data, so a stalled consumer blocks only its own sender.
+//! - Credit is returned half a window at a time, so small messages do not each cost an extra frame.
 
 use thiserror::Error;
 
-/// Bytes that a sender may have under way on one stream, in one direction, at first and at most.
+/// The initial and maximum number of bytes in flight per stream and direction.
 pub const INITIAL_WINDOW_BYTES: u32 = 1024 * 1024;
 /// Consumed bytes after which a receiver gives credit back.
 pub const GRANT_BYTES: u32 = INITIAL_WINDOW_BYTES / 2;
@@ -53,7 +51,7 @@ impl SendWindow {
         self.available_bytes as usize
     }
 
-    /// Takes credit for up to `wanted_bytes` and gives how much that was.
+    /// Takes up to `wanted_bytes` of credit and returns the amount taken.
     pub fn take(&mut self, wanted_bytes: usize) -> usize {
         let taken = u32::try_from(wanted_bytes)
             .unwrap_or(u32::MAX)
@@ -65,7 +63,7 @@ impl SendWindow {
     /// Adds credit that the receiver gave.
     ///
     /// # Errors
-    /// [`WindowError::Overgrant`] if it were more than a window then.
+    /// [`WindowError::Overgrant`] if the credit would exceed the window.
     pub fn grant(&mut self, bytes: u32) -> Result<(), WindowError> {
         let room = INITIAL_WINDOW_BYTES - self.available_bytes;
         if bytes > room {
@@ -110,7 +108,7 @@ impl ReceiveWindow {
         Ok(())
     }
 
-    /// Notes that the consumer took data; gives the credit to send back, if it is time for it.
+    /// Records consumed data. Returns the credit to grant once enough has accumulated.
     pub fn consume(&mut self, bytes: usize) -> Option<u32> {
         let held = INITIAL_WINDOW_BYTES - self.credit_bytes - self.consumed_bytes;
         self.consumed_bytes += u32::try_from(bytes).unwrap_or(u32::MAX).min(held);

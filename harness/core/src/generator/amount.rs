@@ -1,4 +1,4 @@
-//! How many: at most n operations, until one is ok, on at most n processes.
+//! Combinators that stop a generator: after n operations, after one `ok`, or after n processes.
 
 use super::{Context, Generator, Next, Op, ThreadSet};
 use crate::event::{Event, EventType};
@@ -40,7 +40,7 @@ impl<G: Generator> Generator for Limit<G> {
 /// See [`until_ok`](super::Combine::until_ok).
 pub struct UntilOk<G> {
     inner: G,
-    /// Threads on which an operation of ours is open: other generators' operations prove nothing.
+    /// Threads running an operation of this generator. Completions of other generators do not count.
     ours: ThreadSet,
     done: bool,
 }
@@ -110,7 +110,7 @@ impl<G: Generator> Generator for ProcessLimit<G> {
             if thread >= self.last.len() {
                 self.last.resize(thread + 1, None);
             }
-            // A process never comes back, so a change is a new one.
+            // Process numbers are never reused, so each change is a new process.
             let process = context.processes.get(thread).copied();
             if self.last[thread] != process {
                 self.last[thread] = process;

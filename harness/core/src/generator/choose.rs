@@ -1,14 +1,14 @@
-//! Which of several: whichever is ready first, or by weighted chance.
+//! Combinators that choose among generators: the first that is ready, or at random by weight.
 
 use rand::Rng;
 
 use super::{BoxGenerator, Context, Generator, Next, Op};
 use crate::{event::Event, seed::Stream};
 
-/// Folds the answers of several children to the one that comes first.
+/// Selects the earliest result among several children.
 ///
-/// A child that may wake up before another's operation is due makes the answer a wait until then: it might have
-/// something sooner.
+/// If a pending child wakes before the best operation is due, the result is to wait for it: it may produce an
+/// earlier operation.
 pub(super) struct Soonest {
     op: Option<(usize, Op)>,
     wake_ns: Option<u64>,
@@ -24,7 +24,7 @@ impl Soonest {
         }
     }
 
-    /// Takes a child's answer. Of two operations at the same time the first stays.
+    /// Adds a child's result. On a tie, the first operation wins.
     pub(super) fn take(&mut self, child: usize, next: Next) {
         match next {
             Next::Op(op) => {
@@ -47,14 +47,14 @@ impl Soonest {
         }
     }
 
-    /// Whether nothing can come sooner any more.
+    /// Whether the best operation is already due, so none can be earlier.
     pub(super) fn is_due(&self, context: &Context<'_>) -> bool {
         self.op
             .as_ref()
             .is_some_and(|(_, op)| op.time_ns <= context.time_ns)
     }
 
-    /// The answer, and whose operation it is.
+    /// Returns the index of the chosen child and the result.
     pub(super) fn finish(self, context: &Context<'_>) -> (Option<usize>, Next) {
         match (self.op, self.wake_ns) {
             (Some((_, op)), Some(wake_ns))
@@ -130,8 +130,8 @@ pub struct Mix {
     count: u64,
 }
 
-/// One of several by weighted chance for each operation. One that is done leaves its share to the others; one that
-/// waits gives way this time, so that it holds nobody up. One of weight 0 is never asked. Done when all are.
+/// Picks a child at random by weight for each operation, skipping children that are done, pending or of
+/// weight 0. Done when all are.
 pub fn mix(stream: Stream, children: impl IntoIterator<Item = (u32, BoxGenerator)>) -> Mix {
     Mix {
         stream,

@@ -14,12 +14,11 @@ use crate::seed::Stream;
 
 /// Combinators on every generator.
 pub trait Combine: Generator + Sized + 'static {
-    /// As a [`BoxGenerator`].
     fn boxed(self) -> BoxGenerator {
         Box::new(self)
     }
 
-    /// At most so many operations.
+    /// Emits at most `count` operations.
     fn limit(self, count: u64) -> Limit<Self> {
         Limit::new(self, count)
     }
@@ -29,34 +28,34 @@ pub trait Combine: Generator + Sized + 'static {
         self.limit(1)
     }
 
-    /// For so long from when its turn came. What is open then may still complete.
+    /// Stops `limit` after the generator becomes active. Pending operations may still complete.
     fn time_limit(self, limit: Duration) -> TimeLimit<Self> {
         TimeLimit::new(self, limit)
     }
 
-    /// At least so long between two operations.
+    /// Leaves at least `interval` between operations.
     fn delay(self, interval: Duration) -> Spaced<Self> {
         Spaced::delay(self, interval)
     }
 
-    /// So long between two operations on average, exponentially distributed. Lag of up to
+    /// Spaces operations by exponentially distributed gaps with this mean. Lag of up to
     /// [`CATCH_UP_NS`](super::time::CATCH_UP_NS) is made up for.
     fn stagger(self, mean: Duration, stream: Stream) -> Spaced<Self> {
         Spaced::stagger(self, mean, stream)
     }
 
-    /// So many operations a second, evenly spaced. Lag of up to [`CATCH_UP_NS`](super::time::CATCH_UP_NS) is made
+    /// Spaces operations evenly. Lag of up to [`CATCH_UP_NS`](super::time::CATCH_UP_NS) is made
     /// up for. A rate that is not positive means one operation and no more.
     fn rate(self, per_second: f64) -> Spaced<Self> {
         Spaced::rate(self, per_second)
     }
 
-    /// Then that one. Does not wait for open operations; see [`phases`](super::phases).
+    /// Continues with `next`, without waiting for pending operations; see [`phases`](super::phases).
     fn then(self, next: impl Generator + 'static) -> Sequence {
         sequence([self.boxed(), next.boxed()])
     }
 
-    /// Begins when no operation is open on the threads that it may use.
+    /// Starts once all its threads are free.
     fn synchronize(self) -> Synchronize<Self> {
         Synchronize::new(self)
     }
@@ -71,18 +70,18 @@ pub trait Combine: Generator + Sized + 'static {
         UntilOk::new(self)
     }
 
-    /// Until more than so many processes would have had a chance at it, used or not. Bounds how far unknown
-    /// outcomes can pile up.
+    /// Stops once more than `limit` processes have been available to it, used or not. This bounds the number
+    /// of indeterminate operations.
     fn process_limit(self, limit: usize) -> ProcessLimit<Self> {
         ProcessLimit::new(self, limit)
     }
 
-    /// Each operation rewritten. `change` must be a function of its argument alone.
+    /// Rewrites each operation. `change` must be pure.
     fn map<F: Fn(OpSpec) -> OpSpec + Send>(self, change: F) -> Map<Self, F> {
         Map::new(self, change)
     }
 
-    /// Only operations that `keep` accepts, by thread, `f` and value (not by time); others are passed over.
+    /// Skips operations that `keep` rejects. `keep` may depend on thread, `f` and value, but not on time.
     fn filter<F: Fn(&Op) -> bool + Send>(self, keep: F) -> Filter<Self, F> {
         Filter::new(self, keep)
     }

@@ -1,8 +1,8 @@
-//! Many keys, each worked on by a few threads for a while: what makes checking a long history cheap, because each
-//! key can be judged by itself. After the idea of Jepsen's `independent`.
+//! Independent keys, like Jepsen's `independent`. A few threads use each key for a short time, so a long
+//! history can be checked cheaply key by key.
 //!
-//! Law: an operation's value is `[key, value]`; a key is worked on by one group of threads only, and never again
-//! after its generator is done.
+//! Values are `[key, value]`. A key belongs to one thread group and is not reused after its generator is
+//! done.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::event::Event;
 
-/// How many keys whose generators are done at once a group passes over before it lets others go on.
+/// Maximum number of exhausted keys that a group skips before yielding.
 pub const KEY_SKIP_LIMIT: usize = 64;
 
 /// Threads that work on one key at a time.
@@ -31,10 +31,9 @@ pub struct PerKey<F> {
     groups: Vec<Group>,
 }
 
-/// Groups of so many threads, each working on a key of its own: `make` gives the generator for a key, by number
-/// from 0, and when that is done, the group takes the next key that nobody had. A last group may be smaller.
-/// Done when `key_count` keys are done; without that, never. It has nothing to do before its first
-/// [`Generator::advance`].
+/// Splits the threads into groups of `threads_per_key` (the last may be smaller), each with its own key.
+/// `make` builds the generator for a key, numbered from 0; when it is done, the group takes the next unused
+/// key. Done after `key_count` keys, if given. Emits nothing before the first [`Generator::advance`].
 pub fn per_key<F>(threads_per_key: usize, key_count: Option<u64>, make: F) -> PerKey<F>
 where
     F: Fn(u64) -> BoxGenerator + Send,
@@ -103,7 +102,7 @@ where
     }
 
     fn peek(&self, context: &Context<'_>) -> Next {
-        // Whatever needs `advance` to go on: ask again at once.
+        // Returned when progress needs another `advance`.
         let again = Next::Pending {
             until_ns: Some(context.time_ns),
         };

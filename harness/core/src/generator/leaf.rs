@@ -1,7 +1,7 @@
-//! Where operations come from: a function of chance and number, a list, the same one again and again.
+//! Leaf generators: a random function, a list, or one repeated operation.
 //!
-//! Law: the n-th operation of [`from_fn`] depends on the stream, on n and on the context only, so that a seed
-//! repeats what is asked whoever else draws.
+//! The n-th operation of [`from_fn`] depends only on the stream, n and the context, so a seed reproduces it
+//! regardless of other draws.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use serde_json::Value;
 use super::{Context, Generator, Next, Op};
 use crate::seed::Stream;
 
-/// What an operation is, without when and where.
+/// An operation without time and thread.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OpSpec {
-    /// What kind.
     pub f: Arc<str>,
     /// Its arguments.
     pub value: Value,
 }
 
 impl OpSpec {
-    /// An operation of that kind with these arguments; `()` is `null`. A value that JSON cannot hold becomes `null`.
+    /// An operation of that kind with these arguments; `()` is `null`. A value that JSON cannot hold becomes
+    /// `null`.
     pub fn new(f: impl Into<Arc<str>>, value: impl serde::Serialize) -> Self {
         Self {
             f: f.into(),
@@ -29,7 +29,7 @@ impl OpSpec {
         }
     }
 
-    /// Now, on a free thread; pending if none is free.
+    /// Schedules the operation now on a free thread; pending if there is none.
     #[must_use]
     pub fn now(self, context: &Context<'_>) -> Next {
         match context.free_thread() {
@@ -57,9 +57,9 @@ pub struct FromFn<F> {
     make: F,
 }
 
-/// Operations without end: `make` is given random numbers for the n-th draw, n from 0, and the context.
+/// An endless generator. `make` receives the RNG of the n-th draw, n (from 0) and the context.
 ///
-/// It must be a function of these alone: it is called for every asking, also for those that lead to nothing.
+/// `make` must be pure: it runs on every peek, including those that are never committed.
 pub fn from_fn<F>(stream: Stream, make: F) -> FromFn<F>
 where
     F: Fn(&mut ChaCha8Rng, u64, &Context<'_>) -> OpSpec + Send,
@@ -76,7 +76,7 @@ where
     F: Fn(&mut ChaCha8Rng, u64, &Context<'_>) -> OpSpec + Send,
 {
     fn peek(&self, context: &Context<'_>) -> Next {
-        // Looked up first: making an operation costs more than knowing that nobody could do it.
+        // Checking for a free thread is cheaper than building the operation.
         if context.free_thread().is_none() {
             return Next::Pending { until_ns: None };
         }
@@ -126,7 +126,7 @@ pub struct Repeat {
     spec: OpSpec,
 }
 
-/// The same operation again and again, without end.
+/// Repeats one operation forever.
 #[must_use]
 pub fn repeat(spec: OpSpec) -> Repeat {
     Repeat { spec }

@@ -1,22 +1,21 @@
-//! Generators: what is to be done next, as values.
+//! Generators decide which operation to invoke next.
 //!
-//! A generator is asked by the interpreter's one event loop. Laws:
-//! - **asking has no effect**: [`Generator::peek`] takes `&self`, and asking twice in the same state gives the
-//!   same answer. A combinator may ask several children and take one;
-//! - only [`Generator::commit`] takes an operation from it, and only the one that it just gave, in the context in
-//!   which it gave it. Combinators above may have made its time later or rewritten its `f` and value, so a
-//!   generator that has several children finds the one by its thread or by asking again, never by the value;
-//! - [`Generator::advance`] tells it that time has come so far, before it is asked; calling it twice with the same
-//!   context does what calling it once does;
-//! - it has no clock and no randomness of its own: time comes in the [`Context`], randomness from a labelled
-//!   [`Stream`](crate::seed::Stream) by the number of commits;
+//! The interpreter's event loop drives a generator under this contract:
+//! - [`Generator::peek`] **has no side effects** and is deterministic, so a combinator may peek at several
+//!   children and pick one;
+//! - [`Generator::commit`] consumes the operation just peeked, in the same context. Outer combinators may
+//!   have delayed it or rewritten its `f` and value, so a generator finds the responsible child by thread or
+//!   by peeking again, never by value;
+//! - [`Generator::advance`] passes the current time before each peek, and is idempotent for a given context;
+//! - a generator has no clock or RNG of its own: time comes from the [`Context`], randomness from a labelled
+//!   [`Stream`](crate::seed::Stream) indexed by the number of commits;
 //! - an operation's thread is free and allowed, and its time is not before the context's;
 //! - [`Next::Done`] is final;
-//! - it is told of every invocation and completion by [`Generator::update`].
+//! - [`Generator::update`] receives every invocation and completion.
 //!
-//! One subject a file: [`leaf`] (where operations come from), [`amount`] (how many), [`time`] (when), [`order`]
-//! (after what), [`choose`] (which of several), [`threads`] and [`keys`] (on which threads), [`rewrite`]
-//! (changed or left out), [`simulate`] (all of it without a system). [`Combine`] has the combinators as methods:
+//! Modules: [`leaf`] (sources of operations), [`amount`] (limits), [`time`] (timing), [`order`] (sequencing),
+//! [`choose`] (selection), [`threads`] and [`keys`] (thread assignment), [`rewrite`] (map and filter),
+//! [`simulate`] (running without a system). [`Combine`] has the combinators as methods:
 //!
 //! ```
 //! use harness_core::{generator::{Combine, OpSpec, from_fn, phases}, seed::Seed};
@@ -32,8 +31,7 @@
 //! # let _ = all;
 //! ```
 //!
-//! After Jepsen's generators, which became pure because the mutable ones raced; ours split asking from moving on
-//! instead of copying the tree for each operation.
+//! Modelled on Jepsen's pure generators. Separating peek from commit avoids copying the tree per operation.
 
 pub mod amount;
 pub mod choose;
@@ -79,7 +77,6 @@ impl ThreadSet {
         set
     }
 
-    /// Adds a thread.
     pub fn insert(&mut self, thread: usize) {
         let word = thread / 64;
         if word >= self.words.len() {
@@ -88,14 +85,12 @@ impl ThreadSet {
         self.words[word] |= 1 << (thread % 64);
     }
 
-    /// Removes a thread.
     pub fn remove(&mut self, thread: usize) {
         if let Some(word) = self.words.get_mut(thread / 64) {
             *word &= !(1 << (thread % 64));
         }
     }
 
-    /// Whether it is in.
     #[must_use]
     pub fn contains(&self, thread: usize) -> bool {
         self.words
@@ -103,7 +98,6 @@ impl ThreadSet {
             .is_some_and(|word| word & (1 << (thread % 64)) != 0)
     }
 
-    /// How many are in.
     #[must_use]
     pub fn len(&self) -> usize {
         self.words
@@ -112,7 +106,6 @@ impl ThreadSet {
             .sum()
     }
 
-    /// Whether none is in.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|word| *word == 0)
@@ -150,7 +143,7 @@ impl ThreadSet {
         }
     }
 
-    /// The first that is in both, looking from `from` on and then from 0.
+    /// The first thread in both sets, searching from `from` and wrapping around.
     #[must_use]
     pub fn first_common(&self, other: &Self, from: usize) -> Option<usize> {
         let words = self.words.len().min(other.words.len());
@@ -170,18 +163,18 @@ impl ThreadSet {
     }
 }
 
-/// What a generator may know when it is asked.
+/// The interpreter state visible to a generator.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the run started.
     pub time_ns: u64,
-    /// Threads that have no operation open.
+    /// Threads without a pending operation.
     pub free: &'a ThreadSet,
     /// Threads that this generator may use; combinators narrow it.
     pub threads: &'a ThreadSet,
-    /// From where to look for a free thread, so that all get their turn.
+    /// Where the round-robin search for a free thread starts.
     pub turn: usize,
-    /// Which process each thread is now, by thread number.
+    /// The current process of each thread.
     pub processes: &'a [u64],
 }
 
@@ -198,7 +191,7 @@ impl Context<'_> {
         self.threads.is_subset(self.free)
     }
 
-    /// Calls with the context in which only those threads are allowed that are allowed here and in `set`.
+    /// Runs `call` with the allowed threads narrowed to `set`.
     pub fn within<R>(&self, set: &ThreadSet, call: impl FnOnce(&Context<'_>) -> R) -> R {
         if set.is_subset(self.threads) {
             return call(&Context {
@@ -217,48 +210,44 @@ impl Context<'_> {
 /// An operation to be invoked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
-    /// Not before this time, nanoseconds since the run began.
+    /// Not before this time, nanoseconds since the run started.
     pub time_ns: u64,
-    /// On this thread.
     pub thread: usize,
-    /// What kind.
     pub f: Arc<str>,
     /// Its arguments.
     pub value: Value,
 }
 
-/// A generator's answer.
+/// The result of a peek.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next {
-    /// Do this. If its time lies ahead, the interpreter waits for it, or for an event, and asks again.
+    /// If the operation is not due yet, the interpreter waits for its time or an event, then peeks again.
     Op(Op),
-    /// Nothing now: ask again after an event, or at this time at the latest.
+    /// Peek again after the next event, or at `until_ns` at the latest.
     Pending {
-        /// Nanoseconds since the run began; none if only an event can change the answer.
+        /// Nanoseconds since the run started; none if only an event can change the answer.
         until_ns: Option<u64>,
     },
-    /// Nothing ever again.
+    /// The generator is exhausted.
     Done,
 }
 
-/// What is to be done next. See the module's laws.
+/// A source of operations. The module documentation has the contract.
 pub trait Generator: Send {
-    /// Time has come so far: called right before [`Self::peek`] in the same context. Generators that measure time
-    /// from when their turn came (`sleep`, `time_limit`) note it, sequences go on to the next. Most do not care;
-    /// one that has children tells those that it would ask.
+    /// Called right before [`Self::peek`] with the same context. `sleep` and `time_limit` record their start
+    /// time here, and sequences move on. A combinator forwards it to the children that it would peek at.
     fn advance(&mut self, _context: &Context<'_>) {}
 
-    /// What it would do now. Has no effect.
+    /// Returns the next operation without consuming it.
     fn peek(&self, context: &Context<'_>) -> Next;
 
-    /// The operation that [`Self::peek`] gave in this same context is being invoked.
+    /// Consumes the operation that [`Self::peek`] returned in this context.
     fn commit(&mut self, context: &Context<'_>, op: &Op);
 
     /// An operation was invoked or completed on a thread. Most generators do not care.
     fn update(&mut self, _context: &Context<'_>, _thread: usize, _event: &Event) {}
 }
 
-/// A boxed generator.
 pub type BoxGenerator = Box<dyn Generator>;
 
 impl Generator for BoxGenerator {

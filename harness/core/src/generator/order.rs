@@ -1,4 +1,4 @@
-//! After what: one after the other, with or without waiting for open operations, or turn about.
+//! Sequencing combinators: consecutive, separated by barriers, or alternating.
 
 use std::collections::VecDeque;
 
@@ -10,15 +10,14 @@ pub struct Sequence {
     children: VecDeque<BoxGenerator>,
 }
 
-/// The first until it is done, then the second, and so on. Operations of the one before may still be open when the
-/// next begins; [`phases`] waits for them.
+/// Runs each generator until it is done. Unlike [`phases`], does not wait for pending operations in between.
 pub fn sequence(children: impl IntoIterator<Item = BoxGenerator>) -> Sequence {
     Sequence {
         children: children.into_iter().collect(),
     }
 }
 
-/// As [`sequence`], but each begins when no operation is open on the threads that it may use.
+/// Like [`sequence`], but each generator starts only once all its threads are free.
 pub fn phases(children: impl IntoIterator<Item = BoxGenerator>) -> Sequence {
     sequence(
         children
@@ -28,7 +27,7 @@ pub fn phases(children: impl IntoIterator<Item = BoxGenerator>) -> Sequence {
 }
 
 impl Sequence {
-    /// Drops what is done. The last one stays: asking it costs nothing extra, and its answer is ours.
+    /// Drops finished children. Keeps the last, whose result is the sequence's anyway.
     fn drop_done(&mut self, context: &Context<'_>) {
         while self.children.len() > 1
             && self
@@ -50,7 +49,7 @@ impl Generator for Sequence {
             front.advance(context);
             let left = self.children.len();
             self.drop_done(context);
-            // Whoever came to the front has not been told yet.
+            // A new front child still needs its `advance`.
             if self.children.len() == left {
                 return;
             }
@@ -127,8 +126,7 @@ pub struct FlipFlop {
     turn: usize,
 }
 
-/// One operation of the first, one of the second, one of the first, and so on. Done when the one whose turn it is
-/// is done.
+/// Alternates between two generators. Done as soon as the next one in turn is done.
 #[must_use]
 pub fn flip_flop(first: BoxGenerator, second: BoxGenerator) -> FlipFlop {
     FlipFlop {

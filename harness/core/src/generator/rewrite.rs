@@ -1,9 +1,9 @@
-//! Changed or left out: operations rewritten, or passed over.
+//! The `map` and `filter` combinators.
 
 use super::{Context, Generator, Next, Op, OpSpec};
 use crate::event::Event;
 
-/// How many operations in a row [`filter`](super::Combine::filter) passes over before it lets others go on.
+/// Maximum number of operations that [`filter`](super::Combine::filter) skips before yielding.
 pub const FILTER_SKIP_LIMIT: usize = 100;
 
 /// See [`map`](super::Combine::map).
@@ -73,7 +73,7 @@ where
     G: Generator,
     F: Fn(&Op) -> bool + Send,
 {
-    /// Passes over what is not wanted: taken from the inner generator when it is due, and never invoked.
+    /// Commits rejected operations to the inner generator when due, without invoking them.
     fn advance(&mut self, context: &Context<'_>) {
         for _ in 0..FILTER_SKIP_LIMIT {
             self.inner.advance(context);

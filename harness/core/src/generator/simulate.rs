@@ -1,7 +1,8 @@
-//! All of it without a system: a generator run in virtual time, for tests and for a look at what it would ask.
+//! Runs a generator in virtual time without a system, for tests and previews.
 //!
-//! Laws are the interpreter's: one operation a thread, an `info` retires a process (its thread goes on as process
-//! number + thread count), completions before new invocations, time never goes back. Pure and deterministic.
+//! As in the interpreter: one operation per thread, an `info` retires a process (its thread goes on as
+//! process number + thread count), completions before new invocations, time never goes back. Pure and
+//! deterministic.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
@@ -13,7 +14,6 @@ use crate::event::{Event, EventType, Process};
 /// How a simulated system answers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Response {
-    /// After so many nanoseconds.
     pub latency_ns: u64,
     /// How it ends; not `Invoke`.
     pub event_type: EventType,
@@ -21,34 +21,33 @@ pub struct Response {
     pub value: Value,
 }
 
-/// How often in a row a generator may be asked in vain at one moment before it counts as stuck.
+/// Consecutive fruitless peeks at one instant after which a generator counts as stuck.
 pub const VAIN_LIMIT: usize = 20;
 
-/// How often in a row time may go on without anything beginning or ending before it counts as idle for ever: a cycle of
-/// times whose generators have no thread, or nothing left to do, waits without end.
+/// Consecutive time steps without an event after which a generator counts as stuck. `cycle_times` can wait
+/// forever if its children have no threads or no operations.
 pub const IDLE_LIMIT: usize = 1000;
 
-/// What came of it.
 #[derive(Clone, Debug, Default)]
 pub struct Simulated {
     /// The events, with indices from 0.
     pub events: Vec<Event>,
     /// Virtual time at the end, in nanoseconds.
     pub end_ns: u64,
-    /// Whether it ended because nothing could ever happen: the generator waits for an event and nothing is open, or
-    /// it asks to be asked again at once, again and again, or it only lets time pass ([`IDLE_LIMIT`]).
+    /// The generator cannot progress: it waits for an event with no operation pending, spins at one instant,
+    /// or only lets time pass ([`IDLE_LIMIT`]).
     pub stuck: bool,
-    /// Whether it ended because there were as many events as allowed.
+    /// The event limit was reached.
     pub cut: bool,
 }
 
-/// Called with the generator at each asking, after `advance` and before anything is done with the answer.
+/// Called after each peek, before its result is used.
 pub type Inspect<'a> = &'a mut dyn FnMut(&dyn Generator, &Context<'_>, &Next);
 
-/// An operation that is open, ordered by its end and then by the order of invocation.
+/// A pending operation, ordered by completion time, then by invocation order.
 type Open = Reverse<(u64, usize, usize)>;
 
-/// Runs a generator on so many threads, until it is done and all is completed, or until `event_limit` events.
+/// Runs a generator until it is done and all operations have completed, or until `event_limit` events.
 pub fn simulate(
     generator: &mut dyn Generator,
     threads: usize,

@@ -1,12 +1,11 @@
-//! On which threads: some of them, so many each, one copy for each.
+//! Combinators that assign generators to threads.
 //!
-//! Law: a child is asked in a context in which only its own threads are allowed, and is told only of what happens
-//! on these. `synchronize` inside therefore waits for these alone.
+//! A child sees only its own threads and their events, so a nested `synchronize` waits only for those.
 
 use super::{BoxGenerator, Context, Generator, Next, Op, ThreadSet, choose::Soonest};
 use crate::event::Event;
 
-/// Cuts the allowed threads, in ascending order, in pieces of these sizes. Gives the pieces and what is left over.
+/// Splits the threads in ascending order into sets of these sizes. Also returns the remainder.
 pub(super) fn split(
     threads: &ThreadSet,
     sizes: impl IntoIterator<Item = usize>,
@@ -70,7 +69,7 @@ pub struct Reserve {
     sets: Option<Vec<ThreadSet>>,
 }
 
-/// The first so many threads for the first generator, the next so many for the second, all others for `rest`.
+/// Reserves the given number of threads for each part, and all others for `rest`.
 /// Counted among the threads that are allowed here, in ascending order. Done when all are.
 pub fn reserve(
     parts: impl IntoIterator<Item = (usize, BoxGenerator)>,
@@ -152,8 +151,8 @@ pub struct EachThread<F> {
     children: Vec<Option<(ThreadSet, BoxGenerator)>>,
 }
 
-/// A generator of its own for each thread that is allowed here; `make` is given the thread's number, and must give
-/// equal generators for equal numbers. Done when all are. Asking costs time in the number of free threads.
+/// Runs a separate generator on each allowed thread. `make` receives the thread number and must be
+/// deterministic. Done when all are. A peek is linear in the number of free threads.
 pub fn each_thread<F>(make: F) -> EachThread<F>
 where
     F: Fn(usize) -> BoxGenerator + Send,
@@ -206,7 +205,7 @@ where
 
     fn peek(&self, context: &Context<'_>) -> Next {
         let mut soonest = Soonest::new();
-        // The free ones first, from whose turn it is: mostly the first of them has something.
+        // Try free threads first, round-robin; the first usually has an operation.
         let free = context.free.intersection(context.threads);
         let (early, late): (Vec<usize>, Vec<usize>) =
             free.iter().partition(|thread| *thread < context.turn);

@@ -1,7 +1,6 @@
-//! When: spaced out, for so long, not before, by turns of so long.
+//! Timing combinators: rates, time limits, sleeps and time slices.
 //!
-//! Times are durations from when a generator's turn came, which [`Generator::advance`] tells it; asked before
-//! that, it answers as if its turn came now.
+//! Durations count from a generator's first [`Generator::advance`], or from the current time before that.
 
 use std::time::Duration;
 
@@ -10,8 +9,8 @@ use rand::Rng;
 use super::{BoxGenerator, Context, Generator, Next, Op};
 use crate::{event::Event, seed::Stream};
 
-/// How far a spaced generator may lag behind its plan and still make up for it, in nanoseconds. Timers are coarse
-/// (a millisecond) and must not lower the rate; but after a stall of seconds a burst would be another workload.
+/// Maximum lag that a spaced generator catches up on. Millisecond timers must not lower the rate, but a burst
+/// after a long stall would change the workload.
 pub const CATCH_UP_NS: u64 = 100_000_000;
 
 /// Nanoseconds of a duration; 584 years at most.
@@ -19,7 +18,7 @@ fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Answers no later than `end_ns`: an operation that would come then or later becomes a wait until then.
+/// Replaces an operation or wake-up at or after `end_ns` with a wait until `end_ns`.
 fn before(next: Next, end_ns: u64) -> Next {
     match next {
         Next::Op(op) if op.time_ns < end_ns => Next::Op(op),
@@ -83,17 +82,17 @@ impl<G: Generator> Generator for TimeLimit<G> {
     }
 }
 
-/// How a [`Spaced`] generator's gaps come about.
 enum Gap {
-    /// Always this long after the one before, never sooner.
+    /// A minimum gap after the previous operation.
     Delay,
-    /// This long, and made up for.
+    /// A fixed rate that catches up on lag.
     Even,
-    /// This long on average, exponentially distributed: arrivals that know nothing of each other.
+    /// Exponentially distributed gaps (Poisson arrivals).
     Exponential(Stream),
 }
 
-/// See [`delay`](super::Combine::delay), [`stagger`](super::Combine::stagger) and [`rate`](super::Combine::rate).
+/// See [`delay`](super::Combine::delay), [`stagger`](super::Combine::stagger) and
+/// [`rate`](super::Combine::rate).
 pub struct Spaced<G> {
     inner: G,
     gap: Gap,
@@ -167,7 +166,7 @@ impl<G: Generator> Generator for Spaced<G> {
                 .max(context.time_ns.saturating_sub(CATCH_UP_NS))
                 .min(op.time_ns),
         };
-        // The first one sets the plan's origin.
+        // The first operation anchors the schedule.
         let base_ns = if self.count == 0 { op.time_ns } else { base_ns };
         self.next_ns = base_ns.saturating_add(self.gap_ns());
         self.count += 1;
@@ -185,7 +184,7 @@ pub struct Sleep {
     start_ns: Option<u64>,
 }
 
-/// Nothing for so long, then done. For the gaps of a sequence.
+/// Emits nothing for `duration`, then is done.
 #[must_use]
 pub fn sleep(duration: Duration) -> Sleep {
     Sleep {
@@ -220,7 +219,7 @@ pub struct CycleTimes {
     start_ns: Option<u64>,
 }
 
-/// Each generator for its time, in turn, again from the first after the last; a generator goes on where it was.
+/// Cycles through the generators, running each for its duration. Each resumes where it stopped.
 /// Done when all are, or if all times are zero.
 pub fn cycle_times(spans: impl IntoIterator<Item = (Duration, BoxGenerator)>) -> CycleTimes {
     let spans: Vec<_> = spans
@@ -238,7 +237,7 @@ pub fn cycle_times(spans: impl IntoIterator<Item = (Duration, BoxGenerator)>) ->
 }
 
 impl CycleTimes {
-    /// Whose turn it is, and until when.
+    /// The active child and the end of its time slice.
     fn turn(&self, context: &Context<'_>) -> Option<(usize, u64)> {
         if self.total_ns == 0 {
             return None;

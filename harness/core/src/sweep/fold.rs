@@ -1,4 +1,4 @@
-//! Consecutive points that came to the same are one range.
+//! Groups consecutive crash points with the same result into ranges.
 
 use std::collections::BTreeSet;
 
@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{MendKind, PointResult};
 
-/// What a point came to, as far as it tells points apart: words that change from try to try (ports, process ids) are not in it.
+/// The comparable part of a point's result, without details that vary between runs (ports, pids).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Came {
-    /// Whether the function was entered and the fault seen to hold.
+    /// Whether the function was entered and the fault took effect.
     pub struck: bool,
     /// `ok`, `fail` or `info`.
     pub outcome: String,
-    /// What was left where, in words.
+    /// Describes the membership state left on the other members.
     pub left: String,
-    /// What the node itself says, in words.
+    /// Describes the node's own sources.
     pub own: String,
-    /// What mended it; none if nothing did.
+    /// The repair that worked, if any.
     pub mended_by: Option<MendKind>,
 }
 
@@ -34,7 +34,7 @@ impl Came {
     }
 }
 
-/// Consecutive points that came to the same.
+/// Consecutive points with the same result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
     /// Number of the first.
@@ -47,13 +47,13 @@ pub struct Range {
     pub from: String,
     /// The last one's.
     pub to: String,
-    /// What they came to.
+    /// Their common result.
     pub came: Came,
     /// Invariants that did not hold in one of them.
     pub invalid: Vec<String>,
 }
 
-/// Folds results that are sorted by number. Points that are not finished do not part a range.
+/// Groups results sorted by number. Unfinished points do not split a range.
 #[must_use]
 pub fn fold(results: &[PointResult]) -> Vec<Range> {
     let mut ranges: Vec<Range> = Vec::new();

@@ -1,7 +1,8 @@
-//! A sweep: one crash point after the other, each on a fresh cluster, and what was left where.
+//! Sweep results. A sweep tries each crash point on a fresh cluster and records the membership state left.
 //!
-//! `sweep.jsonl` is its journal while it goes on: the head, the trace, then one line a point that is finished. `sweep.json` is the
-//! same folded: consecutive points that came to the same are one [`Range`]. Times within an operation are nanoseconds since it was invoked.
+//! `sweep.jsonl` is the journal: the head, the trace, then one line per finished point. `sweep.json` also
+//! groups consecutive points with the same result into a [`Range`]. Times within an operation are nanoseconds
+//! since its invocation.
 //!
 //! ```json
 //! {"head":{"format_version":1,"system":"lxd","op":"join","victim":"joiner","fault":"kill","members":3}}
@@ -38,7 +39,7 @@ words! {
 }
 
 words! {
-    /// Whom the fault strikes.
+    /// The target of the fault.
     Victim {
         /// The node that joins.
         Joiner = "joiner",
@@ -46,7 +47,7 @@ words! {
         Issuer = "issuer",
         /// The member that leads.
         Leader = "leader",
-        /// A member that votes, does not lead, and is not what the operation is about.
+        /// A voter that is neither the leader nor the subject of the operation.
         Follower = "follower",
         /// The member that is removed.
         Removed = "removed",
@@ -54,7 +55,7 @@ words! {
 }
 
 words! {
-    /// What strikes at the point.
+    /// The fault injected at the crash point.
     Strike {
         /// SIGKILL at the instruction.
         Kill = "kill",
@@ -64,11 +65,11 @@ words! {
 }
 
 words! {
-    /// A way to mend what was left, in the order in which they are tried. The first, starting again what was struck, is part of every point.
+    /// Repairs, in the order in which they are tried. Every point includes the restart.
     MendKind {
-        /// What was struck is started again, or its network is whole again; nothing else is done.
+        /// Only restart the victim or heal its partition.
         Restart = "restart",
-        /// The operation is done again as a user would at once, on what is there.
+        /// Retry the operation without any cleanup.
         Retry = "retry",
         /// The member is removed by force.
         ForcedRemoval = "forced removal",
@@ -77,7 +78,7 @@ words! {
     }
 }
 
-/// What a sweep is.
+/// The parameters of a sweep.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Head {
     /// [`FORMAT_VERSION`].
@@ -96,34 +97,31 @@ pub struct Head {
     /// Suite of the nodes' image; empty if they have none of ours.
     #[serde(default)]
     pub suite: String,
-    /// The operation.
     pub op: SweepOp,
-    /// What makes the join fail; none of an operation that is to go through. Files that were written before there was a choice
-    /// have none, and were [`FailBy::NameClash`]: see [`Head::fails_by`].
+    /// How the join is made to fail; `None` for other operations. Absent in older files, which used
+    /// [`FailBy::NameClash`]: see [`Head::fails_by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
-    /// Whom the fault strikes.
     pub victim: Victim,
-    /// What strikes.
     pub fault: Strike,
-    /// Members at first.
+    /// Initial cluster size.
     pub members: usize,
-    /// What names of points match, if that was asked for.
+    /// The filter on function names, if given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
     /// The points, if they were named by hand.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<String>,
-    /// Nanoseconds since 1970 when it began.
+    /// Nanoseconds since 1970 when it started.
     #[serde(default)]
     pub started_wall_ns: u64,
-    /// How long all sources had to say the same until they counted as settled, milliseconds.
+    /// How long all sources must stay unchanged to count as settled.
     #[serde(default)]
     pub unchanged_ms: u64,
 }
 
 impl Head {
-    /// What makes the join fail; none of an operation that is to go through.
+    /// How the join is made to fail; `None` for other operations.
     #[must_use]
     pub fn fails_by(&self) -> Option<FailBy> {
         (self.op == SweepOp::FailedJoin).then(|| self.fail_by.unwrap_or(FailBy::NameClash))
@@ -133,9 +131,9 @@ impl Head {
 /// A function that the operation enters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashPoint {
-    /// Its place in the order of first entries, from 1.
+    /// Position in order of first entry, from 1.
     pub number: u32,
-    /// Its name, as the program has it.
+    /// The symbol name.
     pub function: String,
     /// When it was first entered in the trace; none if it was named by hand and not traced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -143,20 +141,19 @@ pub struct CrashPoint {
     /// How often it was entered in the trace.
     #[serde(default)]
     pub hits: u64,
-    /// Which of these entries was the daemon's first: commands of its program enter some functions before it.
+    /// The daemon's first entry. CLI commands of the same binary may enter the function earlier.
     #[serde(default = "first")]
     pub nth: u64,
-    /// In how many of the traces it was entered; none if it was named by hand, or by a file from when there was one trace.
+    /// `None` for explicitly named points, and in older files with a single trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traced: Option<Traced>,
 }
 
-/// In how many of the traces a point was entered: one that only some have depends on chance.
+/// How many traces entered a point. A point missing from some traces is nondeterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traced {
-    /// In so many.
     pub entered: u32,
-    /// Of so many.
+    /// Total number of traces.
     pub of: u32,
 }
 
@@ -178,7 +175,7 @@ const fn first() -> u64 {
     1
 }
 
-/// What tracing the operation came to.
+/// The result of tracing the operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trace {
     /// The points, in order.
@@ -187,9 +184,9 @@ pub struct Trace {
     pub watched: usize,
     /// Functions entered during the operation.
     pub entered: usize,
-    /// Of them, those that an idle cluster enters too: they are no points.
+    /// Entered functions that are excluded because an idle cluster enters them too.
     pub idle: usize,
-    /// How the operation ended when nothing struck.
+    /// The operation's outcome without a fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OpEnd>,
     /// How long it took then, milliseconds.
@@ -203,17 +200,17 @@ pub struct OpEnd {
     /// `ok`, `fail` or `info`.
     #[serde(rename = "type")]
     pub end: String,
-    /// The error's word.
+    /// The error kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The error's words.
+    /// The error message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 impl Trace {
-    /// What several traces of the same operation have together, on fresh clusters each: the points of all, in the order of the first
-    /// trace that has them. How the operation ended is told of the first. None if there is no trace.
+    /// Merges traces of one operation, each from a fresh cluster. Points are ordered by first appearance, and
+    /// the outcome is that of the first trace. `None` if there are no traces.
     #[must_use]
     pub fn union(traces: Vec<Self>) -> Option<Self> {
         let of = u32::try_from(traces.len()).unwrap_or(u32::MAX);
@@ -252,7 +249,6 @@ impl Trace {
 }
 
 impl OpEnd {
-    /// Of an operation of a history.
     #[must_use]
     pub fn of(operation: &crate::history::Operation) -> Self {
         let error = operation.error.as_ref();
@@ -269,59 +265,56 @@ impl OpEnd {
     }
 }
 
-/// One try to mend what was left.
+/// One repair attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mend {
-    /// Which.
     pub kind: MendKind,
-    /// How its operation ended; none of a restart, which has none.
+    /// `None` for a restart, which is not an operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OpEnd>,
     /// Whether the sources of all members agree afterwards.
     pub agrees: bool,
-    /// What is where afterwards.
+    /// The membership state afterwards.
     pub left: Remains,
 }
 
-/// What one point came to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PointResult {
-    /// The point.
     #[serde(flatten)]
     pub point: CrashPoint,
-    /// Whether the function was entered and the fault seen to hold.
+    /// Whether the function was entered and the fault took effect.
     pub struck: bool,
-    /// What was seen of the fault, or why it was not.
+    /// Evidence of the fault, or the reason why it was not observed.
     pub evidence: String,
     /// How the operation ended.
     pub outcome: OpEnd,
-    /// Whether all sources were unchanged for the time that was asked for.
+    /// Whether all sources stayed unchanged for the required time.
     pub settled: bool,
-    /// How long that took from healing on, milliseconds.
+    /// Time from the heal until the sources settled.
     pub settle_ms: u64,
     /// Whether the sources of all members agreed when it was settled.
     pub agrees: bool,
-    /// What was where then.
+    /// The membership state after settling.
     pub left: Remains,
     /// The membership checker's verdict.
     pub verdict: Verdict,
     /// Invariants that did not hold.
     #[serde(default)]
     pub invalid: Vec<String>,
-    /// What was tried to mend it, in order.
+    /// Repair attempts, in order.
     #[serde(default)]
     pub mends: Vec<Mend>,
     /// The run's folder, below the sweep's.
     pub run: String,
-    /// What it took in all, milliseconds.
+    /// Total duration.
     pub took_ms: u64,
-    /// Of that, putting the fresh state back.
+    /// The part spent restoring the fresh cluster.
     pub fresh_ms: u64,
 }
 
 impl PointResult {
-    /// What mended it: none if nothing did; a restart if there was nothing more to mend. Where all sources agree and the member is not
-    /// where it was wanted, the change must go through as well: a name that cannot be used any more is not mended.
+    /// The repair that worked, if any; a restart if nothing else was needed. If the sources agree but the
+    /// change did not happen, a repair must also succeed: a name that stays unusable is not repaired.
     #[must_use]
     pub fn mended_by(&self) -> Option<MendKind> {
         if !self.agrees {
@@ -355,14 +348,12 @@ pub enum Line {
 /// `sweep.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sweep {
-    /// What it is.
     #[serde(flatten)]
     pub head: Head,
-    /// What was traced.
     pub trace: Trace,
-    /// What points came to, by number.
+    /// Sorted by point number.
     pub results: Vec<PointResult>,
-    /// The same folded.
+    /// The results grouped into ranges.
     pub ranges: Vec<Range>,
 }
 
@@ -381,14 +372,12 @@ impl Sweep {
     }
 }
 
-/// What stands in a journal.
+/// The contents of a journal.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Journalled {
-    /// What the sweep is.
     pub head: Head,
     /// Its points, if they are known yet.
     pub trace: Option<Trace>,
-    /// What is finished.
     pub results: Vec<PointResult>,
 }
 
@@ -396,7 +385,7 @@ impl Journalled {
     /// From the lines of a journal; a torn last line is left out. None if it has no head.
     ///
     /// # Errors
-    /// The number of a line (from 1) that makes no sense, and why.
+    /// The number (from 1) of a malformed line, and the parser's message.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, (usize, String)> {
         let whole = bytes.iter().rposition(|byte| *byte == b'\n');
         let whole = whole.map_or(0, |at| at + 1);
@@ -470,7 +459,7 @@ mod tests {
             .filter_map(|point| point.traced.map(Traced::always))
             .collect();
         assert_eq!(always, [true, true, false, false]);
-        // What is told of a point is of the first trace that has it.
+        // A point's details come from the first trace that has it.
         assert_eq!((whole.points[1].at_ns, whole.points[1].hits), (Some(20), 2));
         assert_eq!((whole.points[3].at_ns, whole.points[3].hits), (Some(20), 2));
         assert_eq!((whole.entered, whole.idle, whole.took_ms), (8, 4, 5));

@@ -1,6 +1,6 @@
-//! What is where: for each place, on how many of the members that could be read one node is listed, and what else is odd there.
+//! Summarizes the membership state after a crash point: which sources list the subject, and any anomalies.
 //!
-//! Laws: what could not be read is said to be unread, never to hold nobody; a place is named as in views (`truststore/global`).
+//! A failed read counts as unread, never as empty. Sources are named as in views (`truststore/global`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +17,11 @@ pub struct Who<'a> {
     pub name: &'a str,
     /// Its address, without a port.
     pub address: &'a str,
-    /// The name that is told instead: clusters at work at once have nodes of other names, and come to the same.
+    /// The name to report. Parallel clusters have different node names but must produce comparable results.
     pub shown: &'a str,
 }
 
-/// Whom a place lists.
+/// On how many members a source lists the subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Holds {
@@ -35,36 +35,35 @@ pub enum Holds {
     Unread,
 }
 
-/// What a place of the members says of the node that the operation is about.
+/// How one source, across all members, lists the subject of the operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Held {
-    /// On how many.
     pub holds: Holds,
     /// Whether it is pending there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
-    /// Its role there, if all say the same.
+    /// Its role, if all entries agree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
 }
 
-/// What was where.
+/// The membership state left by an operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Remains {
-    /// By place, as the other members have it.
+    /// The subject's entry on the other members, by source.
     pub places: BTreeMap<String, Held>,
-    /// By place, how many members the node itself lists; none where it could not be read.
+    /// How many members the subject itself lists, by source; `None` if unread.
     #[serde(default)]
     pub own: BTreeMap<String, Option<usize>>,
-    /// What matches no node, or a node a second time: `truststore/global: n2 twice`.
+    /// Unknown and duplicate entries: `truststore/global: n2 2 times`.
     #[serde(default)]
     pub odd: BTreeSet<String>,
-    /// Other members that are not in a place of each member: `n3 not in database`.
+    /// Other members missing from a source: `n3 not in database of n1`.
     #[serde(default)]
     pub missing: BTreeSet<String>,
 }
 
-/// Whether places agree, and on what.
+/// Whether the subject is a member, according to all sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Standing {
@@ -76,7 +75,7 @@ pub enum Standing {
     Between,
 }
 
-/// A place of one source.
+/// A source and its optional label.
 pub type Place = (Source, Option<String>);
 
 fn place_name(source: Source, label: Option<&str>) -> String {
@@ -86,7 +85,7 @@ fn place_name(source: Source, label: Option<&str>) -> String {
     }
 }
 
-/// What the newest reading of each place says. `members` are those who were members before and should be after, without `subject`.
+/// Summarizes the newest view of each source. `members` are the permanent members, without `subject`.
 #[must_use]
 pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &str) -> Remains {
     let mut newest: BTreeMap<(String, &str), &View> = BTreeMap::new();
@@ -148,7 +147,7 @@ pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &st
                     .insert(format!("{place}: {}, which never joined", shown(name)));
             }
         }
-        // A cache that goes stale by design is shown, and nobody is missing from it.
+        // Caches may be stale by design, so a missing member is not an anomaly there.
         if view.source != Source::Cache {
             for member in members
                 .iter()
@@ -192,7 +191,7 @@ pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &st
 }
 
 impl Remains {
-    /// Places other than caches, as the members have them.
+    /// The other members' sources, excluding caches.
     fn core(&self) -> impl Iterator<Item = (&str, &Held)> {
         let cache = Source::Cache.as_str();
         let places = self.places.iter();
@@ -201,7 +200,7 @@ impl Remains {
             .map(|(place, held)| (place.as_str(), held))
     }
 
-    /// Where the node stands. What is odd or missing besides is [`Remains::is_clean`]'s matter.
+    /// Whether the subject is a member. [`Remains::is_clean`] covers the other entries.
     #[must_use]
     pub fn standing(&self) -> Standing {
         let mut core = self.core().peekable();
@@ -216,7 +215,7 @@ impl Remains {
                 .iter()
                 .filter(|(place, _)| !place.starts_with(cache))
         };
-        // Nobody has it, but it may go on as one of a cluster.
+        // No member lists the subject, but it may still consider itself part of a cluster.
         if every(Holds::Nobody) {
             let goes_on = own().any(|(_, count)| count.is_some_and(|count| count > 1));
             return if goes_on {
@@ -225,7 +224,7 @@ impl Remains {
                 Standing::Out
             };
         }
-        // Its own places must have been read and be as full as those of a member are.
+        // Each of its own sources must be readable and list more than one member.
         let itself =
             !self.own.is_empty() && own().all(|(_, count)| count.is_some_and(|count| count > 1));
         if every(Holds::All) && itself && all.iter().all(|held| !held.pending) {
@@ -234,7 +233,7 @@ impl Remains {
         Standing::Between
     }
 
-    /// Whether nothing is odd and nobody is missing.
+    /// Whether there are no unknown, duplicate or missing entries.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.odd.is_empty() && self.missing.is_empty()
@@ -246,7 +245,8 @@ impl Remains {
         self.is_clean() && self.standing() != Standing::Between
     }
 
-    /// For people: `database (pending) + truststore, not raft`. Labels that say the same are told as one source.
+    /// Describes the state: `database (pending) + truststore, not raft`. Merges a source's labels if they
+    /// agree.
     #[must_use]
     pub fn words(&self) -> String {
         match self.standing() {
@@ -308,7 +308,7 @@ impl Remains {
         parts.join("; ")
     }
 
-    /// For people, of the node's own places: `itself: a cluster of 4`, `itself: alone`, `itself: database unread`.
+    /// Describes the subject's own sources: `4 members`, or `database unread, raft/socket 3 members`.
     #[must_use]
     pub fn own_words(&self) -> String {
         let mut says: BTreeMap<Option<usize>, Vec<&str>> = BTreeMap::new();
@@ -479,7 +479,8 @@ mod tests {
         );
     }
 
-    /// IPv6 addresses have colons of their own, and an entry that mixes two nodes means the one that it names.
+    /// IPv6 addresses have colons of their own, and an entry that mixes two nodes means the one that it
+    /// names.
     #[test]
     fn entries_are_matched_by_name_then_by_address_of_either_family() {
         let who = |name, address| Who {
@@ -536,6 +537,6 @@ mod tests {
             assert!(!told(&views).agrees());
             assert_eq!(told(&views).words(), words);
         }
-        assert!(!told(&[]).agrees(), "nobody looked");
+        assert!(!told(&[]).agrees(), "no views");
     }
 }

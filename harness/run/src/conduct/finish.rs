@@ -1,4 +1,4 @@
-//! What comes after healing: recovery, last reads, the end of the system, and what is gathered from the nodes.
+//! The phases after healing: recovery, final reads, shutdown and collection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,9 +15,9 @@ use tokio::task::JoinSet;
 use super::{ConductError, Part, Run};
 use crate::{cancel::Cancel, collect, heartbeat::Heartbeat, recorder::Recorder};
 
-/// How long a recovery probe may take, and how long the next one waits on average.
+/// Timeout of one recovery probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// See [`PROBE_TIMEOUT`].
+/// Mean interval between recovery probes.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Leaves out threads whose node is lost: their operations would only wait for it.
@@ -60,13 +60,13 @@ impl Generator for WithoutLost {
 }
 
 impl Run<'_> {
-    /// Every node that certainly is a member is asked for a write until it takes one.
+    /// Retries a write on every definite member until it succeeds.
     pub(super) async fn recover(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let limit = self.setting.recovery_timeout;
         self.begin_phase("recover", Some(limit))?;
         let members = self.certain_members(recorder)?;
         if members.is_empty() {
-            tracing::warn!("nobody is certainly a member, so nobody is asked for a write");
+            tracing::warn!("no node is definitely a member; skipping the recovery probes");
             return Ok(());
         }
         let seed = self.setting.seed;
@@ -76,7 +76,7 @@ impl Run<'_> {
                 .until_ok()
                 .boxed()
         })
-        // Asked a little longer than it may take: cut off exactly there, nobody could say that it took too long.
+        // Probe beyond the limit, so that the history can prove that recovery exceeded it.
         .time_limit(limit + PROBE_TIMEOUT)
         .boxed();
         let probes = self.setting.system.probes(&members);
@@ -91,7 +91,7 @@ impl Run<'_> {
         .await
     }
 
-    /// The same, each thread until its node is lost. For generators that have one of their own for each thread.
+    /// Stops each thread once its node is lost. Meant for generators built with `each_thread`.
     fn without_lost(
         &self,
         generator: BoxGenerator,
@@ -130,7 +130,8 @@ impl Run<'_> {
         .await
     }
 
-    /// Ends the system's processes, at once: there is nothing left to lose, and a graceful stop of all has no leader to hand over to.
+    /// Kills the system's processes. The data is no longer needed, and a graceful stop of all nodes would
+    /// have no node to hand leadership to.
     pub(super) async fn end_system(&mut self) {
         let Some(kill) = self.setting.system.handles().kill else {
             return;
@@ -144,14 +145,14 @@ impl Run<'_> {
             });
         }
         while let Some(ended) = ending.join_next().await {
-            // That a node is lost is reported where its logs are wanted.
+            // A lost node is reported during collection.
             if let Ok(Ok(Err(error))) = ended {
                 tracing::warn!("{error}");
             }
         }
     }
 
-    /// When forming began, by the controller's clock.
+    /// When forming started, by the controller's clock.
     fn began_wall_ns(&self) -> u64 {
         let before_ns = self.meta.phases.first().map_or(0, |phase| phase.start_ns);
         self.meta.started_wall_ns.saturating_add_signed(before_ns)

@@ -1,4 +1,4 @@
-//! The phase `form`: what an earlier run left is wiped, a cluster is formed, the workload's data are made.
+//! The `form` phase.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +12,7 @@ use super::{ConductError, Run, membership::MembershipRun};
 use crate::collect;
 
 impl Run<'_> {
-    /// Wipes what an earlier run left, forms the cluster, makes the workload's data.
+    /// Wipes the nodes, forms the cluster and creates the workload's data.
     pub(super) async fn form(&mut self) -> Result<(), ConductError> {
         let (system, nodes) = (&self.setting.system, &self.setting.nodes);
         let members = self
@@ -29,7 +29,7 @@ impl Run<'_> {
             wiped.map_err(|error| ConductError::Panicked(error.to_string()))??;
         }
         for node in nodes.iter().take(1) {
-            // Told before anything else fails in a less clear way.
+            // Fails with a clearer error than the later steps would.
             system.versions(node).await?;
         }
         system.form(members).await?;
@@ -47,7 +47,7 @@ impl Run<'_> {
     }
 }
 
-/// The versions of all nodes: one if they agree, else all, each once.
+/// The distinct versions of each package across the nodes, comma-separated.
 pub(super) fn versions(nodes: &[NodeMeta]) -> BTreeMap<String, String> {
     let mut all: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (package, version) in nodes.iter().flat_map(|node| &node.versions) {

@@ -1,4 +1,4 @@
-//! The phase `load`: clients and faults at once, from the same instant on.
+//! The `load` phase.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::{ConductError, Part, Run, membership::MembershipRun};
 use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
-/// How often the leader is asked for, for the live display.
+/// How often the leader is polled for the live display.
 const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
 
 impl Run<'_> {
@@ -68,7 +68,7 @@ impl Run<'_> {
         }
     }
 
-    /// Clients of the workload; the same group of members all along.
+    /// The workload's clients. All phases share one membership group.
     pub(super) fn clients(&self) -> Arc<dyn Clients> {
         match &self.changing {
             Some(changing) => changing.clients(),
@@ -86,7 +86,7 @@ impl Run<'_> {
         }
     }
 
-    /// Load and faults at once, from the same instant on.
+    /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.begin_phase("load", Some(self.setting.time_limit))?;
         let watching = self.watch_leader();
@@ -109,7 +109,7 @@ impl Run<'_> {
                 cancel: self.cancel.clone(),
             })
             .await;
-        // What still holds is healed now, also if the load failed.
+        // Heal active faults now, even if the load failed.
         load_ended.send_replace(true);
         if let Some(faults) = faults {
             let outcome = faults

@@ -1,4 +1,4 @@
-//! What a run of the workload `membership` has besides: nodes that stand by, the sampler, settling, probes.
+//! The extra steps of the `membership` workload: preparing non-members, sampling, settling and probes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,13 +26,13 @@ use crate::{
     sampler::{READ_TIMEOUT, SampleError, Sampler, Sampling},
 };
 
-/// How long sources may differ after a disturbance where the system does not say: what checkers take then.
+/// How long sources may differ after a disturbance, unless the system specifies it. Matches the checkers.
 const SETTLE: Duration = Duration::from_secs(30);
-/// Sampling intervals that are waited beyond the settle time.
+/// Extra sampling intervals to wait after the settle time.
 const SETTLE_MARGIN_INTERVALS: u32 = 2;
-/// Sampling intervals that are waited after a join that was asked for again: one round begins and ends in them.
+/// Sampling intervals to wait after a retried join, enough to contain one whole round.
 const LOOK_INTERVALS: u32 = 3;
-/// Complete rounds after settling: what two in a row say alike was so in between, in all places at once.
+/// Complete rounds after settling. Two equal rounds show a state that all sources had at the same time.
 const COMPLETE_ROUNDS: usize = 2;
 
 /// State of a run with joins and removes.
@@ -110,7 +110,7 @@ impl MembershipRun {
         }
     }
 
-    /// Members at first.
+    /// The number of initial members.
     pub(super) fn initial(&self) -> usize {
         self.cast.initial.len()
     }
@@ -124,12 +124,12 @@ impl MembershipRun {
         Deadlines::new(usual, move |f| MembershipClients::deadline(&parameters, f))
     }
 
-    /// For the nemesis: who is a member now.
+    /// Gives the nemesis access to the current members.
     pub(super) fn members(&self) -> Arc<dyn Members> {
         Arc::new(KnownMembers(Arc::clone(&self.group)))
     }
 
-    /// Makes these ready to join, all at once.
+    /// Prepares these nodes for joining, concurrently.
     pub(super) async fn stand_by(&self, nodes: &[Node]) -> Result<(), ConductError> {
         let mut readying = JoinSet::new();
         for node in nodes {
@@ -164,7 +164,7 @@ impl Members for KnownMembers {
 }
 
 impl Run<'_> {
-    /// Samples from now on, where the workload changes the membership and the system can be read.
+    /// Starts the sampler if the workload changes membership and the system has readable sources.
     pub(super) fn start_sampler(&mut self, clock: RunClock) -> Result<(), ConductError> {
         let sources = self.setting.system.handles().sources;
         if let (Some(_), Some(sources)) = (&self.changing, sources) {
@@ -197,7 +197,7 @@ impl Run<'_> {
         self.meta.harness_failures.push(error.to_string());
     }
 
-    /// Nodes that are certainly members: all, if nobody changes that.
+    /// The definite members: all nodes, unless the workload changes membership.
     pub(super) fn certain_members(&self, recorder: &Recorder) -> Result<Vec<Node>, ConductError> {
         let Some(changing) = &self.changing else {
             return Ok(self.setting.nodes.clone());
@@ -208,7 +208,7 @@ impl Run<'_> {
         Ok(nodes)
     }
 
-    /// Waits until the sources may no longer differ, and reads all of them.
+    /// Waits for the settle time, then reads all sources.
     pub(super) async fn settle(&mut self) -> Result<(), ConductError> {
         let Some(changing) = &self.changing else {
             return Ok(());
@@ -223,7 +223,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Reads every place of every node.
+    /// Reads every source on every node.
     pub(super) async fn look_once_more(&mut self) {
         if let Some(sampler) = &self.sampler
             && let Err(error) = sampler.complete_round().await
@@ -232,7 +232,7 @@ impl Run<'_> {
         }
     }
 
-    /// Tries whether the membership can still be changed: the canary, members in doubt, removed nodes.
+    /// Tests that membership can still change, using the canary, indeterminate members and removed nodes.
     pub(super) async fn probe(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let Some(changing) = &self.changing else {
             return Ok(());

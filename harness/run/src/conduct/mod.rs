@@ -1,17 +1,17 @@
-//! One run, from the nodes to the history: form, load and break, heal, recover, last reads, collect.
+//! Drives a run through its phases: form, load with faults, heal, recover, final reads, collect.
 //!
-//! A workload that changes the membership has more: nodes that are no members stand by, the sampler reads all along, and between
-//! recovery and collecting come settle, probes, last reads and settle again.
+//! With a workload that changes membership, non-members are prepared to join, the sampler runs throughout,
+//! and recovery is followed by settle, probes, final reads and settle again.
 //!
-//! 1. Nothing is broken before the system stood, and everything is healed before anything is judged.
-//! 2. Every phase ends: each has a limit, and an interruption shortens the load, never the healing.
-//! 3. What is learnt is on disk when it is learnt: `meta.json` after each phase, the ledger before each fault.
-//! 4. A failure of the harness is told as such (`meta.harness_failures`), and never becomes a verdict about the system.
+//! 1. No fault is injected before the cluster is formed, and faults are healed before checking.
+//! 2. Every phase has a time limit. An interruption shortens the load, never the healing.
+//! 3. State is saved early: `meta.json` after each phase, the ledger before each fault.
+//! 4. Failures of the harness go to `meta.harness_failures` and never become a verdict about the system.
 //!
-//! Judging is not here: [`crate::check`] does it from the folder alone, for a run that has just ended as for a stored one.
+//! Checking is separate: [`crate::check`] works from the run's folder alone, for new and stored runs alike.
 //!
-//! Here are the phases and their order; what is done in them: `form`, `load`, `finish`, `membership`. One point of a sweep takes
-//! a shorter course: `point`.
+//! This file orders the phases; `form`, `load`, `finish` and `membership` implement them. `point` is the
+//! shorter sequence for one crash point of a sweep.
 
 use std::{
     path::PathBuf,
@@ -61,74 +61,69 @@ mod point;
 
 pub use point::{PointCourse, Settled};
 
-/// How long undoing everything may take at the end.
+/// Timeout of the final heal.
 pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(120);
-/// The same after a second signal.
+/// Timeout of the final heal after a second signal or a failure of the harness.
 pub const ABANDONED_HEAL_LIMIT: Duration = Duration::from_secs(20);
-/// What a run is.
+/// The inputs of a run.
 pub struct Setting {
     /// The system under test.
     pub system: Arc<dyn System>,
     /// The nodes of the lab, or simulated ones.
     pub nodes: Vec<Node>,
     pub workload: Arc<dyn Workload>,
-    /// The faults.
     pub plan: Schedule,
     pub seed: Seed,
-    /// Clients.
+    /// Number of client threads.
     pub concurrency: usize,
-    /// Operations a second.
+    /// Operations per second.
     pub rate: Option<f64>,
     /// How long load lasts.
     pub time_limit: Duration,
     /// Deadline of each operation.
     pub op_timeout: Duration,
-    /// How long recovery is waited for.
     pub recovery_timeout: Duration,
-    /// How long between two rounds of the sampler, where there is one.
+    /// Interval between sampler rounds.
     pub sample_interval: Duration,
-    /// How long a node may be out of hearing before it undoes its faults by itself.
+    /// How long a node may be without contact before it heals its own faults.
     pub agent_heals_after: Duration,
-    /// How soon a node that does not answer is noticed.
+    /// Heartbeat timing.
     pub pace: Pace,
     /// Leave the system running.
     pub leave_running: bool,
-    /// What is known before it begins: written to `meta.json` and filled up as the run goes on.
+    /// The initial content of `meta.json`, completed during the run.
     pub meta: Meta,
     pub folder: RunFolder,
-    /// A second place that gets every line of the ledger: the state folder's.
+    /// The ledger's mirror in the state folder.
     pub active_ledger: Option<PathBuf>,
     /// One point of a sweep instead of a whole run.
     pub point: Option<PointCourse>,
-    /// Who finds and watches functions, where somebody knows the program already; none to read it anew.
+    /// Resolves and probes functions using cached symbols. `None` reads the program again.
     pub functions: Option<Arc<dyn Functions>>,
 }
 
-/// Why a run could not be done. Says nothing about the system's consistency.
+/// The run could not be completed. Implies nothing about the system's consistency.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConductError {
-    /// The system could not be made ready.
     #[error("the system could not be made ready")]
     System(#[from] SystemError),
-    /// The nemesis cannot do its plan here.
+    /// The nemesis cannot execute its plan in this lab.
     #[error("the faults cannot be injected")]
     Nemesis(#[from] PrepareError),
-    /// The run's folder.
     #[error("the run cannot be stored")]
     Store(#[from] StoreError),
-    #[error("the ledger cannot be begun")]
+    #[error("the ledger cannot be created")]
     Ledger(#[from] LedgerOpenError),
     /// The history could not be written.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The views could not be begun.
+    /// The sampler could not start.
     #[error(transparent)]
     Sample(#[from] SampleError),
     /// The system has no membership that could be changed, or the lab does not fit the workload.
-    #[error("the membership workload cannot be done: {0}")]
+    #[error("the membership workload cannot run: {0}")]
     Membership(String),
-    /// The interpreter refused.
     #[error(transparent)]
     Interpreter(#[from] InterpreterError),
     /// A part of the harness panicked.
@@ -139,21 +134,21 @@ pub enum ConductError {
     Abandoned,
 }
 
-/// What a run left, besides its folder.
+/// The outcome of a run.
 #[derive(Debug)]
 pub struct Conducted {
     /// As written to `meta.json`.
     pub meta: Meta,
     /// Whether all faults were undone.
     pub heal: HealReport,
-    /// How settling went, of a point of a sweep.
+    /// Set only for a crash point of a sweep.
     pub settled: Option<Settled>,
 }
 
-/// Does a run. [`Level::Stop`] ends the load early, [`Level::Leave`] ends everything but healing.
+/// Executes a run. [`Level::Stop`] ends the load early; [`Level::Leave`] skips everything but healing.
 ///
 /// # Errors
-/// If the cluster cannot be formed, or the harness itself fails before there is anything to judge. Faults are healed all the same.
+/// If the cluster cannot be formed or the harness fails. Faults are still healed.
 pub fn conduct<'a>(
     setting: Setting,
     live: &'a Live,
@@ -195,11 +190,11 @@ async fn conduct_run(
         run.meta.lab_dirty = report.lab_is_dirty();
     }
     if !abandoned {
-        // Without its logs nobody can tell why.
+        // The logs are needed to diagnose the failure.
         run.collect(clock::wall_ns()).await;
     }
     run.end_phase();
-    // The first error is the one to tell.
+    // Report the original error instead.
     let _ = run.save();
     Err(failure)
 }
@@ -211,23 +206,23 @@ struct Part {
     concurrency: usize,
     deadlines: Deadlines,
     recorder: Recorder,
-    /// Recovery and last reads are not cut short by the first signal: there would be nothing to judge.
+    /// Recovery and final reads get a fresh token: checkers need them even after the first signal.
     cancel: Cancel,
 }
 
-/// A run under way.
+/// A run in progress.
 struct Run<'a> {
     setting: Setting,
     live: &'a Live,
     cancel: Cancel,
     meta: Meta,
     began: Instant,
-    /// Once the history has a time 0.
+    /// Set at time 0 of the history.
     clock: Option<RunClock>,
-    /// From then on.
+    /// Starts with the clock.
     heartbeat: Option<Arc<Heartbeat>>,
     executor: Option<Arc<Executor>>,
-    /// Where the workload changes the membership.
+    /// Set if the workload changes membership.
     changing: Option<MembershipRun>,
     sampler: Option<Sampler>,
     /// Joins and removes, once all are recorded.
@@ -253,7 +248,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Nanoseconds since time 0 of the history; while there is none, since the run began.
+    /// Nanoseconds since time 0 of the history or, before that is set, since forming started.
     fn now_ns(&self) -> i64 {
         let since = match self.clock {
             Some(clock) => clock.now_ns(),
@@ -262,7 +257,7 @@ impl<'a> Run<'a> {
         i64::try_from(since).unwrap_or(i64::MAX)
     }
 
-    /// Time 0 of the history is now: what came before has negative times.
+    /// Sets time 0 of the history to now. Earlier phases get negative times.
     fn set_origin(&mut self) -> RunClock {
         let before_ns = self.now_ns();
         for phase in &mut self.meta.phases {
@@ -286,7 +281,6 @@ impl<'a> Run<'a> {
         self.setting.folder.write_meta(&self.meta)
     }
 
-    /// Asks all nodes from now on whether they are there.
     fn start_heartbeat(&mut self, clock: RunClock) {
         let heartbeat = Heartbeat::start(&self.setting.nodes, clock, self.setting.pace);
         let heartbeat = Arc::new(heartbeat);
@@ -294,7 +288,7 @@ impl<'a> Run<'a> {
         self.heartbeat = Some(heartbeat);
     }
 
-    /// Ends the phase that goes on, and begins the next.
+    /// Ends the current phase and starts the next.
     fn begin_phase(&mut self, name: &str, length: Option<Duration>) -> Result<(), StoreError> {
         self.end_phase();
         self.meta.phases.push(Phase {
@@ -344,7 +338,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// From a cluster that stands to one that was loaded, broken and healed.
+    /// Runs the load and heal phases on a formed cluster.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
         self.end_phase();
         self.setting
@@ -377,7 +371,7 @@ impl<'a> Run<'a> {
         Ok(heal)
     }
 
-    /// Ends what records, and the system unless it is to run on, and gathers what the nodes have.
+    /// Stops recording, kills the system unless it is to keep running, and collects from the nodes.
     async fn end(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.begin_phase("collect", None)?;
         self.end_sampler().await;

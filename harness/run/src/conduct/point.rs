@@ -1,12 +1,12 @@
-//! One point of a sweep: a cluster that stands already, one operation, a fault at a function, and a look at what is left.
+//! The run of one crash point: one operation on an existing cluster, with a fault at a function entry.
 //!
 //! ```text
-//! armed ──► the operation ──► healed ──► every member takes a write ──► all sources unchanged for a while ──► last reads
+//! arm ──► operation ──► heal ──► every member accepts a write ──► all sources stay unchanged ──► collect
 //! ```
 //!
-//! 1. The operation begins when the function is watched, and not before.
-//! 2. Settled is measured, not waited for: every place said the same for the time that was asked for, from healing on.
-//! 3. The system runs on afterwards: whoever began this has more to try on it.
+//! 1. The operation starts only after the probe is armed.
+//! 2. Settling is measured: after the heal, every source must stay unchanged for the required time.
+//! 3. The system keeps running afterwards, so the caller can try repairs.
 
 use std::time::{Duration, Instant};
 
@@ -17,23 +17,23 @@ use tokio::time::sleep;
 use super::{ConductError, Run, form};
 use crate::cancel::Level;
 
-/// How long a function may take to be watched, from when the load begins.
+/// Timeout for arming the probe, from the start of the load.
 const ARM_LIMIT: Duration = Duration::from_secs(60);
-/// How often it is looked at.
+/// How often to check whether the probe is armed.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How often it is looked whether sources changed.
+/// How often to check whether the sources changed.
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Complete rounds after settling, as in a whole run.
 const COMPLETE_ROUNDS: usize = 2;
 
-/// What one point of a sweep needs instead of forming a cluster.
+/// The inputs of a crash point's run, which does not form a cluster.
 #[derive(Clone, Debug)]
 pub struct PointCourse {
     /// The nodes as they were described when the cluster was formed.
     pub nodes: Vec<NodeMeta>,
-    /// How long all sources must say the same.
+    /// How long all sources must stay unchanged.
     pub unchanged: Duration,
-    /// How long that is waited for.
+    /// Timeout for settling.
     pub settle_limit: Duration,
 }
 
@@ -43,12 +43,11 @@ impl PointCourse {
     }
 }
 
-/// How settling went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settled {
-    /// Whether all sources were unchanged for as long as was asked for.
+    /// Whether all sources stayed unchanged for the required time.
     pub unchanged: bool,
-    /// How long it took from when recovery had ended.
+    /// Time since the end of recovery.
     pub took: Duration,
 }
 
@@ -65,7 +64,7 @@ impl Run<'_> {
         Ok(heal)
     }
 
-    /// Waits until every function is watched, or the nemesis has given one up.
+    /// Waits until every probe is armed or the nemesis has given up on it.
     pub(super) async fn wait_until_armed(&self) -> Result<(), ConductError> {
         let Some(executor) = &self.executor else {
             return Ok(());
@@ -84,7 +83,7 @@ impl Run<'_> {
             return Ok(());
         }
         Err(ConductError::Membership(format!(
-            "the function was not watched within {} s",
+            "the probe was not armed within {} s",
             ARM_LIMIT.as_secs()
         )))
     }

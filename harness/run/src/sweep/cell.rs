@@ -1,4 +1,4 @@
-//! A cell: a cluster on nodes of its own, formed once, kept, and put back before each point.
+//! A cell is a cluster on dedicated nodes. It is formed once, saved, and restored before each crash point.
 
 use std::{
     path::PathBuf,
@@ -23,22 +23,21 @@ use crate::{
     ledger::LedgerWriter,
 };
 
-/// How long a member that is to lead may take to lead.
+/// Timeout for the first node to become leader.
 const LEAD_LIMIT: Duration = Duration::from_secs(10);
-/// How often it is asked who leads.
+/// How often the leader is polled.
 const LEAD_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 pub struct Cell {
-    /// Its nodes: members first, then who stands by.
+    /// Members first, then the node that will join.
     pub nodes: Vec<Node>,
-    /// The system on them.
     pub system: Arc<dyn System>,
-    /// A second place that gets every line of its runs' ledgers.
+    /// The mirror of its runs' ledgers.
     pub active_ledger: Option<PathBuf>,
-    /// The nodes as they were described when the cell was made ready.
+    /// Node metadata, read when the cell was prepared.
     pub described: Vec<NodeMeta>,
-    /// Their names as told: those of the first cell, so that what points came to can be compared.
+    /// The node names to report. All cells use those of the first, so that results are comparable.
     pub shown: Vec<String>,
 }
 
@@ -47,7 +46,7 @@ impl Cell {
         &self.nodes[..ask.head.members.min(self.nodes.len())]
     }
 
-    /// Members that the operation is not about.
+    /// The members other than the operation's subject.
     pub(super) fn others(&self, ask: &Ask) -> Vec<Node> {
         let subject = &subject(ask, &self.nodes).name;
         let others = self
@@ -57,14 +56,13 @@ impl Cell {
         others.cloned().collect()
     }
 
-    /// The member that leads.
     pub(super) async fn leader(&self, ask: &Ask) -> Result<Node, SweepError> {
         let knows = needed("leader", &*self.system, self.system.handles().leader)?;
         let leader = knows.leader(self.members(ask)).await;
         leader.ok_or_else(|| SweepError::Refused("the fresh cluster has no leader".to_owned()))
     }
 
-    /// The node that the fault strikes.
+    /// The target of the fault.
     pub(super) async fn victim(&self, ask: &Ask) -> Result<Node, SweepError> {
         let subject = subject(ask, &self.nodes);
         let (victim, system) = (ask.head.victim, &*self.system);
@@ -84,11 +82,11 @@ impl Cell {
             .ok_or_else(|| nobody("follower that votes"))
     }
 
-    /// Puts the kept cluster back, with the first node as its leader. Returns how long that took.
+    /// Restores the saved cluster and tries to make the first node its leader. Returns the time taken.
     pub(super) async fn put_back(&self, ask: &Ask) -> Result<Duration, SweepError> {
         let began = Instant::now();
         let fresh = needed(
-            "way to put a cluster back",
+            "way to restore a cluster",
             &*self.system,
             self.system.fresh(),
         )?;
@@ -120,8 +118,8 @@ impl Cell {
 }
 
 impl Cell {
-    /// Closes what an earlier point could not heal, such as a daemon that did not start again: the fresh state has undone it, and
-    /// this sees that it has.
+    /// Heals faults that an earlier point left in the ledger, such as a daemon that did not restart.
+    /// Restoring the cluster has undone them; this confirms and records it.
     pub(super) async fn close_ledger(&self) -> Result<(), SweepError> {
         let Some(path) = &self.active_ledger else {
             return Ok(());
@@ -141,11 +139,11 @@ impl Cell {
         let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
             (Arc::new(ledger), Arc::new(RunClock::start()));
         let report = heal_ledger(&lines, &self.nodes, &ledger, &clock, None).await;
-        // The fresh state has none of the data that a fault damaged.
+        // The restore has replaced any damaged data.
         match report.is_clean() || report.only_data_left() {
             true => Ok(()),
             false => Err(broken(
-                "what an earlier point left cannot be healed; harness lab heal".to_owned(),
+                "the faults of an earlier point cannot be healed; run `harness lab heal`".to_owned(),
             )),
         }
     }
@@ -158,7 +156,7 @@ async fn all(mut jobs: JoinSet<Result<(), CapabilityError>>) -> Result<(), Sweep
     Ok(())
 }
 
-/// Describes the nodes of all cells, and sees to it that each has a kept cluster.
+/// Reads the node metadata of all cells and ensures that each has a saved cluster.
 pub(super) async fn make_ready(
     works: &Arc<Works>,
     cells: Vec<Cell>,
@@ -193,7 +191,7 @@ async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
         )));
     }
     let fresh = needed(
-        "way to put a cluster back",
+        "way to restore a cluster",
         &*cell.system,
         cell.system.fresh(),
     )?;
@@ -230,7 +228,7 @@ async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
     for node in others {
         membership.stand_by(node).await?;
     }
-    // A quiet moment: everybody has heard of everybody.
+    // Let membership propagate to every node before saving.
     works.now(format!("form: letting {} settle", names(&cell.nodes)));
     sleep(ask.unchanged).await;
     let stamp = format!("{key} {}", clock::wall_ns());
@@ -248,7 +246,7 @@ fn names(nodes: &[Node]) -> String {
     names.join(" ")
 }
 
-/// What a copy must be of, to be used again.
+/// The cache key that a saved cluster must match to be reused.
 fn key(ask: &Ask, cell: &Cell) -> String {
     let versions: Vec<String> = cell
         .described
@@ -269,7 +267,7 @@ fn key(ask: &Ask, cell: &Cell) -> String {
     )
 }
 
-/// Whether all nodes keep copies of one cluster, and of the one that is wanted.
+/// Whether all nodes have a saved copy of the same cluster, with this key.
 async fn kept_together(
     cell: &Cell,
     fresh: &dyn harness_workloads::systems::fresh::Fresh,

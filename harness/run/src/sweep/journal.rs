@@ -1,4 +1,4 @@
-//! `sweep.jsonl`: what is finished, line by line, each on the disk before it counts.
+//! `sweep.jsonl`, the journal of a sweep. A point counts as finished once its line is synced.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -12,31 +12,24 @@ use thiserror::Error;
 /// The journal's name in the folder of a sweep.
 pub const NAME: &str = "sweep.jsonl";
 
-/// Why there is no journal.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum JournalError {
-    /// The system refused.
     #[error("{action} {}", path.display())]
     Io {
-        /// What was tried.
         action: &'static str,
-        /// Which file.
         path: PathBuf,
-        /// What it said.
         source: io::Error,
     },
-    /// It makes no sense.
+    /// The journal is malformed.
     #[error("{}: {detail}", path.display())]
     Broken {
-        /// Which file.
         path: PathBuf,
-        /// What is wrong.
         detail: String,
     },
 }
 
-/// The journal of a sweep, open for more.
+/// A sweep's journal, open for appending.
 #[derive(Debug)]
 pub struct Journal {
     path: PathBuf,
@@ -56,10 +49,10 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Journa
 }
 
 impl Journal {
-    /// Begins one in a folder.
+    /// Creates the journal in `folder`.
     ///
     /// # Errors
-    /// If there is one already, or the system refuses.
+    /// If it already exists, or on an I/O error.
     pub fn create(folder: &Path, head: Head) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
         let open = OpenOptions::new().append(true).create_new(true).open(&path);
@@ -74,10 +67,10 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Goes on with the one in a folder. A torn last line is cut off: its point is done again.
+    /// Reopens the journal in `folder`. Truncates a torn last line, so that point runs again.
     ///
     /// # Errors
-    /// If there is none, it makes no sense, or the system refuses.
+    /// If it is missing or malformed, or on an I/O error.
     pub fn resume(folder: &Path) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
         let bytes = fs::read(&path).map_err(failed("read", &path))?;
@@ -94,7 +87,7 @@ impl Journal {
         } = decoded.ok_or_else(|| broken("it has no head".to_owned()))?;
         if head.format_version != FORMAT_VERSION {
             return Err(broken(format!(
-                "its format is {}, and {FORMAT_VERSION} is understood",
+                "format_version {}, but this harness reads {FORMAT_VERSION}",
                 head.format_version
             )));
         }
@@ -116,19 +109,18 @@ impl Journal {
         })
     }
 
-    /// What the sweep is.
     #[must_use]
     pub fn head(&self) -> &Head {
         &self.head
     }
 
-    /// Its points, once they are known.
+    /// The crash points, once traced.
     #[must_use]
     pub fn trace(&self) -> Option<&Trace> {
         self.trace.as_ref()
     }
 
-    /// What is finished.
+    /// Results of the finished points.
     #[must_use]
     pub fn results(&self) -> &[PointResult] {
         &self.results

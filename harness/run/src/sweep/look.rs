@@ -1,4 +1,4 @@
-//! One look at all places on all nodes of a cell, outside of a run.
+//! Reads all sources on all nodes of a cell, outside a run.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,10 +12,10 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{Ask, Cell, SweepError, needed, subject};
 use crate::sampler::READ_TIMEOUT;
 
-/// How long between two looks.
+/// Pause between polls.
 const PAUSE: Duration = Duration::from_millis(1000);
 
-/// What each place says now.
+/// Reads every source on every node once.
 pub(super) async fn views(
     nodes: &[Node],
     sources: &Arc<dyn Sources>,
@@ -47,7 +47,7 @@ pub(super) async fn views(
     Ok(found)
 }
 
-/// What of the node that the operation is about is where, by these views.
+/// Summarizes how these views list the operation's subject.
 pub(super) fn left(ask: &Ask, cell: &Cell, views: &[View]) -> Remains {
     let addresses: Vec<String> = cell
         .nodes
@@ -75,7 +75,7 @@ pub(super) fn left(ask: &Ask, cell: &Cell, views: &[View]) -> Remains {
     )
 }
 
-/// Looks until the sources agree, or the time is over.
+/// Polls until the sources agree or `limit` has passed.
 pub(super) async fn until_agreed(
     ask: &Ask,
     cell: &Cell,

@@ -1,13 +1,13 @@
-//! What mends what a point left: tried one after the other, each on what the one before left.
+//! Tries repairs after a crash point, each on the state that the previous one left.
 //!
 //! ```text
 //! a join    retry ── agree ──▶ end        a remove   retry ── agree ──▶ end
 //!             └─▶ forced removal ──▶ fresh join        └─▶ forced removal ──▶ fresh join
 //! ```
 //!
-//! A member that is in all sources after a join, or in none after a remove, needs nothing. One that is in none after a join is joined
-//! again all the same: a name that can never be used again is damage as well. There all agree before and after, whatever became of the
-//! retry, so that it must have gone through.
+//! No repair is needed if all sources list the member after a join, or none does after a remove. If none
+//! lists it after a join, the join is retried anyway, because a permanently unusable name is damage too.
+//! Agreement proves nothing in that case, so the retry itself must succeed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,16 +22,16 @@ use harness_lab::{
 
 use super::{Ask, Cell, SweepError, Works, look, needed, subject};
 
-/// How long a change may take that mends.
+/// Timeout of a repair's join or remove.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
-/// How long a member may take to show that it answers.
+/// Timeout for checking that a member responds.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// Heartbeats that sources may take to agree after a change that succeeded, and after one that did not.
+/// Heartbeats to wait for agreement after a successful change.
 const HEARTBEATS_OK: u32 = 3;
-/// See [`HEARTBEATS_OK`].
+/// Heartbeats to wait for agreement after an unsuccessful change.
 const HEARTBEATS_FAILED: u32 = 1;
 
-/// Tries to mend what was left.
+/// Tries the repairs in order and returns the attempts.
 pub(super) async fn mends(
     works: &Works,
     cell: &Cell,
@@ -60,7 +60,7 @@ pub(super) async fn mends(
     Ok(done)
 }
 
-/// Whether nothing more has to be tried: all agree where they did not, and where they did the change went through.
+/// Whether the repair sufficed: the sources agree and, if they already did before, the change succeeded.
 fn is_enough(agreed: bool, mend: &Mend) -> bool {
     let ok = Outcome::Ok.as_str();
     mend.agrees && (!agreed || mend.outcome.as_ref().is_some_and(|end| end.end == ok))
@@ -135,7 +135,7 @@ async fn join(
         .await
 }
 
-/// A member that answers; the first one if none does, so that what it says is told.
+/// Returns a responsive member, or else the first one, so that its error gets reported.
 async fn answering(ask: &Ask, cell: &Cell, membership: &Arc<dyn Membership>) -> Node {
     let others = cell.others(ask);
     for node in &others {

@@ -1,18 +1,18 @@
-//! A sweep: every function that a join or a remove goes through is a crash point; each is tried on a fresh cluster.
+//! A sweep: every function that a join or a remove goes through is a crash point; each is tried on a fresh
+//! cluster.
 //!
 //! ```text
-//! form once, keep ──► trace idle ──► trace the operation ──► points
-//!        └────────► put back ──► the operation, struck at the point ──► recovery ──► settled ──► judged ──► mends ──► journal ──┐
-//!                      ▲────────────────────────────────────────── next point ◄────────────────────────────────────────────────┘
+//! once:       form and save ──► trace idle ──► trace the operation ──► crash points
+//! per point:  restore ──► operation with fault ──► recover ──► settle ──► check ──► repair ──► journal
 //! ```
 //!
-//! 1. Each point is a run of its own ([`crate::conduct`]), with history, views, ledger and verdict in a folder below the sweep's.
-//! 2. A point counts as finished when its line is on disk; an interrupted sweep goes on with the others, and does none twice.
-//! 3. A point that was armed and never entered is a result of its own. It is tried [`TRIES`] times first.
-//! 4. Cells (a cluster each, on nodes of their own) work at the same time, and share nothing but the journal.
+//! 1. Each point is a run of its own ([`crate::conduct`]), with history, views, ledger and verdict in a
+//!    folder below the sweep's.
+//! 2. A point is finished once its journal line is synced. A resumed sweep runs only the unfinished points.
+//! 3. A point that is armed but never entered in [`TRIES`] attempts is recorded as such.
+//! 4. Cells (clusters on separate nodes) run concurrently and share only the journal.
 //!
-//! `cell` is a cluster that is put back; `trace` finds the points; `point` tries one; `mend` tries to mend what it left; `journal`
-//! keeps what is finished.
+//! The submodules restore a cell, trace the points, run one point, try repairs and write the journal.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -50,7 +50,7 @@ pub use cell::Cell;
 pub use journal::{Journal, JournalError};
 pub use trace::{Entered, Traced, Watched, traced};
 
-/// How often a point is tried before it is told as never entered, or as not to be had.
+/// Attempts per point before it is reported as never entered or as failed.
 pub const TRIES: u32 = 2;
 
 /// How the points are chosen.
@@ -58,51 +58,49 @@ pub const TRIES: u32 = 2;
 pub enum Points {
     /// The functions of the system's own packages that the operation enters and an idle cluster does not.
     Own,
-    /// Of all functions of the program, those that match, traced likewise.
+    /// Like `Own`, but among all functions of the program that match.
     Matching(Regex),
     /// These, in this order; nothing is traced.
     Named(Vec<String>),
 }
 
-/// What is asked.
+/// The parameters of a sweep.
 #[derive(Clone, Debug)]
 pub struct Ask {
     /// Operation, victim, fault, members.
     pub head: Head,
-    /// Which points.
     pub points: Points,
-    /// How long all sources must say the same.
+    /// How long all sources must stay unchanged.
     pub unchanged: Duration,
-    /// How long that is waited for.
+    /// Timeout for settling.
     pub settle_limit: Duration,
     /// How long the operation may take.
     pub op_timeout: Duration,
-    /// How long the fault is on, if the operation does not end before.
+    /// How long the fault is active, unless the operation completes first.
     pub fault_on: Duration,
     /// How long the members may take to accept writes again.
     pub recovery_timeout: Duration,
     /// Between two rounds of the sampler.
     pub sample_interval: Duration,
-    /// Only so many points, the first ones.
+    /// Try only the first n points.
     pub first: Option<usize>,
-    /// Whether mends are tried.
+    /// Whether to try repairs.
     pub mends: bool,
-    /// What is known of each run before it begins.
+    /// The template for each run's `meta.json`.
     pub meta: Meta,
 }
 
-/// Why a sweep cannot go on. Says nothing about the system.
+/// The sweep cannot continue. Implies nothing about the system's consistency.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SweepError {
-    /// It does not fit the system or the lab.
+    /// The system or the lab does not support this sweep.
     #[error("{0}")]
     Refused(String),
-    /// A node did not do as told.
+    /// An action on a node failed.
     #[error(transparent)]
     Capability(#[from] CapabilityError),
-    /// The cluster could not be had.
-    #[error("a fresh cluster cannot be had")]
+    #[error("a fresh cluster cannot be prepared")]
     System(#[from] SystemError),
     /// Functions cannot be watched.
     #[error(transparent)]
@@ -110,24 +108,18 @@ pub enum SweepError {
     /// A probe was lost.
     #[error("the trace was lost: {0}")]
     Probe(#[from] harness_lab::probe::ProbeError),
-    /// A run of a point could not be done.
     #[error("the run of a point failed")]
     Conduct(#[from] ConductError),
-    /// A run of a point cannot be read.
     #[error("the run of a point cannot be read")]
     Load(#[from] LoadError),
-    /// Results cannot be kept.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The journal cannot be kept.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// A ledger of faults stands in the way.
+    /// The active ledger is malformed or has faults that cannot be healed.
     #[error("{}: {detail}", path.display())]
     Ledger {
-        /// Which.
         path: PathBuf,
-        /// What is wrong with it.
         detail: String,
     },
     /// A node cannot be reached.
@@ -136,52 +128,43 @@ pub enum SweepError {
     /// A part of the harness panicked.
     #[error("a task of the harness panicked: {0}")]
     Panicked(String),
-    /// Somebody wants an end.
     #[error("interrupted")]
     Interrupted,
 }
 
-/// What is told while it goes on.
+/// A progress event.
 #[derive(Clone, Debug)]
 pub enum Told {
-    /// What goes on now.
+    /// Describes the current step.
     Now(String),
     /// A point is finished.
     Finished {
-        /// What it came to.
         result: Box<PointResult>,
-        /// How many are finished.
+        /// Number of finished points.
         done: usize,
-        /// Of how many.
         total: usize,
-        /// How long the rest will take, about.
+        /// Estimated time remaining.
         left: Duration,
     },
-    /// A point could not be had, and why; it stays open.
+    /// A point could not be run and stays unfinished.
     Open {
-        /// Which.
         point: CrashPoint,
-        /// Why.
         why: String,
     },
 }
 
-/// Who hears it.
+/// The progress callback.
 pub type Tell = Arc<dyn Fn(Told) + Send + Sync>;
 
-/// What a sweep works with.
+/// State shared by all cells of a sweep.
 pub struct Works {
-    /// What is asked.
     pub ask: Ask,
     /// Its folder; runs of points go to `runs` below it.
     pub folder: PathBuf,
-    /// Where its runs are kept.
     pub runs: RunStore,
     /// Programs of the nodes, read once.
     pub programs: Arc<Programs>,
-    /// Who hears what goes on.
     pub tell: Tell,
-    /// Whether to go on.
     pub cancel: Cancel,
 }
 
@@ -201,18 +184,17 @@ impl Works {
 /// How a sweep ended.
 #[derive(Debug)]
 pub struct Swept {
-    /// What is finished, folded.
+    /// The results of the finished points.
     pub sweep: Sweep,
-    /// Points that are not, because of the harness or an interruption.
+    /// Number of points left unfinished by a harness failure or an interruption.
     pub open: usize,
-    /// Whether somebody interrupted it.
     pub interrupted: bool,
 }
 
-/// Does a sweep, or goes on with one: what is in the journal is not done again.
+/// Runs or resumes a sweep, skipping the points already in the journal.
 ///
 /// # Errors
-/// If the cluster, the trace or the journal cannot be had. A single point that cannot be had is told and left open.
+/// If preparing the cluster, tracing or journalling fails. A failed point is reported and left unfinished.
 pub fn sweep(
     works: Works,
     cells: Vec<Cell>,
@@ -267,7 +249,7 @@ async fn run_sweep(
         journal.write_point(&result)?;
         since += 1;
         let left = trace.points.len().saturating_sub(journal.results().len());
-        // Workers finish at the same time, more or less: what one point takes all of them together is what counts.
+        // Cells run in parallel, so estimate from their combined throughput.
         let each = began.elapsed() / since.max(1);
         let rounds = u32::try_from(left).unwrap_or(u32::MAX);
         (works.tell)(Told::Finished {
@@ -277,7 +259,7 @@ async fn run_sweep(
             left: each.saturating_mul(rounds),
         });
     }
-    tracing::debug!(workers, "all cells are through");
+    tracing::debug!(workers, "all cells have finished");
     while let Some(ended) = working.join_next().await {
         ended.map_err(|error| SweepError::Panicked(error.to_string()))?;
     }
@@ -289,7 +271,7 @@ async fn run_sweep(
     })
 }
 
-/// One cell takes points until there are none.
+/// Runs points on one cell until the queue is empty.
 async fn work(
     works: Arc<Works>,
     cell: Cell,
@@ -319,7 +301,7 @@ async fn work(
                 Err(error) => {
                     let said = harness_lab::remedy::chain(&error);
                     tracing::warn!("{}: {said}", next.function);
-                    // A result of an earlier try is worth more than a failure of ours.
+                    // Prefer the result of an earlier attempt to a harness failure.
                     last = Some(last.and_then(Result::ok).ok_or(said));
                 }
             }
@@ -336,7 +318,7 @@ async fn work(
     }
 }
 
-/// Whom the operation is about, of a cell.
+/// The node of a cell that joins or is removed.
 fn subject<'a>(ask: &Ask, nodes: &'a [Node]) -> &'a Node {
     use harness_core::sweep::SweepOp;
     let at = match ask.head.op {
@@ -356,7 +338,7 @@ pub fn nodes_needed(head: &Head) -> usize {
     }
 }
 
-/// The system of a cell; a handle that a sweep needs and it lacks is refused.
+/// Unwraps a capability that a sweep requires, or reports that the system lacks it.
 fn needed<T>(what: &str, system: &dyn System, handle: Option<T>) -> Result<T, SweepError> {
     handle.ok_or_else(|| {
         SweepError::Refused(format!(
@@ -366,7 +348,7 @@ fn needed<T>(what: &str, system: &dyn System, handle: Option<T>) -> Result<T, Sw
     })
 }
 
-/// The points of names that were given by hand.
+/// Builds crash points from explicitly given names.
 fn named(names: &[String]) -> Trace {
     let numbered = names.iter().zip(1..);
     Trace {

@@ -1,4 +1,4 @@
-//! One point: a fresh cluster, a run with the operation and the fault, what it left, and what mends that.
+//! Runs one crash point: restores the cluster, runs the operation with the fault, checks, and tries repairs.
 
 use std::{sync::Arc, time::Instant};
 
@@ -31,21 +31,21 @@ use crate::{
     store::RunFolder,
 };
 
-/// The operation is the only one of a client of its own.
+/// One client runs the single operation.
 const CLIENTS: usize = 1;
-/// What judging one point may take. The memory is that of the whole sweep, with the symbols of the system's programs.
+/// Limits for checking one point. The memory limit covers the whole process, including loaded symbols.
 const JUDGE_LIMITS: Limits = Limits {
     time: std::time::Duration::from_secs(60),
     memory_bytes: 4096 * MIB,
     memory_set_by: "harness sweep",
 };
 
-/// A run of the operation, and what can be said of it.
+/// A finished run of the operation.
 pub(super) struct Done {
     pub(super) conducted: Conducted,
     pub(super) run: LoadedRun,
     pub(super) operation: OpEnd,
-    /// When it was invoked and completed, nanoseconds since the run began.
+    /// When it was invoked and completed, nanoseconds since the run started.
     pub(super) span_ns: (u64, u64),
 }
 
@@ -105,7 +105,7 @@ pub(super) fn no_faults() -> Schedule {
     Schedule::default()
 }
 
-/// Does the operation on the cluster that stands, with these faults.
+/// Runs the operation on the existing cluster with this fault plan.
 pub(super) async fn conduct(
     works: &Works,
     cell: &Cell,
@@ -186,7 +186,7 @@ async fn load(folder: RunFolder) -> Result<LoadedRun, SweepError> {
     Ok(loaded.map_err(|error| SweepError::Panicked(error.to_string()))??)
 }
 
-/// Judges a run by the invariants of membership, and keeps the verdict in its folder.
+/// Checks the membership invariants and stores the verdict in the run's folder.
 async fn judged(run: LoadedRun) -> Result<(LoadedRun, Verdict, Vec<String>), SweepError> {
     let work = tokio::task::spawn_blocking(move || {
         let verdict = judge(

@@ -1,9 +1,11 @@
-//! Traces one operation on a fresh cluster: on every node for `harness trace`, on the victim for the crash points of a sweep.
+//! Traces one operation on a fresh cluster: on every node for `harness trace`, on the victim for the crash
+//! points of a sweep.
 //!
-//! - An entry counts if the node's daemon made it between invocation and completion. Commands that run the same program do not.
+//! - An entry counts if the node's daemon made it between invocation and completion. Commands that run the
+//!   same program do not.
 //! - Functions that an idle cluster enters, while its sources are read and its members listed, are left out.
-//! - Times are those of the nodes' wall clocks, corrected by their offsets. The order of entries on two nodes is certain only
-//!   if they are further apart than the error bounds of both offsets.
+//! - Times are those of the nodes' wall clocks, corrected by their offsets. The order of entries on two nodes
+//!   is certain only if they are further apart than the error bounds of both offsets.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,15 +39,14 @@ const IDLE_MEMBERS: usize = 2;
 pub struct Entered {
     /// Nanoseconds from the invocation to the first entry.
     pub at_ns: u64,
-    /// The node's name.
     pub node: String,
     /// The function, with its address if several have that name.
     pub function: String,
     /// Entries until completion.
     pub hits: u64,
-    /// Whether there may have been more: only the first entries of a function are told.
+    /// Whether `hits` may be too low, since only a function's first entries are reported.
     pub more: bool,
-    /// The daemon's process, as the node numbers it.
+    /// The daemon's pid on the node.
     pub pid: u32,
     /// Which entry was the daemon's first, counting those of all processes of the program.
     #[serde(skip)]
@@ -55,21 +56,20 @@ pub struct Entered {
 /// A node that was watched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Watched {
-    /// Its name.
     pub node: String,
-    /// What it was to the operation: `joiner`, `removed`, `leader` or `member`.
+    /// `joiner`, `removed`, `leader` or `member`.
     pub role: &'static str,
-    /// The true times lie within this many nanoseconds of those that are told.
+    /// Error bound of the reported times.
     pub clock_bound_ns: u64,
     /// Functions that could not be watched there.
     pub unprobed: usize,
-    /// Entries that found no room and are not told.
+    /// Entries dropped because a buffer was full.
     pub lost: u64,
-    /// Functions whose entries were all told before the operation began; whether it enters them is not known.
+    /// Functions that used up their reported entries outside the operation, which may or may not enter them.
     pub unclear: usize,
 }
 
-/// An operation that was watched.
+/// The trace of one operation.
 #[derive(Clone, Debug)]
 pub struct Traced {
     /// How the operation ended.
@@ -82,14 +82,15 @@ pub struct Traced {
     pub idle: usize,
     /// The nodes, as the cluster was formed.
     pub nodes: Vec<Watched>,
-    /// What was entered, in order of time.
+    /// In order of first entry.
     pub entered: Vec<Entered>,
 }
 
 /// Forms or restores the cluster, and traces the operation on every node.
 ///
 /// # Errors
-/// [`SweepError::Refused`] if no function matches or the system lacks a capability; others if the cluster or a probe fails.
+/// [`SweepError::Refused`] if no function matches or the system lacks a capability; others if the cluster or
+/// a probe fails.
 pub fn traced(
     works: Works,
     cell: Cell,
@@ -257,7 +258,7 @@ impl<'a> Tracer<'a> {
         Ok(())
     }
 
-    /// Does the operation as a run called `name`, and watches these nodes.
+    /// Runs the operation as a run called `name` and traces these nodes.
     async fn operation(&self, nodes: &[Node], name: &str) -> Result<Traced, SweepError> {
         let (works, cell) = (self.works, self.cell);
         let leader = cell.leader(&works.ask).await.ok();
@@ -320,7 +321,7 @@ impl<'a> Tracer<'a> {
     }
 }
 
-/// The name by which one of several functions of a name is found again.
+/// The function's name, with its address if the name is ambiguous.
 fn full_name(function: &Function, all: &[Function]) -> String {
     let same = all
         .iter()
@@ -332,7 +333,7 @@ fn full_name(function: &Function, all: &[Function]) -> String {
     }
 }
 
-/// What a node is to the operation.
+/// The node's role in the operation.
 fn role(works: &Works, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
     let ask = &works.ask;
     if node.name == subject(ask, &cell.nodes).name {
@@ -355,7 +356,7 @@ struct Entry {
     pid: u32,
 }
 
-/// What is known of a function on one node.
+/// The entries of one function on one node.
 #[derive(Debug, PartialEq, Eq)]
 struct Site {
     first_ns: i64,
@@ -363,9 +364,9 @@ struct Site {
     pid: u32,
     /// Entries of a daemon within the operation.
     hits: u64,
-    /// All entries that were reported, whoever made them and when.
+    /// All reported entries, of any process and time.
     reported: u64,
-    /// Whether one after the completion was reported: then all before it were.
+    /// Whether an entry after the completion was reported, which implies that all earlier ones were.
     beyond: bool,
 }
 
@@ -387,7 +388,7 @@ impl Site {
         self.reported >= REPORTED_HITS && !self.beyond
     }
 
-    /// Whether it is not known that the operation enters it, nor that it does not.
+    /// Whether it is unknown if the operation enters the function.
     fn is_unclear(&self) -> bool {
         self.hits == 0 && self.may_have_more()
     }

@@ -107,7 +107,7 @@ impl Lines<'_> {
         raw.f = columns.keyword()?;
         columns.skip_space(false);
         if raw.process == NEMESIS {
-            // Whatever it says is no operation.
+            // Nemesis values are not parsed.
             columns.peek()?;
         } else {
             edn_value(&mut columns, raw)?;
@@ -158,7 +158,7 @@ fn edn_value(cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
     )
 }
 
-/// Reads any form and goes behind it.
+/// Consumes any EDN form.
 fn skip_edn(cursor: &mut Cursor<'_>) -> Option<serde_json::Value> {
     let mut reader = Reader::new(&cursor.bytes[cursor.at..]);
     let value = reader.next_value().ok()??;

@@ -1,6 +1,6 @@
-//! An event of a client without an error, exactly as we write it: most lines are so. Bytes are looked at eight at a time.
+//! Fast path for error-free client events exactly as the harness writes them. Scans eight bytes at a time.
 //!
-//! Law: whatever is taken here, the reader of lines of any shape takes too, and finds the same in it. What is not exactly so is left to it.
+//! The general line parser gives the same result for every line accepted here, and handles all other lines.
 //!
 //! ```text
 //! {"index":7,"time_ns":52,"process":3,"node":"n1","type":"invoke","f":"write","value":[4,9]}
@@ -13,7 +13,7 @@ use crate::{
     event::EventType,
 };
 
-/// The event of the line that begins there; it ends behind the end of the line.
+/// Parses the line at `start`, including its newline.
 #[inline]
 pub(super) fn event(bytes: &[u8], start: usize) -> Option<Raw> {
     let mut line = Line { bytes, at: start };
@@ -55,7 +55,6 @@ pub(super) fn event(bytes: &[u8], start: usize) -> Option<Raw> {
     })
 }
 
-/// A line on the way.
 struct Line<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -68,7 +67,7 @@ impl Line<'_> {
         (rest.first_chunk::<N>()? == text).then(|| self.at += N)
     }
 
-    /// A whole number of up to 15 digits that is not negative. What follows decides the caller.
+    /// Parses an unsigned integer of up to 15 digits. The caller checks the next byte.
     #[inline(always)]
     fn number(&mut self) -> Option<u64> {
         let (number, digits) = digits::leading(self.bytes, self.at)?;
@@ -77,7 +76,7 @@ impl Line<'_> {
         Some(number)
     }
 
-    /// A text in quotes without escapes and control characters.
+    /// A quoted string without escapes and control characters.
     #[inline(always)]
     fn quoted(&mut self) -> Option<Piece> {
         self.literal(b"\"")?;
@@ -127,7 +126,7 @@ impl Line<'_> {
     }
 }
 
-/// The highest bit of bytes that are zero: of the first one exactly, what follows it does not matter.
+/// Sets the high bit of each zero byte. Exact only up to the first zero byte.
 fn zeros(word: u64) -> u64 {
     word.wrapping_sub(EVERY) & !word & HIGH_BITS
 }
@@ -142,7 +141,7 @@ mod tests {
     };
     use crate::{compact::cursor::Cursor, format::Format, seed::Seed};
 
-    /// The event of a line, by the reader of lines of any shape; behind it comes the end of the line.
+    /// Parses a line with the general parser.
     fn of_any_shape(bytes: &[u8]) -> Option<Raw> {
         let lines = Lines {
             bytes,

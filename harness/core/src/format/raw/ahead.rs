@@ -1,9 +1,9 @@
-//! Lines taken apart ahead of the caller: threads take pieces of the file, the caller gets the events in their order.
+//! Parses pieces of a file on helper threads and delivers the events in file order.
 //!
-//! Laws:
-//! - events, remarks and errors are those of [`each_event`], however many threads help;
-//! - what `prepare` makes of the lines of a piece comes with their events. From the first piece that has a line of another shape than
-//!   the usual one, one event to a line, the caller's thread reads on alone, and nothing comes with the events.
+//! - Events, remarks and errors equal those of [`each_event`] for any number of threads.
+//! - Each event comes with the state that `prepare` built for its piece.
+//! - From the first piece with a line that the fast path rejects, the calling thread continues alone, and
+//!   events come without prepared state.
 
 use std::ops::Range;
 
@@ -19,10 +19,10 @@ use crate::{
 
 /// Files smaller than this are not worth a thread.
 const PARALLEL_FROM_BYTES: usize = 2 * PIECE_BYTES;
-/// About what an event takes in a file.
+/// Approximate size of an event in a file.
 const EVENT_BYTES: usize = 128;
 
-/// A line of the usual shape.
+/// A line parsed by the fast path.
 pub struct Usual<'f, 'a> {
     fields: &'f Fields<'a>,
     event_type: EventType,
@@ -43,35 +43,34 @@ impl<'a> Usual<'_, 'a> {
             && self.fields.f == Some(f.as_bytes())
     }
 
-    /// Its value.
+    /// The unparsed value.
     #[must_use]
     pub fn text(&self) -> &Text<'a> {
         &self.text
     }
 }
 
-/// What is told of each event, with what was prepared of its piece: that of all lines of the piece, which come one after the other.
+/// The callback for each event. All events of a piece share one prepared state.
 pub type EachAhead<'e, 'a, S> =
     dyn FnMut(Head, Payload<'a>, Option<&mut S>) -> Result<(), FormatError> + 'e;
 
-/// A piece that was taken apart.
 struct Made<'a, S> {
     range: Range<usize>,
     lines: Vec<(Fields<'a>, Text<'a>)>,
-    /// None: some line is not of the usual shape.
+    /// `None` if the fast path rejected a line.
     prepared: Option<S>,
 }
 
 enum Stop {
-    /// The piece that begins here is not of usual lines.
+    /// The fast path rejected the piece that starts at this offset.
     Unusual(usize),
     Failed(FormatError),
 }
 
-/// Reads events in order, as [`each_event`] does; so many threads help.
+/// Like [`each_event`], with `threads` helper threads.
 ///
 /// # Errors
-/// If bytes are not of the format, or if `each` says so.
+/// If the input is malformed or `each` fails.
 pub fn each_event_ahead<'a, S: Default + Send>(
     bytes: &'a [u8],
     format: Format,
@@ -119,7 +118,7 @@ pub fn each_event_ahead<'a, S: Default + Send>(
                 Syntax::Json => complete(fields, &mut names),
                 Syntax::Edn => stamped(fields, &mut assembler, &mut names),
             };
-            // Lines without all that a head needs are not usual.
+            // The fast path has already rejected lines with missing fields.
             let Some(head) = head else { continue };
             each(head, Payload::Text(*text), Some(&mut prepared)).map_err(Stop::Failed)?;
         }
@@ -186,7 +185,7 @@ fn make<'a, S: Default>(
     }
 }
 
-/// The one event of the line that begins here, if that is of the usual shape, and where the next line begins.
+/// Parses a line with exactly one event on the fast path. Also returns the offset of the next line.
 fn line<'a>(bytes: &'a [u8], start: usize, syntax: Syntax) -> Option<(Fields<'a>, usize)> {
     let mut cursor = Cursor::new(bytes, start, syntax);
     let words = match syntax {
@@ -212,7 +211,7 @@ mod tests {
 
     const EDN: &str = "{:index 0, :process 3, :type :invoke, :f :txn, :value [[:append 1 2] [:r 1 nil]], :time 1}\n";
     const OURS: &str = "{\"index\":0,\"time_ns\":1,\"process\":3,\"node\":\"n1\",\"type\":\"invoke\",\"f\":\"txn\",\"value\":[[\"append\",1,2]]}\n";
-    /// Lines of other shapes, and some that are none.
+    /// Unusual and malformed lines.
     const OTHERS: [&str; 10] = [
         "\n",
         "{:type :invoke, :f :txn, :value 5}\n",
@@ -228,7 +227,7 @@ mod tests {
 
     type Told = (Vec<(Head, String)>, Result<Vec<String>, String>);
 
-    /// All events with their values as text, and the remarks; what was prepared must be of the event that it comes with.
+    /// Collects events and remarks, and asserts that each prepared state belongs to its event.
     fn told(bytes: &[u8], format: Format, threads: usize) -> (Told, usize) {
         let mut events = Vec::new();
         let mut ahead = 0;

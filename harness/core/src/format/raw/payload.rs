@@ -23,11 +23,11 @@ use crate::{
 pub enum Payload<'a> {
     /// Still as text.
     Text(Text<'a>),
-    /// Read already; and where its operation begins, if that is known.
+    /// Already parsed, with the start of its event if known.
     Value(Value, Option<Text<'a>>),
 }
 
-/// A piece of a history that holds one value, or something that is none.
+/// The input range of one value, not validated yet.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Text<'a> {
     pub(super) bytes: &'a [u8],
@@ -37,7 +37,7 @@ pub struct Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    /// All that begins here.
+    /// The input from `start` to its end.
     pub(super) fn at(bytes: &'a [u8], start: usize, syntax: Syntax) -> Self {
         let end = bytes.len();
         Self {
@@ -48,34 +48,34 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// At its first byte.
+    /// A cursor at the first byte.
     #[must_use]
     pub fn cursor(&self) -> Cursor<'a> {
         Cursor::new(&self.bytes[..self.end], self.start, self.syntax)
     }
 
-    /// Whether a cursor of it stands at its end.
+    /// Whether the cursor has consumed the whole range.
     #[must_use]
     pub fn is_over(&self, cursor: &Cursor<'_>) -> bool {
         cursor.at() == self.end
     }
 
-    /// Where it begins in the history's bytes.
+    /// The start offset in the history.
     #[must_use]
     pub fn offset(&self) -> usize {
         self.start
     }
 
-    /// Line and column of its first byte, from 1. Looks at all bytes before it.
+    /// Line and column of the first byte, from 1. Scans all preceding input.
     #[must_use]
     pub fn place(&self) -> (usize, usize) {
         place(self.bytes, self.start)
     }
 
-    /// The value, by the general reader.
+    /// Parses the value with the general reader.
     ///
     /// # Errors
-    /// If it is none: with line and column.
+    /// If the value is malformed.
     pub fn value(&self) -> Result<Value, FormatError> {
         let located = |offset: usize, detail: String| FormatError::at(self.bytes, offset, detail);
         match self.syntax {
@@ -103,7 +103,7 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// Whether it is a value: as [`Text::value`], but JSON is not made into one.
+    /// Validates like [`Text::value`], but builds no value for JSON.
     ///
     /// # Errors
     /// Those of [`Text::value`].
@@ -116,7 +116,7 @@ impl<'a> Text<'a> {
     }
 }
 
-/// Any JSON that [`Value`] takes, read and dropped. `IgnoredAny` takes more: numbers out of range, text that is not UTF-8.
+/// Accepts the same JSON as [`Value`]. `IgnoredAny` also accepts out-of-range numbers and invalid UTF-8.
 struct Checked;
 
 impl<'de> Deserialize<'de> for Checked {
@@ -168,10 +168,10 @@ impl<'de> Visitor<'de> for Checked {
 }
 
 impl Payload<'_> {
-    /// The value.
+    /// Returns the parsed value.
     ///
     /// # Errors
-    /// If the text is none.
+    /// If the value is malformed.
     pub fn value(&self) -> Result<Value, FormatError> {
         match self {
             Self::Text(text) => text.value(),

@@ -1,4 +1,4 @@
-//! Events of the usual shape, taken apart byte by byte.
+//! The fast path: parses events of the common shape byte by byte.
 
 use std::sync::Arc;
 
@@ -10,14 +10,12 @@ use crate::{
     },
 };
 
-/// What the fields of an event are called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Words {
     Ours,
     Jepsens,
 }
 
-/// What a line of the usual shape says.
 #[derive(Default)]
 pub(super) struct Fields<'a> {
     pub index: Option<u64>,
@@ -40,7 +38,7 @@ fn event_type(name: &[u8]) -> Option<EventType> {
     })
 }
 
-/// A map of the usual shape, in our words or in Jepsen's; None for any other.
+/// Parses a map with our field names or Jepsen's. Returns `None` if it needs the general reader.
 pub(super) fn usual<'a>(cursor: &mut Cursor<'a>, words: Words) -> Option<Fields<'a>> {
     let json = cursor.syntax() == Syntax::Json;
     let mut fields = Fields::default();
@@ -71,7 +69,7 @@ pub(super) fn usual<'a>(cursor: &mut Cursor<'a>, words: Words) -> Option<Fields<
             (b"type", _) => fields.event_type = Some(event_type(cursor.name()?)?),
             (b"f", _) => fields.f = Some(cursor.name()?),
             (b"node", _) => fields.node = Some(cursor.name()?),
-            // Of two the general reader takes the last one, after a look at both.
+            // The general reader validates both duplicates and keeps the last.
             (b"value", _) if fields.value.is_some() => return None,
             (b"value", _) => {
                 let start = cursor.at();

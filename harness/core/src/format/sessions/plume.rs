@@ -1,11 +1,11 @@
-//! Plume's lines, by several threads: each takes pieces of the file apart, and one puts what they found together in the order of the file.
+//! Parses Plume's format on several threads and merges the pieces in file order.
 //!
 //! ```text
 //! w(0,1,0,7)     key, value, session, transaction
 //! ```
 //!
-//! A line says by itself what it is of, so that a piece may begin and end within a transaction. Where a line is wrong, what stood
-//! before it is told first, as if one had read them all.
+//! Each line names its transaction, so a piece may start or end inside one. Transactions before a malformed
+//! line are delivered before the error, as in a sequential read.
 
 use std::{collections::HashSet, hash::BuildHasherDefault, ops::Range};
 
@@ -19,28 +19,27 @@ use crate::{
 
 /// Files shorter than this are read by one thread.
 const PARALLEL_FROM_BYTES: usize = 4 * 1024 * 1024;
-/// Bytes of a line, about.
+/// Approximate size of a line.
 const LINE_BYTES: usize = 24;
-/// Numbers of transactions below this are known by a bit each.
+/// Transaction numbers below this are tracked in a bitmap.
 const LISTED_NUMBERS: u64 = 1 << 28;
 
-/// Lines that follow one another and are of one transaction.
+/// Consecutive lines of one transaction.
 struct Run {
     session: u64,
-    /// The transaction; None: one that failed, whose lines are a transaction each.
+    /// `None` for aborted lines, each of which counts as a transaction.
     number: Option<u64>,
     accesses: usize,
     /// Where its first line ends.
     end: usize,
 }
 
-/// What a piece holds.
 struct Piece {
     runs: Vec<Run>,
     accesses: Vec<Access>,
-    /// What is wrong with the line behind.
+    /// The error in the line at which parsing stopped.
     error: Option<FormatError>,
-    /// It is the last line of all, and ends too early.
+    /// Parsing stopped at a truncated last line.
     torn: bool,
 }
 
@@ -53,7 +52,6 @@ pub(super) fn each_transaction(
 ) -> Result<bool, FormatError> {
     let all = 0..bytes.len();
     let pieces = pieces::count(&all, PIECE_BYTES);
-    // What is in a piece, and where it ends.
     let take_apart = |number| {
         let range = pieces::piece(bytes, &all, number, PIECE_BYTES);
         let end = range.end;
@@ -95,7 +93,7 @@ fn piece(bytes: &[u8], range: Range<usize>) -> Piece {
     };
     let mut lines = Lines::new(&bytes[..range.end], range.start);
     loop {
-        // Most lines are of the usual shape; any other is read with more care, which also says what is wrong.
+        // Try the fast path first; the slow path handles other lines and reports errors.
         while let Some((session, number, access, end)) = usual(lines.bytes, lines.at) {
             piece.push(session, Some(number), access, end);
             lines.at = end + 1;
@@ -116,7 +114,7 @@ fn piece(bytes: &[u8], range: Range<usize>) -> Piece {
     piece
 }
 
-/// A line of a transaction that committed, without spaces and with its end: session, transaction, what it did, and where it ends.
+/// Fast path for a complete, committed line without spaces. Returns session, transaction, access and end.
 #[inline]
 fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
     let (first, open) = (*bytes.get(start)?, *bytes.get(start + 1)?);
@@ -142,7 +140,7 @@ fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
     Some((session, number, access, at))
 }
 
-/// Session, transaction and what it did.
+/// Returns session, transaction and access.
 fn line(lines: &mut Lines<'_>, first: u8) -> Result<(u64, Option<u64>, Access), FormatError> {
     let write = match first {
         b'w' => true,
@@ -166,7 +164,7 @@ fn line(lines: &mut Lines<'_>, first: u8) -> Result<(u64, Option<u64>, Access), 
         return Err(lines.wrong("expected a transaction's number, or -1"));
     }
     if write && value == 0 {
-        return Err(lines.wrong("0 is what was there at first; nobody writes it"));
+        return Err(lines.wrong("0 is the initial value and cannot be written"));
     }
     let access = Access {
         write,
@@ -193,11 +191,11 @@ impl Piece {
     }
 }
 
-/// Pieces on their way to transactions.
+/// Merges parsed pieces into transactions.
 struct Joined<'a, 'e> {
     bytes: &'a [u8],
     each: &'e mut dyn FnMut(Transaction<'_>),
-    /// Session and number of the transaction that the last line was of, and what it did so far.
+    /// Session and number of the unfinished transaction.
     current: Option<(u64, u64)>,
     accesses: Vec<Access>,
     known: Numbers,
@@ -243,10 +241,10 @@ impl Joined<'_, '_> {
                     return Err(FormatError::at(
                         self.bytes,
                         run.end,
-                        "the lines of this transaction do not stand together, or are of two sessions",
+                        "the lines of this transaction are not contiguous, or belong to two sessions",
                     ));
                 }
-                // It goes on behind the end of the piece, if at all.
+                // Only the last transaction can continue in the next piece.
                 self.current = this.filter(|_| place == last);
             }
             if self.current.is_some() {
@@ -263,7 +261,7 @@ impl Joined<'_, '_> {
         piece.error.map_or(Ok(()), Err)
     }
 
-    /// There is no more of the transaction.
+    /// Delivers the unfinished transaction, if any.
     fn finish(&mut self) {
         if let Some((session, _)) = self.current.take() {
             (self.each)(Transaction {
