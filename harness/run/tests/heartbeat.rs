@@ -398,5 +398,5 @@ async fn a_node_that_somebody_else_started_anew_makes_the_run_unknown() {
     restarting.await.unwrap();
     assert_eq!(file.verdict, Verdict::Unknown, "{file:?}");
     let said = &result(&file, "completeness").summary;
-    assert!(said.contains("sim2 was started anew"), "{said}");
+    assert!(said.contains("sim2 was restarted"), "{said}");
 }
