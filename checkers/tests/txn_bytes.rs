@@ -1,5 +1,5 @@
-//! One meaning of a history: judged straight from its bytes, and as a history in memory, results are the same to the byte,
-//! but for the line and column of a malformed transaction.
+//! Checking a history from bytes and from memory gives identical results, except for the line and column of
+//! a malformed transaction.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -28,7 +28,7 @@ const MODELS: [&str; 3] = [
     "read-committed",
 ];
 
-/// Numbers of threads that must come to the same as none.
+/// Thread counts whose results must equal the single-threaded one.
 const THREADS: [usize; 3] = [1, 2, 5];
 
 /// Without the lines and columns of malformed transactions: a history in memory has none.
@@ -58,7 +58,7 @@ fn without_places(value: Value) -> Value {
     }
 }
 
-/// At the value of its operation; or at the operation, if that is of no usual shape.
+/// The position is that of the value, or of the whole operation if it needs the general parser.
 #[test]
 fn a_malformed_step_is_told_with_line_and_column() {
     let edn = concat!(
@@ -107,7 +107,7 @@ fn a_malformed_step_is_told_with_line_and_column() {
     }
 }
 
-/// Both ways, by every checker and any number of threads; whether the bytes are a history at all.
+/// Asserts that both paths agree for every checker and thread count. Returns whether the bytes parse.
 fn same(bytes: &[u8], format: Format, models: &[&str]) -> bool {
     let history = format::read(bytes, format);
     for model in models {
@@ -211,7 +211,7 @@ fn generated_histories() {
     }
 }
 
-/// A history that is taken apart in several pieces, as a file: its keys are numbers or text.
+/// A history file that spans several parser chunks, with integer or string keys.
 fn long(
     seed: u64,
     workload: Workload,
@@ -244,7 +244,7 @@ fn long(
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Nothing of a result depends on the number of threads, nor on the piece in which something odd stands.
+    /// Results depend neither on the thread count nor on the chunk that contains an error.
     #[test]
     fn threads_judge_alike(
         seed in 0..1_000_u64,
@@ -262,7 +262,7 @@ proptest! {
         };
         let mut bytes = long(seed, workload, plant, text, format);
         assert!(bytes.len() > 3 * 64 * 1024, "{}", bytes.len());
-        // Other digits are other reads and writes, other processes, other times.
+        // Swapping digits changes values, processes and times.
         let digits: Vec<usize> = (40..bytes.len()).filter(|at| bytes[*at].is_ascii_digit()).collect();
         for (one, other) in swaps {
             bytes.swap(digits[one.index(digits.len())], digits[other.index(digits.len())]);
@@ -275,7 +275,7 @@ proptest! {
     }
 }
 
-/// Values that steps may hold, and some that they may not.
+/// Valid and invalid values for micro-operations.
 fn elements() -> impl Strategy<Value = Value> {
     prop_oneof![
         8 => (0..4_i64).prop_map(Value::from),
@@ -325,7 +325,7 @@ proptest! {
                 (true, _) => EventType::Info,
             };
             *slot = !*slot;
-            // Most histories are of one kind of transactions, or nothing could be said about them.
+            // Mixing appends and writes would make nearly every verdict unknown.
             let keep = |step: &Value| step[0] != if lists { "w" } else { "append" };
             let value: Vec<Value> = value.into_iter().filter(keep).collect();
             events.push(Event {

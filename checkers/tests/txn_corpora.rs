@@ -45,7 +45,7 @@ fn judge(checker: &str, model: &str, history: &History) -> CheckResult {
     common::judge(&*checker, history, &Meta::default())
 }
 
-/// Names of a set of keywords, ours for Elle's.
+/// Translates Elle's keywords to our names.
 fn names(value: &Value) -> BTreeSet<String> {
     value
         .as_array()
@@ -77,7 +77,7 @@ struct Row {
     same_types: usize,
 }
 
-/// Compares with Elle. Whatever it finds we must find; gives in how many verdicts we find more.
+/// Asserts that no history Elle rejects is valid here. Returns the number of stricter verdicts.
 fn compare(checker: &str) -> Option<usize> {
     let folder = corpora()?.join("elle-labelled");
     let text = fs::read(folder.join(format!("{checker}-verdicts.edn"))).unwrap();
@@ -167,12 +167,13 @@ fn list_append_as_elle_says() {
 
 #[test]
 fn rw_register_as_elle_says() {
-    // Elle infers nothing about the order of values from what a transaction or a process did; its labels are a lower bound.
+    // Elle infers nothing about the order of values from what a transaction or a process did; its labels are
+    // a lower bound.
     compare("rw-register");
 }
 
-/// Elle has no verdict on these: that nothing is left open, that what holds by construction is never called invalid, and that the stronger models
-/// are never valid where the weaker ones are not.
+/// Elle has no labels for these models. Checks that every history is decided, that those valid by
+/// construction pass, and that stronger models imply weaker ones.
 #[test]
 fn who_saw_what_is_never_left_open() {
     let Some(corpora) = corpora() else { return };
@@ -269,7 +270,7 @@ fn elle_cli() {
         let model = model.map_or(MODELS[0], |at| words[at + 1]);
         let result = judge(kind, model, &read(&path));
         count += 1;
-        // Elle passes over what nobody wrote. Here it counts as what was there at first, which can be read too late.
+        // Elle ignores unwritten values. Here they are assumed to be initial values, which can be stale.
         let assumed = result.notes.iter().any(|note| note.kind == "initial-value");
         if word == "valid" && assumed && result.verdict == Verdict::Invalid {
             println!("{line}: {}", result.summary);

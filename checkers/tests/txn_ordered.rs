@@ -1,7 +1,7 @@
-//! Registers whose versions have an order that reads tell are as good as lists: the verdicts are the same.
+//! If reads determine the version order, registers get the same verdicts as lists.
 //!
-//! Each key is written by transactions that read what they write over, so that version `k` of a register stands for the
-//! list of 1 to `k`. Who reads what is drawn, so that all kinds of circles come up.
+//! Each key is written by transactions that read what they write over, so that version `k` of a register
+//! stands for the list of 1 to `k`. Reads are random, so that all kinds of cycles occur.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -22,18 +22,18 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-/// Models without sessions or real time of which orders of transactions say too little. (Of read atomic and causal a list says more: its
-/// reads show the work of all that are in it.)
+/// Models that are decided by cycles, not by a serial order. Read atomic and causal are excluded, because a
+/// list read observes more writers than a register read.
 const BY_CIRCLES: [&str; 3] = [
     "cursor-stability",
     "consistent-view",
     "parallel-snapshot-isolation",
 ];
 
-/// What a transaction does: key, version, whether it writes it.
+/// Micro-operations: key, version, and whether it is a write.
 type Steps = Vec<(u64, u64, bool)>;
 
-/// Writers of a key each, and readers of some of these: long forks.
+/// Long forks: one writer per key, and readers that observe some of them.
 fn forks(rng: &mut impl Rng) -> Vec<Steps> {
     let keys = rng.random_range(2..4_u64);
     let mut all: Vec<Steps> = (0..keys).map(|key| vec![(key, 1, true)]).collect();
@@ -71,7 +71,7 @@ fn transactions(rng: &mut impl Rng) -> Vec<Steps> {
     all
 }
 
-/// All at once: nobody ended before another began.
+/// A history in which all transactions are concurrent.
 fn history(all: &[Steps], lists: bool) -> History {
     let value = |version: u64| match (version, lists) {
         (0, _) => Value::Null,
@@ -134,7 +134,6 @@ fn registers_with_an_order_are_judged_as_lists() {
     let (mut valid, mut invalid, mut weaker) = (0, 0, 0);
     for seed in 0..1_500 {
         let all = transactions(&mut Seed(seed).stream("ordered").draw(0));
-        // Of nothing there is nothing to judge.
         if all.iter().all(Vec::is_empty) {
             continue;
         }
@@ -145,7 +144,7 @@ fn registers_with_an_order_are_judged_as_lists() {
             let list = verdict("list-append", model, &lists);
             let context = format!("seed {seed}, {model}: {all:?}");
             assert_eq!(register, list, "{context}");
-            // Cursor stability is known by what is stronger alone.
+            // Cursor stability is proven only through a stronger model.
             let decided = register != Verdict::Unknown || model == "cursor-stability";
             assert!(decided, "{context}");
             valid += u32::from(register == Verdict::Valid);
@@ -161,8 +160,7 @@ fn registers_with_an_order_are_judged_as_lists() {
 
 #[test]
 fn two_values_of_a_key_in_one_transaction_are_no_proof() {
-    // Consistent view forbids it: who wrote 2 replaced what was read first, and was read. And a long fork, so that there is no
-    // order of all transactions.
+    // A non-repeatable read, which consistent view forbids, and a long fork, so that no serial order exists.
     let all = vec![
         vec![(0, 1, true)],
         vec![(0, 1, false), (0, 2, true)],

@@ -1,7 +1,8 @@
 //! Transactions against brute force: every order of small histories is tried, and every order of versions.
 //!
-//! The oracle shares no code with the checker: it plays transactions one after the other on a map of JSON values. A history is
-//! serializable if some order of its transactions explains all reads, strictly so if that order keeps real time.
+//! The oracle shares no code with the checker: it plays transactions one after the other on a map of JSON
+//! values. A history is serializable if some order of its transactions explains all reads, strictly so if
+//! that order keeps real time.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -35,7 +36,7 @@ const CASES: u32 = 1_500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Store {
     Serial,
-    /// Reads of a transaction are of a state of before, writes land now.
+    /// Transactions read an old state and write to the current one.
     Stale,
     /// Steps of transactions are interleaved.
     Interleaved,
@@ -224,7 +225,7 @@ fn brute_force(history: &History, realtime: bool) -> bool {
     go(&HashMap::new(), &left, realtime)
 }
 
-/// What a checker of transactions is to say: of no transaction that succeeded, nothing.
+/// The expected verdict; unknown if no transaction succeeded.
 fn by_brute_force(history: &History, realtime: bool) -> Verdict {
     let told = |txn: &Operation| txn.outcome == Outcome::Ok;
     if !history.operations.iter().any(told) {
@@ -241,7 +242,7 @@ fn check(name: &str, model: &str, history: &History) -> CheckResult {
     judge(&*checker, history, &Meta::default())
 }
 
-/// Every witness names operations of the history, and a cycle's edges follow each other around.
+/// Every witness names operations of the history, and a cycle's edges form a simple cycle.
 fn assert_witnesses(result: &CheckResult, history: &History) {
     assert!(result.verdict != Verdict::Invalid || !result.witnesses.is_empty());
     for witness in &result.witnesses {
@@ -303,7 +304,7 @@ proptest! {
     }
 }
 
-/// Also those that rest on appends that nobody saw.
+/// Includes violations that depend on unread appends.
 #[test]
 fn all_violations_of_lists_are_found() {
     let (mut wrong, mut found) = (0, 0);
@@ -356,7 +357,7 @@ fn a_planted_lost_append_is_found_and_clean_histories_raise_no_alarm() {
     }
 }
 
-/// One circle of real time through nearly all, and it is told by the few transactions that suffice.
+/// Nearly all transactions are in one real-time component, but the witness is short.
 #[test]
 fn an_old_snapshot_is_serializable_and_nothing_stronger() {
     for seed in 0..20 {
@@ -382,12 +383,12 @@ fn an_old_snapshot_is_serializable_and_nothing_stronger() {
             .iter()
             .map(|witness| witness.operations.len())
             .min();
-        // Three where a process itself did more before the write that it missed: that is worse than real time alone.
+        // Three if there is a cycle through process order, which takes precedence over real time.
         assert!(matches!(shortest, Some(2 | 3)), "{seed}: {shortest:?}");
     }
 }
 
-/// What is changed in a legal history, and what that must be called at least.
+/// Each row is a mutation and the anomalies of which one must be reported.
 #[test]
 fn mutations_of_legal_histories_are_found() {
     type Change = fn(&mut History, &mut ChaCha8Rng) -> bool;
@@ -403,7 +404,7 @@ fn mutations_of_legal_histories_are_found() {
             &["duplicate-elements"],
         ),
         (
-            "a read holds what nobody appended",
+            "a read holds an element that was never appended",
             invent_an_element,
             &["unwritten-read"],
         ),
@@ -497,7 +498,7 @@ fn invent_an_element(history: &mut History, rng: &mut ChaCha8Rng) -> bool {
 }
 
 fn swap_elements(history: &mut History, rng: &mut ChaCha8Rng) -> bool {
-    // The key's only read may be this one, so let another say what the order was.
+    // A longer read must show the true order.
     let Some((at, step)) = some_read(history, rng) else {
         return false;
     };

@@ -1,7 +1,9 @@
-//! Registers, exactly, and lists: verdicts on small histories are those of brute force, under every model that orders all transactions.
+//! Verdicts on small register and list histories equal brute force, for serializability and snapshot
+//! isolation.
 //!
-//! The oracle shares no code with the checker. It plays starts and ends of transactions on a map of values or of lists: a transaction reads the
-//! state at its start, and no two that write the same key overlap. If each ends where it starts that is serializability.
+//! The oracle shares no code with the checker. It plays starts and ends of transactions on a map of values or
+//! of lists: a transaction reads the state at its start, and no two that write the same key overlap. If each
+//! ends where it starts that is serializability.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -29,15 +31,15 @@ use serde_json::{Value, json};
 
 /// Histories that are tried.
 const CASES: u64 = 3_000;
-/// Histories that are tried with little time, and how often the time is asked for, at most.
+/// Histories to check with a small budget, and the most budget checks to allow.
 const BUDGET_CASES: u64 = 1_500;
 const QUESTIONS: u64 = 8;
-/// Transactions of one, at most.
+/// The maximum number of transactions per history.
 const TRANSACTIONS_LIMIT: usize = 6;
-/// States back that a read may be.
+/// Reads return one of this many latest states.
 const BACK: usize = 4;
 
-/// Models, whether each is one of snapshots, and what counts as before: nothing, a process, real time.
+/// Each model, whether it uses snapshots, and its extra order: none, process (`p`) or real time (`r`).
 const MODELS: [(&str, bool, char); 6] = [
     ("serializable", false, ' '),
     ("strong-session-serializable", false, 'p'),
@@ -73,7 +75,7 @@ fn put(state: &mut BTreeMap<u64, Value>, step: &Value) {
     *value = list.into();
 }
 
-/// Three processes on a store that reads some state of the last few, and writes now: by steps of this name.
+/// Three processes on a store with stale reads. `write` is the name of the writing micro-operation.
 fn history(rng: &mut ChaCha8Rng, write: &str) -> History {
     let count = rng.random_range(3..=TRANSACTIONS_LIMIT);
     let keys = rng.random_range(1..=3_u64);
@@ -190,7 +192,7 @@ impl Oracle<'_> {
             })
     }
 
-    /// Phases: 0 not begun, 1 begun, 2 ended.
+    /// Phases: 0 waiting, 1 running, 2 ended.
     fn go(&mut self, phases: &[u8], state: &BTreeMap<u64, Value>) -> bool {
         let over = |at: usize| {
             phases[at] == 2 || phases[at] == 0 && self.txns[at].outcome == Outcome::Info
@@ -228,7 +230,7 @@ impl Oracle<'_> {
             if phases[at] == 2 {
                 continue;
             }
-            // The end: at once, if there are no snapshots.
+            // Without snapshots, a transaction ends as soon as it starts.
             if self.snapshots && begins {
                 if self.go(&phases, &state) {
                     return true;
@@ -328,7 +330,7 @@ fn verdicts_on_small_histories_are_exact() {
     );
 }
 
-/// Also where nobody read some appends, whose order may decide.
+/// Includes histories whose verdict depends on the order of unread appends.
 #[test]
 fn verdicts_on_small_histories_of_lists_are_right() {
     let mut table: BTreeMap<&str, [u32; 2]> = BTreeMap::new();
@@ -382,10 +384,10 @@ fn serial_history(count: u64) -> History {
     pair(events).unwrap()
 }
 
-/// Transactions up to which all orders of values are weighed.
+/// The checker's size limit for the version order search.
 const WEIGHED: u64 = 4_096;
 
-/// With the contradiction of three transactions that only saturation finds.
+/// Appends a three-transaction write skew that only saturation finds.
 fn skewed(mut history: History) -> History {
     let mut events = Vec::new();
     for (process, told) in [
@@ -416,7 +418,7 @@ fn what_is_too_large_to_be_decided_is_unknown_and_never_valid() {
         large
             .notes
             .iter()
-            .any(|note| note.text.contains("known in part")),
+            .any(|note| note.text.contains("only partly known")),
         "{:?}",
         large.notes
     );
@@ -427,7 +429,7 @@ fn what_is_too_large_to_be_decided_is_unknown_and_never_valid() {
     }
 }
 
-/// A budget that lasts for so many questions.
+/// A budget that runs out after this many checks.
 struct Lasts(AtomicU64);
 
 impl Budget for Lasts {
@@ -461,9 +463,9 @@ fn a_budget_that_runs_out_is_unknown_and_says_so() {
             let says = |words: &str| said.iter().any(|text| text.contains(words));
             assert!(says("out of time"), "seed {seed}: {result:#?}");
             cut += 1;
-            weighing += u64::from(says("out of time while orders of values were weighed"));
+            weighing += u64::from(says("out of time while searching for a version order"));
         }
     }
-    println!("{cut} were cut short, {weighing} of them while orders were weighed");
+    println!("{cut} were cut short, {weighing} of them in the version order search");
     assert!(weighing > 0, "{cut}");
 }

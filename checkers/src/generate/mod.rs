@@ -1,17 +1,15 @@
-//! Histories out of nothing: the same parameters and seed give the same history, to the byte.
+//! Generates synthetic histories. The same parameters and seed give a byte-identical history.
 //!
-//! A made-up object is used by made-up processes. At each step one process, drawn at random, goes on: it invokes, takes
-//! effect, or completes.
+//! At each step one random process advances: its operation is invoked, takes effect, or completes.
 //!
 //! ```text
 //! p0   ├── invoke ── takes effect ── ok ──┤
 //! p1        ├── invoke ──── takes effect ─────── ok ──┤
 //! ```
 //!
-//! Operations take effect one at a time between their invocation and their completion, so that every history is
-//! linearizable (and strictly serializable) by construction, unless an anomaly is [planted](Plant). Events are handed out
-//! one by one: memory follows processes and the object, not the length of the history. This is a simulation, and no
-//! statement about any system.
+//! Operations take effect one at a time between their invocation and their completion, so that every history
+//! is linearizable (and strictly serializable) by construction, unless an anomaly is [planted](Plant). Events
+//! are streamed, so memory depends on the processes and the object, not on the length of the history.
 
 mod store;
 
@@ -27,7 +25,6 @@ use thiserror::Error;
 
 use store::{Effect, Moment, Store};
 
-/// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
     /// Read and write, `[key, value]`.
@@ -58,7 +55,6 @@ impl Workload {
         (Self::RwRegister, "rw-register"),
     ];
 
-    /// The workload of that name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
@@ -68,7 +64,7 @@ impl Workload {
     }
 }
 
-/// An anomaly to plant: once, near the middle (sets: visible in the last reads), if nothing else is said.
+/// An anomaly to plant. By default it occurs once, near the middle (sets: visible in the final reads).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plant {
     /// A read returns a value that had been overwritten before it began. Registers, key-value.
@@ -79,12 +75,12 @@ pub enum Plant {
     LostElement,
     /// An element is read twice in one read. Sets.
     DuplicateElement,
-    /// A read shows a transfer's one half. Bank.
+    /// A read sees only half of a transfer. Bank.
     BrokenTotal,
     /// An acknowledged append is never seen by later transactions. List-append.
     LostAppend,
-    /// From the first hundredth on, transactions that only read are answered as of then, again and again. Serializable,
-    /// and nearly all transactions lie on one circle of real time. List-append.
+    /// After the first 1 % of operations, read-only transactions read a frozen snapshot. The history is
+    /// serializable, but real-time edges put nearly all transactions in one component. List-append.
     OldSnapshot,
 }
 
@@ -100,7 +96,6 @@ impl Plant {
         (Self::OldSnapshot, "old-snapshot"),
     ];
 
-    /// The anomaly of that name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
@@ -124,21 +119,18 @@ impl Plant {
     }
 }
 
-/// What to make. [`Parameters::new`] has defaults for all but the first two.
 #[derive(Clone, Debug)]
 pub struct Parameters {
-    /// What is simulated.
     pub workload: Workload,
-    /// Number of operations.
     pub operations: u64,
-    /// Processes at work at once.
+    /// Concurrent processes.
     pub processes: u64,
     /// Keys, or accounts; for list-append: keys in use at once.
     pub keys: u64,
     pub seed: Seed,
     /// Share of reads, 0 to 1. In transactions: of micro-operations.
     pub reads: f64,
-    /// Values that are written; 0: each write has a value of its own.
+    /// Number of distinct values to write; 0 makes every write unique.
     pub values: u64,
     /// Share of operations whose outcome is not known.
     pub info: f64,
@@ -152,12 +144,11 @@ pub struct Parameters {
     pub transaction_max: u64,
     /// Nodes that processes are bound to in turn, `n1` to `n…`; 0: none are named.
     pub nodes: u64,
-    /// The anomaly to plant.
     pub plant: Option<Plant>,
 }
 
 impl Parameters {
-    /// 10 processes, 10 keys, seed 1, half reads, values of their own, 1 % info, 1 % fail.
+    /// 10 processes, 10 keys, seed 1, half reads, unique values, 1 % info, 1 % fail.
     #[must_use]
     pub fn new(workload: Workload, operations: u64) -> Self {
         Self {
@@ -179,40 +170,32 @@ impl Parameters {
     }
 }
 
-/// Why nothing can be made.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GenerateError {
-    /// A number that must be at least one.
     #[error("{what} must be at least 1")]
     Zero { what: &'static str },
-    /// A number of things that are all held in memory.
     #[error("{what} must be at most {LIMIT}")]
     Large { what: &'static str },
-    /// A share that is none.
     #[error("the share of {what} must be between 0 and 1")]
     Share {
-        /// Of which operations.
         what: &'static str,
     },
-    /// No transaction can be as small as that and as large as that.
     #[error("the smallest number of micro-operations of a transaction is above the largest")]
     Transaction,
-    /// The anomaly is another workload's.
     #[error("this anomaly cannot be planted in this workload")]
     Plant,
-    /// Planted anomalies need values of their own, or something might explain them.
-    #[error("a planted anomaly needs each write to have a value of its own (values 0)")]
+    /// With repeated values, another write could explain the planted anomaly.
+    #[error("a planted anomaly needs unique writes (values 0)")]
     PlantValues,
 }
 
 /// The largest number of processes, keys, nodes, and micro-operations of a transaction.
 const LIMIT: u64 = 10_000_000;
 
-/// Old lists are forgotten each time so many operations were invoked.
+/// Operations between two prunings of old lists.
 const PRUNE_EVERY: u64 = 1_024;
 
-/// One operation on its way.
 struct Open {
     f: &'static str,
     input: Value,
@@ -365,7 +348,7 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
         (parameters.processes, "processes"),
         (parameters.keys, "keys"),
         (parameters.appends_per_key, "appends per key"),
-        (parameters.transaction_min, "micro-operations a transaction"),
+        (parameters.transaction_min, "micro-operations per transaction"),
     ] {
         if number == 0 {
             return Err(GenerateError::Zero { what });
@@ -375,7 +358,7 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
         (parameters.processes, "processes"),
         (parameters.keys, "keys"),
         (parameters.nodes, "nodes"),
-        (parameters.transaction_max, "micro-operations a transaction"),
+        (parameters.transaction_max, "micro-operations per transaction"),
     ] {
         if number > LIMIT {
             return Err(GenerateError::Large { what });
@@ -402,7 +385,7 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
     }
 }
 
-/// The operation takes effect, or its failure or loss of an answer is drawn.
+/// Draws the operation's outcome and applies it to the store if it takes effect.
 fn apply(
     parameters: &Parameters,
     rng: &mut impl Rng,
@@ -434,7 +417,7 @@ fn apply(
         });
         let took_effect: bool = rng.random();
         if took_effect {
-            // Nobody sees its result.
+            // The result is never observed, so it cannot carry the anomaly.
             let unseen = Moment {
                 may_lie: false,
                 ..moment
@@ -462,14 +445,14 @@ fn apply(
     }
 }
 
-/// All events of a history, for those that are small.
+/// Generates a whole history in memory.
 pub fn collect(parameters: &Parameters) -> Result<Vec<Event>, GenerateError> {
     let mut events = Vec::new();
     generate(parameters, |event| events.push(event))?;
     Ok(events)
 }
 
-/// What checkers need to know of it, as `meta.workload_options`.
+/// The `meta.workload_options` that checkers need for this history.
 #[must_use]
 pub fn workload_options(parameters: &Parameters) -> Value {
     match parameters.workload {

@@ -1,4 +1,4 @@
-//! The made-up object, and the lies that it can be told to tell once.
+//! The simulated object, and the planting of anomalies in it.
 
 use std::collections::BTreeMap;
 
@@ -8,50 +8,47 @@ use serde_json::{Map, Value, json};
 
 use super::{Parameters, Plant, Workload};
 
-/// What each account holds at first.
 pub(super) const OPENING_BALANCE: u64 = 10;
 /// The largest amount of a transfer.
 const TRANSFER_MAX: u64 = 5;
 
-/// What completing the operation makes known.
+/// The effect of an operation, recorded when it completes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Effect {
-    /// The key that it used.
     key: Option<u64>,
-    /// It made this value.
+    /// The value written.
     made: Option<Value>,
-    /// It replaced this value, whose making had been acknowledged before this operation began.
+    /// The value overwritten, if its write was acknowledged before this operation was invoked.
     replaced: Option<Value>,
 }
 
-/// How an operation takes effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
     /// Index of its invocation.
     pub invoked: u64,
-    /// Whether it may tell the lie: its answer will be `ok`.
+    /// Whether the operation may carry the planted anomaly: only if it will complete `ok`.
     pub may_lie: bool,
 }
 
 #[derive(Default)]
 struct Cell {
     value: Value,
-    /// Since which event the making of the value is acknowledged; the first value was always there.
+    /// Index of the event that acknowledged the value; 0 for the initial value.
     settled: Option<u64>,
     /// A value whose overwriting has been acknowledged, and since which event.
     stale: Option<(Value, u64)>,
     open: u64,
 }
 
-/// Where the lost write is on its way.
+/// Progress of planting a lost write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lost {
     NotYet,
-    /// The write to this key is open; nobody else may use the key.
+    /// The write is in flight; no other operation may use the key.
     Writing(u64),
     /// It was acknowledged; the next operation on this key must be a read.
     ReadNext(u64),
-    /// That read is open; nobody may write.
+    /// That read is in flight; no other operation may use the key.
     Reading(u64),
     Done,
 }
@@ -65,7 +62,7 @@ pub(super) struct Store {
     /// Keys of lists in use, with the number of appends begun.
     active: Vec<(u64, u64)>,
     next_list: u64,
-    /// The lists as they were when a part of the operations had begun; see [`Plant::OldSnapshot`].
+    /// The frozen lists for [`Plant::OldSnapshot`].
     snapshot: Option<BTreeMap<u64, Vec<u64>>>,
     planted: bool,
     half_way: bool,
@@ -244,7 +241,7 @@ impl Store {
         output
     }
 
-    /// Whether failing or losing the answer would spoil the lie.
+    /// Whether the operation is part of the planted anomaly and must complete `ok`.
     pub fn is_reserved(&self, input: &Value) -> bool {
         match self.lost {
             Lost::Writing(held) | Lost::Reading(held) | Lost::ReadNext(held) => {
@@ -262,7 +259,7 @@ impl Store {
         }
     }
 
-    /// The answer and what it makes known, or the kind of error.
+    /// Returns the output and the effect, or an error kind.
     pub fn apply(
         &mut self,
         parameters: &Parameters,
@@ -436,7 +433,7 @@ impl Store {
                     let young = self.active.iter().any(|(active, appends)| {
                         *active == key && *appends < parameters.appends_per_key / 2
                     });
-                    // This reader sees the last element; nobody ever will again.
+                    // This is the last read that sees the final element.
                     if lie && !self.planted && young && list.pop().is_some() {
                         self.planted = true;
                     }
@@ -449,7 +446,7 @@ impl Store {
         answer.into()
     }
 
-    /// Forgets lists that neither an open transaction nor a later one asks for.
+    /// Drops lists that no in-flight or future transaction uses.
     pub fn prune<'a>(&mut self, open: impl Iterator<Item = &'a Value>) {
         let open_keys = open
             .filter_map(Value::as_array)
@@ -465,7 +462,6 @@ impl Store {
         self.lists = self.lists.split_off(&oldest);
     }
 
-    /// The operation was answered.
     pub fn complete(&mut self, effect: &Effect, event_type: EventType, now: u64) {
         let Some(key) = effect.key else { return };
         let cell = &mut self.cells[key as usize];

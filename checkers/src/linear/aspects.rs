@@ -1,25 +1,25 @@
-//! Queues, stacks and sets whose values are unambiguous: decided by what may not happen, in O(n log n), without a search.
+//! Decides queues, stacks and sets with unique values by violation patterns, in O(n log n), without a search.
 //!
-//! A queue into which no value is put twice is linearizable exactly if none of these holds (Henzinger, Sezgin and
-//! Vafeiadis, Aspect-Oriented Linearizability Proofs, CONCUR 2013; for histories as here: Bouajjani, Emmi, Enea and
-//! Hamza, ICALP 2015):
+//! A queue into which no value is put twice is linearizable exactly if none of these holds (Henzinger, Sezgin
+//! and Vafeiadis, Aspect-Oriented Linearizability Proofs, CONCUR 2013; for histories as here: Bouajjani,
+//! Emmi, Enea and Hamza, ICALP 2015):
 //!
 //! ```text
-//! fresh   take 5 ├──┤  ├──┤ put 5              taken before anybody began to put it in, or by nobody put in
+//! fresh   take 5 ├──┤  ├──┤ put 5              taken before its put was invoked, or never put
 //! repeat  take 5 ├──┤  ├──┤ take 5             taken twice
-//! order   put 1 ├──┤  ├──┤ put 2               2 was surely put in behind 1,
-//!         take 2 ├──┤  ├──┤ take 1 (or never)  and surely taken before it
-//! empty   put 1 ├──┤ ├─ take: empty ─┤ ├──┤ take 1   at each moment of an empty take something was surely there
+//! order   put 1 ├──┤  ├──┤ put 2               2 was definitely put after 1,
+//!         take 2 ├──┤  ├──┤ take 1 (or never)  and definitely taken before it
+//! empty   put 1 ├──┤ ├─ take: empty ─┤ ├──┤ take 1   never empty during an empty take
 //! ```
 //!
-//! For a stack the second and the last hold as well, and what stands for the order is [`super::stacks`]' question.
+//! Stacks share all patterns except `order`, which [`super::stacks`] replaces.
 //!
-//! A set to which no element is added twice, and from which nothing is removed, is linearizable exactly if its reads are
-//! subsets of one another, and the order that this gives (the elements of the smallest read, that read, the elements that
-//! the next one has besides, …, the elements that no read has) is not against real time.
+//! A grow-only set with unique elements is linearizable exactly if its reads form a chain of subsets and the
+//! implied order (the adds of the smallest read, that read, the further adds of the next read, …, the unread
+//! adds) respects real time.
 //!
-//! Pending adds that nobody saw are left out, those seen have no end. Pending takes go to the search: nobody knows what
-//! they took. Tested against the search on random histories.
+//! Indeterminate adds are dropped if unobserved, and otherwise never return. Indeterminate takes need the
+//! search, because their value is unknown. Tested against the search on random histories.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,6 @@ use crate::words;
 
 const NOBODY: u32 = u32::MAX;
 
-/// Whether the problem is of this kind.
 pub(super) fn applies(problem: &Problem<Object>) -> bool {
     let kind = problem.spec.kind();
     if !matches!(kind, Kind::Queue | Kind::Stack | Kind::Set) || problem.spec.starts_with_elements()
@@ -90,7 +89,7 @@ const ELEMENT: Element = Element {
     take_return: NEVER,
 };
 
-/// Queues and stacks. With `tell` what is at fault is made small, for people.
+/// Checks a queue or a stack. The last argument requests a minimized violation, for a witness.
 fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Option<Violation> {
     let mut ids: HashMap<&Value, usize> = HashMap::new();
     let mut elements: Vec<Element> = Vec::new();
@@ -131,7 +130,7 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
                 return Some(Violation {
                     entries: vec![entry],
                     because: format!(
-                        "nobody had begun to put {} in before it ended",
+                        "no insert of {} had started before it ended",
                         words::show(value)
                     ),
                 });
@@ -193,7 +192,7 @@ fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Violatio
     None
 }
 
-/// An empty take while something was there all the time.
+/// Finds an empty take during which the collection was never empty.
 fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Violation> {
     let mut there: Vec<(u32, u32, u32)> = elements
         .iter()
@@ -213,12 +212,12 @@ fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Viol
         let around = merged.get(behind.checked_sub(1)?)?;
         (*ret < around.1).then(|| Violation {
             entries: vec![around.2],
-            because: "at each moment of it something was there".to_owned(),
+            because: "the collection was never empty during that time".to_owned(),
         })
     })
 }
 
-/// An operation in the order of a set: where it stands, call and return.
+/// A set operation with its group in the implied order.
 struct Placed {
     group: usize,
     call: u32,
@@ -272,7 +271,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
                 return Some(Violation {
                     entries: vec![placed.entry],
                     because: format!(
-                        "nobody had begun to add {} before it ended",
+                        "no add of {} had started before it ended",
                         words::show(value)
                     ),
                 });
@@ -285,7 +284,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
         if known != length {
             return Some(Violation {
                 entries: vec![smaller, placed.entry],
-                because: "each of two reads has an element that the other has not".to_owned(),
+                because: "each of two reads has an element that the other lacks".to_owned(),
             });
         }
         placed.group = group;
@@ -306,7 +305,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
     against_time(&order)
 }
 
-/// An operation that ended before another began that stands in a group before it.
+/// Finds an operation that returned before an operation of an earlier group was called.
 fn against_time(order: &[&Placed]) -> Option<Violation> {
     let mut latest: Option<&Placed> = None;
     for group in order.chunk_by(|one, other| one.group == other.group) {
@@ -315,7 +314,7 @@ fn against_time(order: &[&Placed]) -> Option<Violation> {
         {
             return Some(Violation {
                 entries: vec![early.entry, before.entry],
-                because: "reads show these operations in the other order, but the one had ended before the other began"
+                because: "reads show these operations in the other order, but one had ended before the other started"
                     .to_owned(),
             });
         }

@@ -1,8 +1,8 @@
 //! Registers whose values are all set once: decided by blocks, in O(n log n), without a search.
 //!
-//! A compare-and-set from a to b that took effect ended the only time at which the register held a. So b stands right
-//! behind a in every order, and values hang together in *blocks*: a value that was written (or was there at first), the
-//! one that a compare-and-set made of it, and so on.
+//! If a compare-and-set from a to b took effect, b directly follows a in every linearization. Values
+//! therefore form *blocks*: a written or initial value, followed by the chain of compare-and-sets that starts
+//! from it.
 //!
 //! ```text
 //! write 1 ├──┤                              the block of 1: write 1, reads of 1, cas 1→2,
@@ -13,13 +13,14 @@
 //! ```
 //!
 //! There is a legal order exactly if
-//! - each value that must have been there was written, by a chain of compare-and-sets that begins with a write;
+//! - each value that the register must have held is in a block;
 //! - no value is replaced by two compare-and-sets;
-//! - within a block nothing had ended before something began that stands before it;
-//! - the blocks can be put one behind the other. A block must come before another if something of it had ended before something
-//!   of the other began, so of a block only its earliest return f and its latest call s count.
+//! - the order within each block respects real time;
+//! - the blocks can be ordered. A precedes B if an operation of A returned before one of B was called, so
+//!   only a block's earliest return f and latest call s matter.
 //!
-//! The last condition is that of zones (Gibbons and Korach, Testing Shared Memories, 1997), whose clusters are blocks of one value:
+//! The last condition is that of zones (Gibbons and Korach, Testing Shared Memories, 1997), whose clusters
+//! are blocks of one value:
 //!
 //! ```text
 //! write 1 ├──────┤ f                        forward zone [f, s] if f < s: the register must hold 1
@@ -29,12 +30,12 @@
 //! read → 2  ├──────────────┤                into one point of it
 //! ```
 //!
-//! No two forward zones may overlap, and no backward zone may lie within a forward one. The initial value is a write that ended
-//! before everything. All positions in a history differ, so zones never touch.
+//! No two forward zones may overlap, and no backward zone may lie within a forward one. The initial value is
+//! a write that ended before everything. All positions in a history differ, so zones never touch.
 //!
-//! A pending operation counts if its value was seen, by an operation that counts; else it is left out, which disturbs nobody. One
-//! that counts has no end. The step from clusters to blocks is ours; it is tested against brute force and against the search on
-//! random histories. Failed compare-and-sets that say "not this value" are not of this kind: they go to the search.
+//! An indeterminate operation counts, and never returns, if an operation that counts observed its value;
+//! otherwise it is dropped. The extension from clusters to blocks is not in the paper; it is tested against
+//! brute force and the search. Failed compare-and-sets that observed a mismatch need the search.
 
 use super::{
     problem::{Problem, Step, Stuck, shortest_by},
@@ -46,22 +47,22 @@ const NEVER: u32 = u32::MAX;
 /// The register's initial value is interned first.
 const INITIAL: u32 = 0;
 
-/// Two values whose clusters cannot both be placed; the same twice if one is broken in itself.
+/// Two values whose clusters cannot both be linearized; the same value twice if one cluster is inconsistent.
 pub(super) type Conflict = (u32, u32);
 
-/// A value: who made it, and the reads of it.
+/// The write of one value and its reads.
 #[derive(Clone, Copy)]
 struct Cluster {
     made: bool,
     /// The value that a compare-and-set replaced by this one.
     from: u32,
-    /// What replaced it, if that took effect.
+    /// The value that replaced it, if that took effect.
     next: u32,
     made_call: u32,
     made_return: u32,
     first_read_return: u32,
     last_read_call: u32,
-    /// It was certainly there.
+    /// The register certainly held this value.
     needed: bool,
 }
 
@@ -76,7 +77,7 @@ const NOTHING: Cluster = Cluster {
     needed: false,
 };
 
-/// The value that an operation is about: what it read or made.
+/// The value that an operation read or wrote.
 fn value(problem: &Problem<Register>, step: Step) -> Option<u32> {
     let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = step;
     match problem.classes[problem.entries[entry as usize].class as usize] {
@@ -87,7 +88,8 @@ fn value(problem: &Problem<Register>, step: Step) -> Option<u32> {
     }
 }
 
-/// Whether all operations are reads, writes and compare-and-sets, and every value is set once at most, the initial one never.
+/// Whether all operations are reads, writes and compare-and-sets, and every value is set once at most, the
+/// initial one never.
 pub(super) fn applies(problem: &Problem<Register>) -> bool {
     let mut made = vec![false; problem.spec.value_count()];
     made[INITIAL as usize] = true;
@@ -103,7 +105,7 @@ pub(super) fn applies(problem: &Problem<Register>) -> bool {
         })
 }
 
-/// Values at fault in the first `until` steps, if they have no legal order.
+/// The conflicting values, if the first `until` steps are not linearizable.
 pub(super) fn conflict(problem: &Problem<Register>, until: usize) -> Option<Conflict> {
     let mut clusters = match clusters(problem, until) {
         Ok(clusters) => clusters,
@@ -135,7 +137,7 @@ pub(super) fn conflict(problem: &Problem<Register>, until: usize) -> Option<Conf
         blocks.push((first_return, last_call, head));
     }
     if placed < needed.clone().count() {
-        // Some hang together in a circle, each made out of another, and none was written.
+        // Some compare-and-sets form a cycle that no write leads into.
         let mut in_block = vec![false; clusters.len()];
         for (_, _, head) in &blocks {
             let mut at = *head;
@@ -152,7 +154,7 @@ pub(super) fn conflict(problem: &Problem<Register>, until: usize) -> Option<Conf
     overlap(&blocks)
 }
 
-/// Two zones, of earliest return, latest call and value, that cannot stand one behind the other.
+/// Finds two zones (earliest return, latest call, value) that cannot be ordered.
 fn overlap(zones: &[(u32, u32, u32)]) -> Option<Conflict> {
     let is_forward = |(first_return, last_call, _): &(u32, u32, u32)| first_return < last_call;
     let mut forward: Vec<(u32, u32, u32)> = zones.iter().copied().filter(is_forward).collect();
@@ -172,7 +174,7 @@ fn overlap(zones: &[(u32, u32, u32)]) -> Option<Conflict> {
         })
 }
 
-/// What happened to each value; or one that was read and that nobody had begun to make.
+/// Builds the cluster of each value. Fails if a value was read before its write was invoked.
 fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, Conflict> {
     let mut clusters = vec![NOTHING; problem.spec.value_count()];
     clusters[INITIAL as usize] = Cluster {
@@ -182,7 +184,7 @@ fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, C
         ..NOTHING
     };
     let mut calls = vec![0_u32; problem.entries.len()];
-    // Place 0 is before everything.
+    // Position 0 is reserved for the initial write.
     for (place, step) in (1_u32..).zip(&problem.steps[..until]) {
         let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = *step;
         let op = problem.classes[problem.entries[entry as usize].class as usize];
@@ -220,7 +222,7 @@ fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, C
     Ok(clusters)
 }
 
-/// Links each value that must have been there to the one it was made of, which then must have been there too.
+/// Links each needed value to the one that its compare-and-set replaced, and marks that one as needed.
 fn chain(clusters: &mut [Cluster]) -> Option<Conflict> {
     for start in 0..clusters.len() {
         let mut at = start;
@@ -244,31 +246,31 @@ fn chain(clusters: &mut [Cluster]) -> Option<Conflict> {
     None
 }
 
-/// The shortest prefix without a legal order, in steps, and the values at fault in it.
+/// The length in steps of the shortest non-linearizable prefix, and its conflict.
 pub(super) fn shortest(problem: &Problem<Register>) -> Option<(usize, Conflict)> {
     shortest_by(problem.steps.len(), |until| conflict(problem, until))
 }
 
-/// The dead end at the end of the shortest prefix, without an order of what was before.
+/// A failure at the last step of the prefix, without a partial linearization.
 pub(super) fn stuck(until: usize) -> Stuck {
     Stuck {
         step: until - 1,
         states: Vec::new(),
         order: Vec::new(),
         because: Some(
-            "no order of the operations that lead to this value has a place for it".to_owned(),
+            "no order of the operations that lead to this value allows it".to_owned(),
         ),
     }
 }
 
-/// The steps of the first `until` that belong to the blocks of these values: already they have no legal order, because taking
-/// away whole blocks never makes an order illegal.
+/// Restricts the first `until` steps to the blocks of the conflicting values. This is a sound witness:
+/// removing whole blocks keeps a linearizable history linearizable.
 pub(super) fn only(
     problem: &Problem<Register>,
     until: usize,
     (one, other): Conflict,
 ) -> Vec<(usize, Step)> {
-    // Values that hang together have one root.
+    // Union-find over the values that compare-and-sets link.
     let mut above: Vec<u32> = (0..problem.spec.value_count() as u32).collect();
     fn root(above: &mut [u32], mut at: u32) -> u32 {
         while above[at as usize] != at {

@@ -1,11 +1,12 @@
 //! Configurations of the search, and sets of them.
 //!
-//! A configuration says where one possible order stands: the state that it leads to, which of the operations *open now*
-//! it has already taken, and how many of each kind of operation without a known end (`info`) it has used up. It holds
-//! nothing of the operations that are over, so its size follows concurrency and not length.
+//! A configuration summarizes a partial linearization: the model's state, which in-flight operations are
+//! linearized, and how many pending (`info`) operations of each class are used. Completed operations are not
+//! stored, so its size depends on concurrency, not on the length of the history.
 //!
-//! Identical pending operations are interchangeable: only their number counts. Of two configurations with the same state
-//! and mask, the one that used fewer pending operations can do all that the other can, so the other is dropped.
+//! Identical pending operations are interchangeable: only their number counts. Of two configurations with the
+//! same state and mask, the one that used fewer pending operations can do all that the other can, so the
+//! other is dropped.
 
 pub(crate) use harness_core::fast::FastMap;
 
@@ -17,7 +18,7 @@ pub(crate) struct Uses {
 }
 
 impl Uses {
-    /// Number 0 is: none used.
+    /// Id 0 means that no pending operation is used.
     pub fn new() -> Self {
         let mut ids = FastMap::default();
         ids.insert(Vec::new(), 0);
@@ -67,12 +68,10 @@ impl Uses {
             .sum()
     }
 
-    /// How many different ones are known.
     pub fn len(&self) -> usize {
         self.lists.len()
     }
 
-    /// Bytes taken.
     pub fn bytes(&self) -> usize {
         // Each list is held twice and is small; 96 bytes stand for the two headers and the table.
         self.lists.len() * 96 + self.lists.iter().map(|list| list.len() * 16).sum::<usize>()
@@ -98,14 +97,14 @@ impl Uses {
     }
 }
 
-/// Where one possible order stands. `W` words hold one bit for each operation open now.
+/// A partial linearization. `W` words hold one bit for each in-flight operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Config<const W: usize> {
-    /// Number of the state.
+    /// Id of the interned state.
     pub state: u32,
-    /// Number of the uses.
+    /// Id in `Uses`.
     pub uses: u32,
-    /// Open operations already taken.
+    /// In-flight operations that are already linearized.
     pub mask: [u64; W],
 }
 
@@ -131,7 +130,7 @@ impl<const W: usize> Config<W> {
     }
 }
 
-/// From this size on a set keeps a hash table; below it looks at each.
+/// Larger sets use a hash table, smaller ones a linear scan.
 const TABLE_FROM: usize = 12;
 const EMPTY: u32 = u32::MAX;
 
@@ -166,7 +165,6 @@ impl<const W: usize> ConfigSet<W> {
         self.table.clear();
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.items.len() - self.dead_count
     }
@@ -175,7 +173,7 @@ impl<const W: usize> ConfigSet<W> {
         self.len() == 0
     }
 
-    /// Those that no other dominates, with the ends of their trails.
+    /// The undominated configurations, each with its last trail index.
     pub fn iter(&self) -> impl Iterator<Item = (Config<W>, u32)> + '_ {
         self.items
             .iter()
@@ -194,7 +192,7 @@ impl<const W: usize> ConfigSet<W> {
         }
     }
 
-    /// Adds one, unless one that is there can do all that it can.
+    /// Adds a configuration unless it is dominated. Returns whether it was added.
     pub fn insert(&mut self, config: Config<W>, trail: u32, uses: &Uses) -> bool {
         let head = if self.table.is_empty() {
             self.items
@@ -225,7 +223,7 @@ impl<const W: usize> ConfigSet<W> {
                     next => at = next,
                 }
             }
-            // Behind the head: the table keeps pointing at it.
+            // Insert after the head, which the table points to.
             link = self.chain[head as usize];
             self.chain[head as usize] = id;
         }
@@ -252,7 +250,6 @@ impl<const W: usize> ConfigSet<W> {
         !self.dead[at]
     }
 
-    /// The item of that number, and the end of its trail.
     pub fn get(&self, at: usize) -> (Config<W>, u32) {
         self.items[at]
     }
@@ -262,7 +259,6 @@ impl<const W: usize> ConfigSet<W> {
         self.items.len()
     }
 
-    /// Bytes taken.
     pub fn bytes(&self) -> usize {
         self.items.capacity() * size_of::<(Config<W>, u32)>()
             + self.chain.capacity() * 5

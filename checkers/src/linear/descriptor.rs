@@ -32,7 +32,7 @@ pub(crate) const FIFO_QUEUE: CheckerInfo = CheckerInfo {
     models: Vec::new,
     make: |_, _| Ok(Box::new(Linearizable::fifo_queue())),
     verifier: Verifier::Each(verify::linear::queue),
-    // It judges the family of `total-queue`.
+    // Covered by the planted bugs of `total-queue`.
     planted: Vec::new,
 };
 

@@ -1,7 +1,7 @@
-//! From a dead end of the search to a story that a person follows.
+//! Turns a failed search into a witness.
 //!
-//! The search says: with this completion no order exists, before it one did. The story is told from at most three
-//! operations where they suffice as proof:
+//! The search yields the first completion that cannot be linearized. Where possible, the witness proves the
+//! violation with at most three operations:
 //!
 //! ```text
 //! writer of v  ├───┤
@@ -9,8 +9,8 @@
 //! read of v                   ├───┤      began after the evidence had ended
 //! ```
 //!
-//! That proof is checked here from the history alone, without the search. Where it does not hold the story names the
-//! states that were possible instead.
+//! That proof is checked here from the history alone, without the search. Where it does not hold the story
+//! names the states that were possible instead.
 
 use harness_core::{
     fault::FaultRecord,
@@ -25,7 +25,7 @@ use crate::words::{self, Clock, end_ns};
 /// Operations of the longest order that a general witness shows.
 const ORDER_SHOWN: usize = 6;
 
-/// All that a witness is made of.
+/// The inputs for building a witness.
 pub(super) struct Story<'a> {
     pub key: Option<&'a Value>,
     pub views: &'a [View<'a>],
@@ -102,7 +102,7 @@ impl Story<'_> {
         self.views.get(entry.operation).copied()
     }
 
-    /// Where something else than reads, writes and compare-and-sets is done, the three-operation proof does not apply.
+    /// The three-operation proof applies only to reads, writes and compare-and-sets.
     fn is_other_object(&self) -> bool {
         self.views.iter().any(|view| {
             sees(view).is_none()
@@ -161,7 +161,7 @@ impl Story<'_> {
         }
     }
 
-    /// The value was never there, or not yet.
+    /// A witness for a read of a value that was never written, or not yet.
     fn unwritten(&self, culprit: &View<'_>, value: &Value) -> Option<Witness> {
         if value == self.initial {
             return None;
@@ -216,7 +216,7 @@ impl Story<'_> {
                 "future-read",
                 "A value was read before it was written.",
                 format!(
-                    "{deed}; its first write, by process {}, began at {}.",
+                    "{deed}; its first write, by process {}, started at {}.",
                     writer.process,
                     clock.at(writer.invoked_ns)
                 ),
@@ -226,14 +226,14 @@ impl Story<'_> {
         }
         Some(words::witness(
             "unwritten-read",
-            "A value was read that nobody wrote.",
+            "A value was read that was never written.",
             format!("{deed}; no operation ever wrote it."),
             &[operation],
             &[operation.index],
         ))
     }
 
-    /// The value was there, and had been replaced before.
+    /// A witness for a read of an overwritten value.
     fn stale(&self, culprit: &View<'_>, value: &Value) -> Option<Witness> {
         let operation = culprit.operation;
         let last = operation.completed_index.unwrap_or(u64::MAX);
@@ -251,7 +251,7 @@ impl Story<'_> {
         if writers.is_empty() && value != self.initial {
             return None;
         }
-        // What showed a newer value: a read if there is one, else a write; the one that ended last.
+        // Evidence of a newer value: the latest read, or else the latest write.
         let newer = self
             .views
             .iter()
@@ -278,7 +278,7 @@ impl Story<'_> {
                 .filter(|view| sees(view) == Some(value))
                 .count()
         };
-        // Twice the old value and never the new one: gone, not only missed. Once may be a read from a lagging node.
+        // One old read may come from a lagging node. Two, and none of the new value, mean a lost write.
         let never_seen = !was_read && sightings(newer_value) == 0;
         let lost = never_seen && sightings(value) > 1;
         Some(self.stale_witness(
@@ -328,7 +328,7 @@ impl Story<'_> {
             clock.at(end_ns(newer)),
         );
         if never_seen {
-            story.push_str(" Nobody ever read what it wrote.");
+            story.push_str(" Its value was never read.");
         }
         let mut operations: Vec<&Operation> = writer.into_iter().collect();
         operations.extend([newer, operation]);
@@ -357,7 +357,7 @@ impl Story<'_> {
         witness
     }
 
-    /// Decided without a search: the operations that show it, and why.
+    /// A witness for a violation that was found without a search.
     fn ruled_out(&self, culprit: &View<'_>, because: &str) -> Witness {
         let operation = culprit.operation;
         let clock = Clock::spanning([operation.invoked_ns, end_ns(operation)]);
@@ -399,7 +399,7 @@ impl Story<'_> {
             return self.ruled_out(culprit, because);
         }
         let story = format!(
-            "Process {}{} {} between {} and {}, but in every order of the operations before it the state was {states}, and nothing open then leads to what it saw.",
+            "Process {}{} {} between {} and {}, but in every order of the operations before it the state was {states}, and no concurrent operation explains its result.",
             operation.process,
             words::on_node(operation),
             self.deed(culprit),
@@ -431,7 +431,7 @@ impl Story<'_> {
             edges.push(Edge {
                 from: last.index,
                 to: operation.index,
-                words: "has no place behind it, nor anywhere before".to_owned(),
+                words: "cannot be linearized after it, or at any earlier point".to_owned(),
             });
         }
         operations.retain(|other| other.index != operation.index);
@@ -447,7 +447,7 @@ impl Story<'_> {
         witness
     }
 
-    /// Which fault held while the operation was open; one on its own node first.
+    /// Names a fault that was active during the operation, preferring one on its node.
     fn fault_sentence(&self, operation: &Operation) -> Option<String> {
         let (begin, end) = (operation.invoked_ns, end_ns(operation));
         let in_force = |fault: &&FaultRecord| {
@@ -468,9 +468,9 @@ impl Story<'_> {
         let label = words::cut(&fault.label, words::VALUE_LIMIT_CHARS);
         Some(match node {
             Some(node) if on_it(&fault) => {
-                format!("Fault {} was in force on {node} then: {label}.", fault.id)
+                format!("Fault {} was active on {node} then: {label}.", fault.id)
             }
-            _ => format!("Fault {} was in force then: {label}.", fault.id),
+            _ => format!("Fault {} was active then: {label}.", fault.id),
         })
     }
 }

@@ -1,14 +1,14 @@
-//! Which other models take the operations of a history that does not fit the one that was chosen: what to say then.
+//! Suggests other models when a history does not fit the chosen one.
 
 use super::{
     Kind, MODELS, Object, Options, Text,
     problem::{View, build},
 };
 
-/// Operations before and behind the one that does not fit which a model must take as well.
+/// Operations on either side of the rejected one that a suggested model must also accept.
 const NEIGHBOURS: usize = 50;
 
-/// What to do about an operation that does not fit, as the end of a sentence; empty if no model takes it.
+/// The remedy to append to the error message; empty if no model accepts the operations.
 pub(super) fn mend(options: &Options, views: &[View<'_>], unfit: u64) -> String {
     let at = views
         .iter()

@@ -1,14 +1,13 @@
-//! Is each key of this history linearizable?
+//! The linearizability checker.
 //!
-//! Histories are split by key first: linearizability is local (Herlihy and Wing 1990), a history is linearizable exactly
-//! if what happened to each object is. Registers whose
-//! values are all set once are decided by blocks; queues, stacks and sets whose values
-//! are unambiguous by what may not happen; everything else by just-in-time linearization. A dead end is turned into words.
+//! Histories are split by key, because linearizability is local (Herlihy and Wing 1990). Registers with
+//! unique writes are decided in `blocks`; queues, stacks and sets with unique values in `aspects`; everything
+//! else by just-in-time linearization in `search`. `explain` builds the witness.
 //!
-//! Where no operation took effect for certain and none saw anything, nothing is judged, and the verdict is unknown.
+//! The verdict is unknown if no operation certainly took effect or observed anything.
 //!
-//! Values are `[key, value]`, or bare if there is one object ([`Keyed`]). Operations end by index, not by time: a
-//! completion that stands before an invocation in the history happened before it.
+//! Values are `[key, value]`, or bare if there is one object ([`Keyed`]). Real-time order is the order of
+//! events in the history; timestamps are not used.
 
 mod aspects;
 mod blocks;
@@ -69,10 +68,10 @@ pub const MODELS: [&str; 12] = [
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Keyed {
-    /// If every value looks like `[key, value]`: reads ask `[key, null]`, a compare-and-set `[key, [old, new]]`. Of objects
-    /// other than registers, whose values have any shape, only where nothing else makes sense: the key is a word or a
-    /// number, locks are `[key, null]`, all that asks asks `[key, null]` and is answered `[key, answer]`, a set's or a
-    /// list's answer is a list and a counter's a number. A note then says so. Never of `multi-register`.
+    /// Keyed if every value looks like `[key, value]`: `[key, null]` for a read, `[key, [old, new]]` for a
+    /// compare-and-set. Other objects must be unambiguous, and get a note: keys are strings or numbers, lock
+    /// operations and queries are `[key, null]`, and results are `[key, result]` of the model's type.
+    /// `multi-register` is never detected as keyed.
     #[default]
     Auto,
     /// Always.
@@ -81,26 +80,26 @@ pub enum Keyed {
     No,
 }
 
-/// What the checker is told besides the history.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// One of [`MODELS`].
     pub model: String,
-    /// The value before the first write: null, for `key-value` the empty text. Where values carry keys, an object with one of these for a
-    /// name holds the values by key, and keys that it lacks begin with null.
+    /// The value before the first write. Default: null, or the empty string for `key-value`. In a keyed
+    /// history, an object that names at least one key gives the values by key; other keys start as null.
     pub initial: Value,
     /// Whether values carry a key.
     pub keyed: Keyed,
-    /// A read of null says nothing (Knossos' convention), instead of: the value was null.
+    /// A read of null matches any state (Knossos' convention).
     pub null_matches_any: bool,
-    /// Decide registers, queues, stacks and sets whose values are unambiguous without a search. Off only to compare the two.
+    /// Decide registers, queues, stacks and sets whose values are unambiguous without a search. Off only to
+    /// compare the two.
     pub zones: bool,
     /// Judge keys one by one, which linearizability allows. Off only to compare, and only for `key-value`.
     pub partition: bool,
-    /// Error kinds by which a failed compare-and-set says that it saw another value: then it counts as a read.
+    /// Error kinds that mean a failed compare-and-set observed another value, so that it counts as a read.
     pub observing_failures: Vec<String>,
-    /// Kinds of operations that are not the model's and are passed over.
+    /// Operation names (`f`) to skip.
     pub ignore: Vec<String>,
     /// Known behaviour of the system that explains stale reads; put under witnesses of that shape only.
     pub stale_read_explanation: Option<String>,
@@ -123,7 +122,6 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The register that they describe.
     fn register(&self) -> Register {
         Register::new(
             &self.initial,
@@ -133,9 +131,9 @@ impl Options {
         )
     }
 
-    /// Names what was taken for granted because nobody said it, where that alone may make a history invalid.
+    /// Mentions the default initial value in the summary if it may be the cause of an invalid verdict.
     fn name_assumption(&self, result: &mut CheckResult) {
-        // What was read and not written before may have been there at first.
+        // A value read before any write of it may be the initial value.
         let unwritten =
             |witness: &Witness| matches!(&*witness.kind, "unwritten-read" | "future-read");
         let (what, example) = match &*self.model {
@@ -145,12 +143,12 @@ impl Options {
             _ => return,
         };
         result.summary = format!(
-            "{}; every register is taken to be {what} before its first write: the option initial says what was there, as in {{\"initial\":{example}}}",
+            "{}; every register is taken to be {what} before its first write: the option initial sets another value, as in {{\"initial\":{example}}}",
             result.summary
         );
     }
 
-    /// What a key begins with, if the option says it by key.
+    /// The initial values, if the option gives them by key.
     fn initial_by_key(&self, keys: &[(Option<&Value>, Vec<View<'_>>)]) -> Option<ByKey> {
         let by_key = self.initial.as_object()?;
         let mut keys = keys.iter().filter_map(|(key, _)| *key);
@@ -158,7 +156,6 @@ impl Options {
         named.then(|| by_key.clone())
     }
 
-    /// What a text is before the first write.
     fn initial_text(&self) -> Value {
         if self.initial.is_null() {
             json!("")
@@ -170,7 +167,7 @@ impl Options {
 
 type ByKey = serde_json::Map<String, Value>;
 
-/// A key as the name of a member.
+/// A key as a JSON member name.
 fn key_name(key: &Value) -> Cow<'_, str> {
     match key.as_str() {
         Some(name) => name.into(),
@@ -199,7 +196,7 @@ impl Linearizable {
         }
     }
 
-    /// A checker of its own name for queues: first in, first out, nothing lost, nothing twice.
+    /// The `fifo-queue` checker: linearizability with the `queue` model.
     #[must_use]
     pub fn fifo_queue() -> Self {
         Self {
@@ -212,7 +209,6 @@ impl Linearizable {
     }
 }
 
-/// What became of one key.
 struct KeyResult {
     ending: Ending,
     figures: Figures,
@@ -248,7 +244,7 @@ impl Checker for Linearizable {
         }
         if !MODELS.contains(&self.options.model.as_str()) {
             let summary = format!(
-                "{:?} is no model; known are {}",
+                "{:?} is not a model; known models: {}",
                 self.options.model,
                 MODELS.join(", ")
             );
@@ -275,7 +271,7 @@ impl Checker for Linearizable {
         if result.verdict == Verdict::Unknown && result.notes.is_empty() {
             words::nothing_judged(&mut result, input.history);
         }
-        // Runs of the harness begin with nothing.
+        // Only imported histories: runs of the harness always start empty.
         if input.meta.started_wall_ns == 0 {
             self.options.name_assumption(&mut result);
         }
@@ -288,7 +284,7 @@ impl Checker for Linearizable {
 }
 
 impl Linearizable {
-    /// Judges keys one by one. What it returns is the end: an operation that the model cannot take.
+    /// Checks each key into `tally`. Returns a final result early if the model rejects an operation.
     fn add_keys(
         &self,
         keys: Vec<(Option<&Value>, Vec<View<'_>>)>,
@@ -365,7 +361,7 @@ impl Linearizable {
         Ok(self.key_result(&problem, decided, (key, views, initial), input))
     }
 
-    /// Objects: queues, stacks and sets by what may not happen where that decides it, else by search.
+    /// Checks an object by violation patterns where they apply, else by search.
     fn object_key(
         &self,
         object: Object,
@@ -414,7 +410,7 @@ impl Linearizable {
                 Some((until, conflict)) => {
                     let part = blocks::only(problem, until, conflict);
                     match search::search_part(problem, part, budget, &mut figures) {
-                        // That there is no order is known; only the longest one before was not found.
+                        // The violation is already proven; only the partial linearization is missing.
                         Ending::Exhausted { .. } => Ending::Stuck(blocks::stuck(until)),
                         found => found,
                     }

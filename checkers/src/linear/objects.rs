@@ -1,6 +1,7 @@
-//! Small objects whose state is a JSON value: mutex, counter, set, list, queue, stack, several registers, membership.
+//! Small objects whose state is a JSON value: mutex, counter, set, list, queue, stack, several registers,
+//! membership.
 //!
-//! | model | f | state at first |
+//! | model | f | initial state |
 //! | --- | --- | --- |
 //! | `mutex` | `acquire`, `release` | unlocked |
 //! | `owned-mutex` | the same, only the owner releases | unlocked |
@@ -12,9 +13,10 @@
 //! | `multi-register` | `txn` of `[read k v]` and `[write k v]` | the initial object |
 //! | `membership` | `join` m, `remove` m, `list` | the initial members |
 //!
-//! They are for small histories and for checking other checkers: a step copies the state. Sets and members are kept
-//! sorted, so that equal ones are equal. A `remove` of what is not there is legal and changes nothing. A read of a set, of
-//! members or of a list gives a list, or null for an empty one; anything else does not fit.
+//! They are for small histories and for checking other checkers: a step copies the state. Sets and members
+//! are kept sorted, so that equal ones are equal. A `remove` of what is not there is legal and changes
+//! nothing. A read of a set, of members or of a list gives a list, or null for an empty one; anything else
+//! does not fit.
 
 use harness_core::history::{Operation, Outcome};
 use serde_json::{Map, Value, json};
@@ -25,14 +27,12 @@ use crate::{
     words,
 };
 
-/// Which object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A lock that does not know its owner.
     Mutex,
     /// A lock that only the process that acquired it releases.
     OwnedMutex,
-    /// A number.
     Counter,
     Set,
     /// A list that is appended to.
@@ -61,7 +61,7 @@ impl Kind {
         (Self::Membership, "membership"),
     ];
 
-    /// What an operation does with its value; None if that is not the object's, or does not tell keys from values.
+    /// How `f` uses its value, for key detection. `None` if `f` is unknown or gives no hint.
     pub(super) fn role(self, f: &str) -> Option<Role> {
         Some(match (self, f) {
             (Self::Mutex | Self::OwnedMutex, "acquire" | "release") => Role::Gives(Shape::Nothing),
@@ -81,7 +81,7 @@ impl Kind {
         })
     }
 
-    /// Whether values carry keys, by their look.
+    /// Guesses from their shape whether values carry keys.
     pub(super) fn looks_keyed(self, operations: &[&Operation]) -> bool {
         let known = |operation: &&Operation| self.role(&operation.f).is_some();
         operations.iter().all(known)
@@ -90,7 +90,6 @@ impl Kind {
             })
     }
 
-    /// The object of that name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
@@ -100,26 +99,22 @@ impl Kind {
     }
 }
 
-/// What an object was asked, and said.
+/// An operation with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ObjectOp {
     /// Saw this state.
     Read(Value),
-    /// Became locked.
     Acquire,
-    /// Became unlocked.
     Release,
     /// Became locked by this process.
     AcquireAs(u64),
     /// Became unlocked by this process.
     ReleaseAs(u64),
-    /// Changed the number.
     Add(i64),
-    /// Put an element in.
     Insert(Value),
     /// Took that element out of a set.
     Remove(Value),
-    /// Took the next element; None if nobody saw which.
+    /// Took the next element; `None` if the result is unknown.
     Take(Option<Value>),
     /// Reads (true) and writes (false) of registers.
     Transaction(Vec<(bool, String, Value)>),
@@ -156,7 +151,6 @@ impl Object {
         self.kind
     }
 
-    /// Whether something is in it before the first operation.
     pub(super) fn starts_with_elements(&self) -> bool {
         self.initial.as_array().is_none_or(|all| !all.is_empty())
     }
@@ -206,7 +200,7 @@ impl Object {
         }))
     }
 
-    /// Reads whose value nobody saw are left out.
+    /// Parses the micro-operations, dropping reads without a known result.
     fn transaction(&self, call: &Call<'_>) -> Result<Vec<(bool, String, Value)>, ModelError> {
         let ok = call.outcome == Outcome::Ok;
         let steps = if ok && call.result.is_array() {
@@ -235,7 +229,7 @@ impl Object {
     }
 }
 
-/// By how much: by one, if it does not say.
+/// The amount of an increment or decrement; 1 by default.
 fn amount(call: &Call<'_>) -> Result<i64, ModelError> {
     match call.argument {
         Value::Null => Ok(1),
@@ -253,7 +247,7 @@ fn shape(call: &Call<'_>, expected: &'static str) -> ModelError {
     }
 }
 
-/// What a read gave, if that is a list; nothing is an empty one.
+/// The list that a read returned; null counts as empty.
 fn elements(call: &Call<'_>) -> Result<Value, ModelError> {
     match call.result {
         Value::Null => Ok(json!([])),
@@ -266,7 +260,7 @@ fn elements(call: &Call<'_>) -> Result<Value, ModelError> {
     }
 }
 
-/// Elements by their JSON text, each once.
+/// Sorts elements by their JSON text and removes duplicates.
 fn sorted(value: &Value) -> Value {
     let mut elements: Vec<Value> = value.as_array().cloned().unwrap_or_default();
     elements.sort_by_cached_key(Value::to_string);
@@ -371,7 +365,7 @@ impl SequentialSpec for Object {
     }
 
     fn heap_bytes(&self, state: &Value) -> usize {
-        /// What an element takes, roughly: a value and its text.
+        /// Estimated size of an element.
         const ELEMENT_BYTES: usize = 64;
         state.as_array().map_or(0, Vec::len) * ELEMENT_BYTES
             + state.as_object().map_or(0, Map::len) * 2 * ELEMENT_BYTES

@@ -13,22 +13,20 @@ use super::{
 /// An operation of one key, ready for the search.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
-    /// Where it is in the history's list of operations.
+    /// Index among the key's operations.
     pub operation: usize,
     /// Its kind: equal operations with equal results have equal classes.
     pub class: u32,
-    /// Its bit while it is open. Unused for optional ones.
+    /// Its bit in the mask while it is in flight. Unused for optional operations.
     pub slot: usize,
 }
 
-/// What happens to a key, in order.
+/// An event of one key, with the index of its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// An operation with a known end begins.
     Call(u32),
-    /// It ends.
     Return(u32),
-    /// An operation without a known end begins.
+    /// The call of an indeterminate operation, which never returns.
     Pending(u32),
 }
 
@@ -40,39 +38,37 @@ pub(crate) struct Problem<S: SequentialSpec> {
     pub classes: Vec<S::Op>,
     pub entries: Vec<Entry>,
     pub steps: Vec<Step>,
-    /// The largest number of operations open at once.
+    /// The largest number of concurrent operations.
     pub width: usize,
 }
 
 /// How a search ended.
 #[derive(Debug)]
 pub(crate) enum Ending {
-    /// An order exists.
     Linearizable,
-    /// No order exists for the steps up to and with this one.
+    /// A prefix of the steps is not linearizable.
     Stuck(Stuck),
     /// A limit was reached.
     Exhausted {
         limit: Exhausted,
-        /// Completions that were placed before.
+        /// Completions linearized before the limit was reached.
         placed: usize,
     },
 }
 
-/// Where no order goes on.
+/// The first return that cannot be linearized.
 #[derive(Debug)]
 pub(crate) struct Stuck {
     /// Number of the step, a return.
     pub step: usize,
-    /// The states in which the orders of the steps before can end, for people.
+    /// The possible states before that step, formatted for display.
     pub states: Vec<String>,
     /// The longest order found, as numbers of entries; empty if it was not recorded.
     pub order: Vec<u32>,
-    /// Why, as a sentence without its end, where it was decided without a search.
+    /// The reason as a clause, if the key was decided without a search.
     pub because: Option<String>,
 }
 
-/// Figures of a search.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Figures {
     pub steps: u64,
@@ -93,7 +89,7 @@ pub(crate) struct View<'a> {
 
 const NULL: Value = Value::Null;
 
-/// Whether values carry keys, by their look.
+/// Guesses from their shape whether values carry keys.
 pub(crate) fn looks_keyed(operations: &[&Operation]) -> bool {
     operations.iter().all(|operation| {
         let Some([_, value]) = operation.input.as_array().map(Vec::as_slice) else {
@@ -147,7 +143,7 @@ pub(crate) fn split<'a>(
     split
 }
 
-/// Reads one key's operations by the model, and puts their beginnings and ends in order.
+/// Parses one key's operations with the model and sorts their calls and returns.
 pub(crate) fn build<S: SequentialSpec>(
     spec: S,
     views: &[View<'_>],
@@ -173,16 +169,14 @@ pub(crate) fn build<S: SequentialSpec>(
     Ok(draft.finish())
 }
 
-/// One key's operations on their way to a problem.
 pub(crate) struct Draft<S: SequentialSpec> {
     spec: S,
-    /// Where each began.
+    /// Invocation index of each operation.
     begun: Vec<u64>,
     placed: Placed<S::Op>,
 }
 
 impl<S: SequentialSpec> Draft<S> {
-    /// None so far, of about so many.
     pub fn new(spec: S, size: usize) -> Self {
         Self {
             spec,
@@ -191,7 +185,7 @@ impl<S: SequentialSpec> Draft<S> {
         }
     }
 
-    /// The next operation in the order of invocations; where it began, and where it ended, if that is known.
+    /// Adds an operation with its event indices. Must be called in invocation order.
     pub fn add(&mut self, call: &Call<'_>, begin: u64, end: Option<u64>) -> Result<(), ModelError> {
         let at = self.begun.len();
         self.begun.push(begin);
@@ -203,7 +197,6 @@ impl<S: SequentialSpec> Draft<S> {
         Ok(())
     }
 
-    /// All of them.
     pub fn finish(self) -> Problem<S> {
         assemble(self.spec, &self.begun, self.placed)
     }
@@ -267,7 +260,7 @@ fn without_useless<S: SequentialSpec>(spec: &S, placed: Placed<S::Op>) -> Placed
         .collect()
 }
 
-/// Gives each operation the lowest bit that is free while it is open.
+/// Assigns each operation the lowest free mask bit. Returns the number of bits used.
 fn give_slots(entries: &mut [Entry], steps: &[Step]) -> usize {
     let mut free: std::collections::BTreeSet<usize> = std::collections::BTreeSet::new();
     let mut width = 0;
@@ -287,13 +280,13 @@ fn give_slots(entries: &mut [Entry], steps: &[Step]) -> usize {
     width
 }
 
-/// The shortest prefix of so many steps at most in which `fault` finds something, and what.
+/// Binary search for the shortest prefix with a violation. Returns its length and the violation.
 pub(super) fn shortest_by<T>(
     steps: usize,
     fault: impl Fn(usize) -> Option<T>,
 ) -> Option<(usize, T)> {
     let mut found = fault(steps)?;
-    // Longer prefixes of a prefix without an order have none either.
+    // Linearizability is prefix-closed.
     let (mut good, mut bad) = (0, steps);
     while bad - good > 1 {
         let middle = usize::midpoint(good, bad);

@@ -6,8 +6,8 @@
 //! | `write`, `w`, `put`, `set` | the value | |
 //! | `cas` | `[old, new]` | |
 //!
-//! A compare-and-set that failed *because it saw another value* (its error kind says so) is an observation as good as a
-//! read: the register was not `old`. Any other failure says nothing.
+//! A compare-and-set that failed *because it saw another value* (its error kind says so) is an observation as
+//! good as a read: the register was not `old`. Any other failure says nothing.
 
 use std::collections::HashMap;
 
@@ -17,7 +17,7 @@ use serde_json::Value;
 use super::spec::{Call, ModelError, Placement, SequentialSpec, pair};
 use crate::words;
 
-/// What a register was asked, and said.
+/// An operation with its result, over interned values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterOp {
     /// Saw this value.
@@ -30,7 +30,6 @@ pub enum RegisterOp {
     Not(u32),
 }
 
-/// How registers behave in a history.
 #[derive(Clone, Debug)]
 pub struct Register {
     values: Vec<Value>,
@@ -42,8 +41,9 @@ pub struct Register {
 }
 
 impl Register {
-    /// A register that starts as `initial`. With `null_matches_any` a read of null says nothing (Knossos' convention).
-    /// `observing_failures` are the error kinds by which a compare-and-set says that it saw another value.
+    /// A register that starts as `initial`. With `null_matches_any` a read of null says nothing (Knossos'
+    /// convention). `observing_failures` are the error kinds by which a compare-and-set says that it saw
+    /// another value.
     #[must_use]
     pub fn new(
         initial: &Value,
@@ -153,12 +153,12 @@ impl SequentialSpec for Register {
         matches!(op, RegisterOp::Write(_))
     }
 
-    /// A write whose value nobody could see may be taken out of any order without harm.
+    /// A write whose value is never observed can be removed from any linearization.
     fn useful(&self, required: &[&RegisterOp], optional: &[&RegisterOp]) -> Vec<bool> {
         let mut seen = vec![false; self.values.len()];
         for op in required.iter().chain(optional) {
             match **op {
-                // The register is something else than `value`: any write may be what made it so.
+                // Any write may explain a mismatch.
                 RegisterOp::Not(_) => return vec![true; optional.len()],
                 RegisterOp::Read(value) | RegisterOp::Cas(value, _) => seen[value as usize] = true,
                 RegisterOp::Write(_) => {}

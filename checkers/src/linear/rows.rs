@@ -1,12 +1,13 @@
-//! Whole histories of registers with unique writes, decided by zones straight from [rows](harness_core::compact).
+//! Whole histories of registers with unique writes, decided by zones straight from
+//! [rows](harness_core::compact).
 //!
-//! The conditions are those of [`super::blocks`] without compare-and-set, for all keys in one pass, without sorting: every zone stands once in an
-//! array over the positions of the history (a forward one where it begins, a backward one at its last call), and one walk
-//! over that array remembers for each key the last forward zone.
+//! Checks the conditions of [`super::blocks`], without compare-and-set, for all keys in one pass and without
+//! sorting. Zones are stored in an array indexed by history position (forward zones at their start, backward
+//! zones at their last call), and one scan tracks the last forward zone of each key.
 //!
-//! A key whose writes are not unique, or that has compare-and-sets or appends, is [decided as elsewhere](super::searched), by blocks or a
-//! search. One without a legal order is read again as a tree of values and goes the general way, which explains it. So a verdict here is
-//! never another one than there.
+//! Keys with repeated writes, compare-and-sets or appends go to [blocks or the search](super::searched).
+//! Non-linearizable keys are parsed again as JSON values and explained by the general path, so both paths
+//! give the same verdict.
 
 use harness_core::{
     compact::{self, Atom, Compact, NEVER, Reading, Row, Shape},
@@ -25,21 +26,21 @@ use crate::words;
 pub(super) const READS: [&str; 3] = ["read", "r", "get"];
 const WRITES: [&str; 4] = ["write", "w", "put", "set"];
 
-/// A key that breaks a condition is told by all of its operations up to so many; beyond, by those of the two values.
+/// A key with more operations than this is explained from those of the two conflicting values only.
 const TOLD_WHOLE: usize = 20_000;
-/// An operation whose key is decided by zones: its row, a value of its own, and its places among keys and positions.
+/// Memory per operation: its row, a cluster, its key id and two positions.
 const OPERATION_BYTES: usize = size_of::<Row>() + size_of::<Cluster>() + 3 * size_of::<u32>();
-/// Spare places of a table by value, beside two for each operation.
+/// Extra slots allowed in a table indexed by value, beyond two per operation.
 const TABLE_SLACK: u64 = 1_024;
 const NO_KEY: u32 = u32::MAX;
 const NOBODY: u32 = u32::MAX;
 
-/// What a row does to its key.
+/// The effect of a row on its key.
 #[derive(Clone, Copy)]
 enum Deed {
     Read(Atom),
     Write(Atom),
-    /// It makes its key one for the search.
+    /// Zones alone cannot decide the key.
     Other,
     Nothing,
 }
@@ -88,7 +89,7 @@ impl Cluster {
     }
 }
 
-/// How the options read these rows.
+/// Interprets rows according to the options.
 pub(super) struct Lens<'a> {
     pub compact: &'a Compact<'a>,
     pub verbs: Vec<Verb>,
@@ -144,7 +145,7 @@ impl<'a> Lens<'a> {
         })
     }
 
-    /// The key's atom and what is done to it. None: not for this way.
+    /// The row's key and effect. `None` if the row needs the general path.
     fn deed(&self, row: &Row) -> Option<(Atom, Deed)> {
         if row.shape == Shape::Odd || self.keyed && !row.has(Row::PAIR) {
             return None;
@@ -178,7 +179,7 @@ impl<'a> Lens<'a> {
         row.ret != NEVER && !nothing
     }
 
-    /// Of text, null and the empty one are the same; numbers stand for their digits and go the general way.
+    /// Normalizes a value. For `key-value`, the empty string equals null, and numbers need the general path.
     fn value(&self, value: Atom) -> Option<Atom> {
         match value.as_text() {
             _ if !self.text => Some(value),
@@ -195,20 +196,20 @@ struct Keys {
     rows: Vec<u32>,
 }
 
-/// What is known of a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Fine,
     /// Not only reads and unique writes.
     Search,
-    /// It was searched, and is not told by the general way.
+    /// Already searched; needs no witness.
     Searched,
-    /// These two values cannot both be placed.
+    /// These two values conflict.
     Broken(Atom, Atom),
 }
 
 impl Linearizable {
-    /// Judges a history in bytes, if its values are simple and most of its keys are registers with unique writes.
+    /// Judges a history in bytes, if its values are simple and most of its keys are registers with unique
+    /// writes.
     pub(super) fn check_rows(
         &self,
         source: &HistoryBytes<'_>,
@@ -238,7 +239,7 @@ impl Linearizable {
         }
         let compact = compact::read(source.bytes, source.format, &reading)?;
         let lens = Lens::new(self, &compact)?;
-        // The general way says why nothing is judged. Mostly the first operations are.
+        // The general path explains an empty check. This scan usually stops within the first rows.
         compact
             .rows
             .iter()
@@ -292,7 +293,7 @@ impl Linearizable {
         }
         let remarks = compact.remarks.clone();
         let mut result = tally.result("linearizable", model);
-        // Runs of the harness begin with nothing.
+        // Only imported histories: runs of the harness always start empty.
         if source.run.is_none_or(|(meta, _)| meta.started_wall_ns == 0) {
             options.name_assumption(&mut result);
         }
@@ -316,16 +317,15 @@ impl Linearizable {
 /// All clusters, and the keys they belong to.
 struct Clusters {
     all: Vec<Cluster>,
-    /// The value of each.
     value: Values,
-    /// The initial value's, by key.
+    /// The cluster of the initial value, by key.
     initial: Vec<Cluster>,
     initial_value: Atom,
     fates: Vec<Fate>,
 }
 
 enum Values {
-    /// Whole numbers from this one on, one for each place.
+    /// Consecutive integers starting at this one.
     From(i64),
     Listed(Vec<Atom>),
 }
@@ -400,7 +400,7 @@ impl Lens<'_> {
         Some(())
     }
 
-    /// By the number itself. None: two keys have the same one.
+    /// Indexes clusters directly by integer value. `None` if two keys share a value.
     fn by_place(&self, keys: &Keys, low: i64, high: i64) -> Option<Clusters> {
         let mut clusters = Clusters::new(self.initial, keys, Values::From(low));
         let places = usize::try_from(high.abs_diff(low)).ok()? + 1;
@@ -436,7 +436,7 @@ impl Lens<'_> {
         Some(clusters)
     }
 
-    /// Rows of the keys that go the general way. None: these are most of a large history, which then goes there whole.
+    /// The rows that need the general path. `None` if they are so many that the whole history should take it.
     fn to_explain(&self, keys: &Keys, fates: &[Fate]) -> Option<Vec<u32>> {
         if fates.iter().all(|fate| *fate == Fate::Fine) {
             return Some(Vec::new());
@@ -508,7 +508,7 @@ impl Clusters {
         }
     }
 
-    /// Looks at all zones in the order of positions.
+    /// Scans the zones in history order and marks keys with a conflict.
     fn walk(&mut self, positions: usize) {
         let mut zones = vec![NOBODY; positions];
         for number in 0..self.all.len() as u32 {

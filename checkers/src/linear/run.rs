@@ -10,7 +10,7 @@ use super::{
 
 /// In a pass with a beam, one completion may explore this many times the beam.
 const BEAM_EXPLORES: usize = 32;
-/// The budget is asked each time so many configurations were explored.
+/// Explored configurations between two budget checks.
 const SPEND_EVERY: u64 = 1_024;
 /// States that may be remembered beyond four times those of the frontier.
 const STATES_SLACK: usize = 4_096;
@@ -19,12 +19,11 @@ const STATES_SHOWN: usize = 5;
 /// The longest trail that is recorded for a witness, in operations taken by all configurations together.
 const TRAIL_LIMIT: usize = 8_000_000;
 
-/// One pass.
 pub(super) struct Run<'a, S: SequentialSpec, const W: usize> {
     problem: &'a Problem<S>,
     budget: &'a dyn Budget,
     beam: Option<usize>,
-    /// Whether configurations were dropped that might have gone on.
+    /// Whether the beam dropped configurations, which makes a failure inconclusive.
     pub dropped: bool,
     figures: Figures,
     states: Vec<S::State>,
@@ -35,12 +34,13 @@ pub(super) struct Run<'a, S: SequentialSpec, const W: usize> {
     frontier: ConfigSet<W>,
     next: ConfigSet<W>,
     seen: ConfigSet<W>,
-    /// Entries open now that are no reads, and those that are.
+    /// In-flight entries that may change the state.
     open_writes: Vec<u32>,
     open_reads: Vec<u32>,
     /// Pending classes and how many of each.
     pending: Vec<(u32, u32)>,
-    /// Way of each configuration: the one before, and the entry or (from the top) the pending class that was taken.
+    /// Back pointers: the previous trail index, and the linearized entry or (with `PENDING_BIT`) pending
+    /// class.
     trail: Option<Vec<(u32, u32)>>,
 }
 
@@ -94,7 +94,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         figures.bytes_max = figures.bytes_max.max(self.figures.bytes_max);
     }
 
-    /// Up to that step.
+    /// Processes the first `until` steps.
     pub fn run(&mut self, until: usize) -> Ending {
         let mut placed = 0;
         for (number, step) in self.problem.steps[..until].iter().enumerate() {
@@ -147,7 +147,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         });
     }
 
-    /// Continues every configuration of the frontier until it has taken `target`, into `next`.
+    /// Extends each frontier configuration until `target` is linearized. The results go to `next`.
     fn complete(&mut self, target: u32) -> Result<(), Exhausted> {
         let slot = self.problem.entries[target as usize].slot;
         self.next.clear();
@@ -169,7 +169,8 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         Ok(())
     }
 
-    /// Breadth first in the number of pending operations used, so that what uses fewest is found first.
+    /// Searches breadth first by the number of pending operations used, so dominating configurations come
+    /// first.
     fn explore(&mut self, target: u32, missing: &[(Config<W>, u32)]) -> Result<(), Exhausted> {
         let Entry {
             class: target_class,
@@ -282,7 +283,8 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         }
     }
 
-    /// Takes matching reads; files the configuration under `next` if the target was one of them, else for exploring.
+    /// Linearizes matching reads. The configuration goes to `next` if the target was one of them, else to
+    /// `into`.
     fn reach(
         &mut self,
         config: Config<W>,
@@ -362,7 +364,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         id
     }
 
-    /// Keeps the beam, forgets what nobody holds any more.
+    /// Truncates the frontier to the beam and frees unreferenced states and use counts.
     fn tidy(&mut self) -> Result<(), Exhausted> {
         self.figures.frontier_max = self.figures.frontier_max.max(self.frontier.len());
         if let Some(beam) = self.beam

@@ -1,4 +1,4 @@
-//! Just-in-time linearization (Lowe 2017), with the memory of Wing and Gong's search (1993).
+//! Just-in-time linearization (Lowe 2017), with the memoization of Wing and Gong's search (1993).
 //!
 //! ```text
 //! time ──────────────────────────────────────────►
@@ -8,19 +8,18 @@
 //!                 must be in       must be in  must be in
 //! ```
 //!
-//! Completions are looked at in order. The *frontier* is the set of all configurations in which every operation that is
-//! over has its place. When an operation completes, each configuration that has not taken it yet is continued with open
-//! operations until it has: just in time, never earlier, because what can be placed later can be placed later too.
-//! If no configuration is left, the history up to this completion has no legal order, and every shorter prefix has one.
+//! Completions are processed in order. The *frontier* holds the configurations in which all completed
+//! operations are linearized. When an operation completes, each configuration that lacks it is extended with
+//! in-flight operations until it is linearized; the others can wait. If the frontier becomes empty, the
+//! history up to this completion is the shortest non-linearizable prefix.
 //!
-//! What keeps it small:
-//! - reads that match the state are taken at once: this never closes a way;
-//! - pending operations are counted by kind, and a configuration that used more of them than its equal is dropped;
-//! - a pending operation is not used just to be overwritten unseen;
-//! - states and uses that no configuration of the frontier holds are forgotten from time to time, at the latest when
-//!   nothing is open;
-//! - a first pass keeps only the `beam` best configurations. If it comes to the end, an order was found and the history
-//!   is linearizable; if it gets stuck after it had dropped some, a wider pass decides.
+//! Pruning:
+//! - reads that match the state are linearized at once, which never excludes a linearization;
+//! - pending operations are counted by class, and dominated configurations are dropped;
+//! - a pending operation is not used if it would be overwritten unobserved;
+//! - states and use counts that the frontier does not refer to are freed periodically;
+//! - a first pass keeps only the `beam` best configurations. If it comes to the end, an order was found and
+//!   the history is linearizable; if it gets stuck after it had dropped some, a wider pass decides.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -47,7 +46,7 @@ pub(crate) fn search<S: SequentialSpec>(
     }
 }
 
-/// Searches these steps only, which have no legal order; the place of the failing one is among all of the problem's.
+/// Searches a non-linearizable subset of the steps. The failing index refers to the whole problem.
 pub(crate) fn search_part<S: SequentialSpec>(
     problem: &mut Problem<S>,
     part: Vec<(usize, Step)>,
@@ -67,7 +66,7 @@ pub(crate) fn search_part<S: SequentialSpec>(
     }
 }
 
-/// Operations of one key that may be open at once.
+/// The maximum number of concurrent operations on one key.
 pub(crate) const WIDTH_LIMIT: usize = 64 * 64;
 
 fn passes<S: SequentialSpec, const W: usize>(
@@ -82,7 +81,7 @@ fn passes<S: SequentialSpec, const W: usize>(
         match ending {
             Ending::Stuck(_) if run.dropped => {}
             Ending::Stuck(stuck) => {
-                // Again, up to the failing step, writing down the way.
+                // Run again up to the failing step to record the trail.
                 let mut again = Run::<S, W>::new(problem, budget, beam, true);
                 return match again.run(stuck.step + 1) {
                     Ending::Stuck(recorded) => Ending::Stuck(recorded),

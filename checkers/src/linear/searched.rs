@@ -1,7 +1,7 @@
-//! Keys that unique writes alone do not decide, straight from their rows: with compare-and-sets, appends, or a value written twice.
+//! Checks keys with compare-and-sets, appends or repeated writes directly from their rows.
 //!
-//! Each row is shown to the model as the tree of values shows it, so that blocks and search see the same problem. Keys without a legal
-//! order are left to the general way, which finds that again and tells it; others need no words.
+//! The model sees the same calls as on the general path. Non-linearizable keys are left to that path, which
+//! builds their witnesses.
 
 use harness_core::{
     compact::{Atom, NEVER, Row},
@@ -18,16 +18,16 @@ use super::{
     text::Text,
 };
 
-/// What became of a key that has a legal order, or for which a limit was reached.
+/// The result of a key that is linearizable or ran out of budget.
 pub(super) struct Searched {
     pub number: usize,
-    /// Itself, if values carry one.
+    /// `None` in a history without keys.
     pub key: Option<Value>,
     pub result: KeyResult,
 }
 
 impl Linearizable {
-    /// Keys, with their rows, of which it is not known that they have no legal order. None: a row does not fit the model.
+    /// Checks the keys and omits the non-linearizable ones. `None` if a row does not fit the model.
     pub(super) fn search_rows(
         &self,
         lens: &Lens<'_>,
@@ -98,7 +98,7 @@ impl Lens<'_> {
         self.keyed.then(|| self.tree(row.atoms[0]))
     }
 
-    /// What a row read or wrote, without its key.
+    /// The value that a row read or wrote, without its key.
     fn shown(&self, row: &Row) -> Value {
         let own = &row.atoms[usize::from(self.keyed)..];
         match self.verbs[row.f as usize] {

@@ -1,8 +1,7 @@
-//! What an object does when it is used by one at a time: the sequential specification.
+//! Sequential specifications (models).
 //!
-//! Linearizable (Herlihy and Wing 1990) means: some order of the operations, in which whatever ended before another
-//! began stands before it, is one that the specification allows. So a model says only how a state changes by an
-//! operation whose result is known; the search finds the order.
+//! A history is linearizable (Herlihy and Wing 1990) if the specification allows some order of its operations
+//! that respects real time. A model only defines state transitions; the search finds the order.
 
 use std::{fmt::Debug, hash::Hash};
 
@@ -13,47 +12,38 @@ use thiserror::Error;
 /// An operation as a model sees it: without its key, if histories have keys.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// What kind of operation.
     pub f: &'a str,
-    /// Who did it, as a number; for models with owners.
+    /// Used by models with owners.
     pub process: u64,
-    /// How it ended.
     pub outcome: Outcome,
     pub argument: &'a Value,
     /// Its result; null unless it ended.
     pub result: &'a Value,
-    /// Why it is not `ok`.
     pub error: Option<&'a OpError>,
 }
 
-/// Whether an operation must stand in the order.
+/// Whether an operation must appear in the linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placement<Op> {
     /// It took effect, between its invocation and its completion.
     Required(Op),
     /// It may have taken effect at any time after its invocation, or never.
     Optional(Op),
-    /// It says nothing: it failed, or nobody saw its result and it changes nothing.
+    /// It can be ignored: it failed, or it is a read without a result.
     Nothing,
 }
 
-/// Why a model cannot take an operation.
+/// Why a model rejects an operation.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum ModelError {
-    /// Not one of its kinds.
-    #[error("{f:?} is no operation of this model")]
+    #[error("{f:?} is not an operation of this model")]
     Unknown {
-        /// The kind.
         f: String,
     },
-    /// Not the shape that it expects.
     #[error("{f}: expected {expected}, found {found}")]
     Shape {
-        /// The kind.
         f: String,
-        /// What was expected.
         expected: &'static str,
-        /// What was there.
         found: String,
     },
 }
@@ -63,21 +53,22 @@ pub enum ModelError {
 /// Laws:
 /// - `step` is a function of state and operation alone;
 /// - a read (`is_read`) never changes the state;
-/// - a blind operation (`is_blind`) is possible in every state and the state after it does not depend on the one before;
-/// - `useful` may say false only for an optional operation whose effect no other operation of the history can see.
+/// - a blind operation (`is_blind`) is possible in every state and the state after it does not depend on the
+///   one before;
+/// - `useful` may say false only for an optional operation whose effect no other operation of the history can
+///   see.
 pub trait SequentialSpec {
     /// A state. Equal states must be equal by `Eq`.
     type State: Clone + Eq + Hash + Debug;
     /// An operation together with its result.
     type Op: Clone + Eq + Hash + Debug;
 
-    /// Whether `step` is dear enough to remember its results.
+    /// Whether `step` is expensive enough to memoize.
     const REMEMBER_STEPS: bool = false;
 
-    /// Before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// Reads an operation of a history. May intern values, therefore `mut`.
+    /// Parses and classifies an operation. Takes `&mut self` to intern values.
     fn place(&mut self, call: &Call<'_>) -> Result<Placement<Self::Op>, ModelError>;
 
     /// The state after the operation; None if the operation cannot have that result there.
@@ -86,7 +77,7 @@ pub trait SequentialSpec {
     /// Whether the operation never changes the state.
     fn is_read(&self, op: &Self::Op) -> bool;
 
-    /// Whether the operation is possible everywhere and forgets what was before.
+    /// Whether the operation is legal in every state and overwrites it.
     fn is_blind(&self, op: &Self::Op) -> bool;
 
     /// For each optional operation, whether it could matter to any other.
@@ -95,13 +86,12 @@ pub trait SequentialSpec {
         vec![true; optional.len()]
     }
 
-    /// Bytes that a state takes besides itself.
     fn heap_bytes(&self, state: &Self::State) -> usize {
         let _ = state;
         0
     }
 
-    /// A state for people.
+    /// Formats a state for witnesses.
     fn show(&self, state: &Self::State) -> String;
 }
 

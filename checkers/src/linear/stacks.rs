@@ -1,26 +1,26 @@
 //! Stacks onto which no value is pushed twice: decided in O(n log n), without a search.
 //!
-//! A value is surely on the stack from the return of its push to the call of its pop; one that was never popped counts as popped
-//! after everything else. One whose push and pop overlap can be pushed and popped at one point, so it disturbs nobody. The others:
+//! A value is certainly on the stack from the return of its push to the call of its pop. A value that is
+//! never popped counts as popped last. A value whose push and pop overlap can be ignored. For the others:
 //!
 //! ```text
-//! 1  push ├──┤═══════════════├────┤ pop        ═ surely on the stack
+//! 1  push ├──┤═══════════════├────┤ pop        ═ certainly on the stack
 //! 2     push ├──┤═════├──┤ pop                 here the stack is never empty from the end of push 1 to the
-//! 3            push ├──┤══├──┤ pop             begin of pop 1: whoever is at the bottom stays there
+//! 3            push ├──┤══├──┤ pop             start of pop 1: the bottom value stays there
 //! ```
 //!
-//! - Where no value is surely on the stack it may as well be empty: what lies before and behind are two histories of their own.
-//! - Where some value always is, one of them lies at the bottom all the time. Its push began before any push of the others
-//!   had ended, and its pop ended after any pop of the others had begun. Whoever is so can be at the bottom: moved there it gets in
-//!   nobody's way. It is taken out, and the rest is looked at again. If nobody is, there is no legal order.
+//! - Where no value is certainly on the stack, the history splits into two independent parts.
+//! - Within a part, one value stays at the bottom. Its push was called before any other push returned, and
+//!   its pop returned after all other pops were called. Any such value will do: remove it and check the rest.
+//!   If there is none, the history is not linearizable.
 //!
-//! The problem is that of Lee and Mathur (Efficient Decrease-and-Conquer Linearizability Monitoring, arXiv 2410.04581) and of LiMo
-//! (PLDI 2025); the steps are argued here, and tested against brute force on all small histories. That a pop which found nothing is a
-//! question of its own is shown by Bouajjani, Emmi, Enea and Hamza (ICALP 2015).
+//! Lee and Mathur (Efficient Decrease-and-Conquer Linearizability Monitoring, arXiv 2410.04581) and LiMo
+//! (PLDI 2025) treat the same problem; this algorithm is tested against brute force on all small histories.
+//! Empty pops can be checked separately (Bouajjani, Emmi, Enea and Hamza, ICALP 2015).
 
-/// Elements that all tries to make a dead end smaller may look at together.
+/// Total elements that minimizing a violation may visit.
 const SHRINK_LIMIT: usize = 4_000_000;
-/// Elements of a dead end that are named.
+/// Elements of a violation that are reported.
 const NAMED_LIMIT: usize = 32;
 /// The position of a call or return that did not happen.
 pub(super) const NEVER: u32 = u32::MAX;
@@ -42,10 +42,10 @@ pub(super) struct Violation {
     pub because: String,
 }
 
-/// An element that is surely there for a while: it was pushed by `from` and popped from `to` on.
+/// The interval `from..to` in which an element is certainly on the stack.
 #[derive(Clone, Copy)]
 struct Stay {
-    /// Its place among the elements.
+    /// Index into the elements.
     element: usize,
     push_call: u64,
     from: u64,
@@ -53,7 +53,7 @@ struct Stay {
     pop_return: u64,
 }
 
-/// Elements that cannot have been on one stack, if there are any; few of them, if they are to be told.
+/// Finds elements that violate stack order, and optionally minimizes them.
 pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
     let stays: Vec<Stay> = (0..)
         .zip(elements)
@@ -89,7 +89,7 @@ pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
     })
 }
 
-/// A part of a dead end that is one too, and as small as can be if it was not too large.
+/// Minimizes a violation, within `SHRINK_LIMIT`.
 fn smaller(mut stuck: Vec<Stay>) -> Vec<Stay> {
     let mut looked_at = 0;
     let mut piece = stuck.len() / 2;
@@ -110,7 +110,7 @@ fn smaller(mut stuck: Vec<Stay>) -> Vec<Stay> {
     stuck
 }
 
-/// Those of a stretch without an empty stack of which none can lie at the bottom.
+/// Finds a never-empty period in which no element can be at the bottom, and returns its elements.
 fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
     stays.sort_unstable_by_key(|stay| stay.from);
     let mut moments: Vec<u64> = stays.iter().flat_map(|stay| [stay.from, stay.to]).collect();
@@ -121,7 +121,7 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
     for stay in &stays {
         cover.add(place(stay.from), place(stay.to), 1);
     }
-    // Those that began too late to lie at the bottom; and, of those that did not, how late they ended.
+    // `late`: push calls of elements that cannot be the bottom yet. `early`: pop returns of the candidates.
     let mut late = Least::new(stays.iter().map(|stay| stay.push_call));
     let mut early = Least::new(stays.iter().map(|_| u64::MAX));
     let mut open = vec![(0, moments.len().saturating_sub(1))];
@@ -147,7 +147,7 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
             Some((at, ended)) if u64::MAX - ended > to => {
                 early.set(at, u64::MAX);
                 cover.add(place(stays[at].from), place(stays[at].to), -1);
-                // It is gone for good: an empty stay is never looked at again.
+                // An empty interval marks the element as removed.
                 stays[at].to = stays[at].from;
                 open.push((first, end));
             }
@@ -160,10 +160,10 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
     None
 }
 
-/// How many values are surely there between one moment and the next: a tree over these gaps, with sums on the way down.
+/// A segment tree that counts the values certainly on the stack in each gap between two moments.
 struct Cover {
     size: usize,
-    /// Of a node: what was added to all below it, and the least below it with that.
+    /// Per node: the amount added to its whole range. `least` is the range's minimum, including that amount.
     added: Vec<i64>,
     least: Vec<i64>,
 }
@@ -203,7 +203,7 @@ impl Cover {
         self.least[node] = self.added[node] + self.least[2 * node].min(self.least[2 * node + 1]);
     }
 
-    /// The first gap of the range in which nothing is there for sure.
+    /// The first gap of the range in which the stack may be empty.
     fn free(&self, first: usize, end: usize) -> Option<usize> {
         self.free_below(1, (0, self.size), (first, end), 0)
     }
@@ -228,10 +228,10 @@ impl Cover {
     }
 }
 
-/// The least of a range of words that change.
+/// A segment tree for range minima with point updates.
 struct Least {
     size: usize,
-    /// By node: the place of the least below it.
+    /// Per node: the index of its minimum.
     place: Vec<u32>,
     words: Vec<u64>,
 }
@@ -269,7 +269,7 @@ impl Least {
         }
     }
 
-    /// The least of these places that is not the largest word, and where it stands.
+    /// Index and value of the minimum in `low..high`, ignoring `u64::MAX`.
     fn least(&self, low: usize, high: usize) -> Option<(usize, u64)> {
         let mut found: Option<u32> = None;
         let mut look = |place: u32| {
@@ -303,7 +303,7 @@ mod tests {
 
     use super::*;
 
-    /// What happens at a moment: to which value (the remainder by 4 says what).
+    /// An event is encoded as `4 * value + kind`.
     const PUSH: usize = 0;
     const PUSHED: usize = 1;
     const POP: usize = 2;
@@ -333,7 +333,7 @@ mod tests {
         elements
     }
 
-    /// Tries all orders: which operations were taken, and what is on the stack.
+    /// Brute force over all orders. `taken` is the mask of linearized operations.
     fn orders(elements: &[Element], taken: u32, stack: &mut Vec<usize>) -> bool {
         let all = |at: usize| {
             let element = &elements[at / 2];
@@ -372,10 +372,10 @@ mod tests {
         })
     }
 
-    /// Both ways; whether there is an order.
+    /// Asserts that the algorithm agrees with brute force. Returns whether the history is linearizable.
     fn both(events: &[usize], values: usize) -> bool {
         let elements = elements(events, values);
-        // A value that ends before it begins is another fault, found elsewhere.
+        // A pop that returns before its push is called is detected elsewhere.
         let sound = elements
             .iter()
             .all(|element| element.take_return == NEVER || element.put_call < element.take_return);
@@ -388,7 +388,8 @@ mod tests {
         exists
     }
 
-    /// All histories of that many values, up to the order of calls, and of returns, that follow one another directly.
+    /// All histories of that many values, up to the order of calls, and of returns, that follow one another
+    /// directly.
     fn each(events: &mut Vec<usize>, values: usize, counts: &mut [usize; 2]) {
         let seen = |event: usize, events: &[usize]| events.contains(&event);
         if (0..values).all(|value| seen(4 * value + PUSHED, events)) {

@@ -1,7 +1,7 @@
 //! A whole key-value store as one object: [texts](super::text) by key.
 //!
-//! Linearizability is local, so keys are judged one by one and this model is for comparing only: it finds the same
-//! verdict the long way, because the orders of all keys are tried together.
+//! Keys are normally checked one by one. This model searches all keys together and exists only for
+//! comparison.
 
 use std::{
     collections::HashMap,
@@ -46,10 +46,9 @@ impl Hash for Held {
     }
 }
 
-/// What a key was asked, and said.
+/// A key's index and the operation on it.
 pub type StoreOp = (usize, TextOp);
 
-/// Texts that all start as given.
 #[derive(Clone, Debug)]
 pub struct Store {
     one: Text,

@@ -15,7 +15,7 @@ use crate::words;
 pub(super) struct Tally {
     looked_at: usize,
     keys: usize,
-    /// Operations that took effect for certain or saw something. Of keys that were added together it is one.
+    /// Operations that certainly took effect or observed something. Keys added in bulk count as one.
     judged: usize,
     invalid: usize,
     exhausted: Vec<String>,
@@ -63,7 +63,7 @@ impl Tally {
         }
     }
 
-    /// Keys that have a legal order. Some operation of the history was judged.
+    /// Adds linearizable keys in bulk. The caller guarantees that at least one operation was checked.
     pub fn add_fine(&mut self, keys: usize, figures: Figures) {
         self.keys += keys;
         self.judged += 1;

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `get`, `read`, `r` | null | the text |
 //! | `put`, `write`, `w`, `set` | the text | |
-//! | `append` | what comes behind it | |
+//! | `append` | the suffix | |
 
 use std::sync::Arc;
 
@@ -14,18 +14,14 @@ use serde_json::Value;
 use super::spec::{Call, ModelError, Placement, SequentialSpec};
 use crate::words;
 
-/// What a text was asked, and said.
+/// An operation with its result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TextOp {
-    /// Saw this text.
     Get(Arc<str>),
-    /// Set it.
     Put(Arc<str>),
-    /// Put this behind it.
     Append(Arc<str>),
 }
 
-/// A text that starts as given.
 #[derive(Clone, Debug)]
 pub struct Text {
     initial: Arc<str>,
@@ -97,7 +93,7 @@ impl SequentialSpec for Text {
         matches!(op, TextOp::Put(_))
     }
 
-    /// What no read contains may be taken out of any order: before the next read somebody must have replaced it anyway.
+    /// A write that no read contains can be removed: it must have been overwritten before the next read.
     fn useful(&self, required: &[&TextOp], optional: &[&TextOp]) -> Vec<bool> {
         let seen: Vec<&str> = required
             .iter()

@@ -1,4 +1,5 @@
-//! From transactions to anomalies: the dependency graph and its cycles, then the searches that decide what cycles leave unknown.
+//! Finds anomalies: first the cycles of the dependency graph, then the searches for cases they leave
+//! undecided.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -24,13 +25,13 @@ pub(super) struct Analysis {
     pub findings: Findings,
     pub edges: usize,
     pub cycles: Cycles,
-    /// Why the order of appends that nobody read is known too little for models that need it.
+    /// Why the order of unread appends is undecided; matters only to models that need a version order.
     pub unread: Option<String>,
-    /// A model that was decided though it is not checked in full everywhere.
+    /// A partially checked model that a dedicated search decided for this history.
     pub decided: Option<Model>,
-    /// What registers are taken to have held at first.
+    /// The assumed initial register values, as a message.
     pub assumed: Option<String>,
-    /// Why the order of versions is known too little for a verdict.
+    /// Why the analysis is inconclusive.
     pub open: Option<String>,
 }
 
@@ -41,7 +42,7 @@ impl Analysis {
         kinds.any(|(anomaly, _)| model.forbids(anomaly))
     }
 
-    /// All that was found, or may be there.
+    /// All anomalies that were found or could not be excluded.
     fn worst(&self) -> Vec<Anomaly> {
         let kinds = self.findings.counts().map(|(kind, _)| kind);
         kinds.chain(self.cycles.undecided()).collect()
@@ -201,28 +202,28 @@ impl Versions for Registers {
     }
 }
 
-/// What the order of appends that nobody read comes to.
+/// The result of ordering the unread appends.
 enum Unread {
-    /// Some order makes no forbidden circle.
+    /// Some order has no forbidden cycle.
     Fits,
-    /// Each order does.
+    /// Every order has a forbidden cycle.
     Broken(unread::NeitherFirst),
     /// Not known, for this reason.
     Open(String),
 }
 
-/// What is known of the versions of lists or registers.
+/// The inputs of the cycle search, common to lists and registers.
 struct Known<'a> {
     txns: &'a Transactions,
     took_effect: &'a [bool],
-    /// Adds the edges that the data gives.
+    /// Adds the ww, wr and rw edges.
     data: &'a dyn Fn(&mut Edges),
     versions: &'a dyn Versions,
     threads: usize,
 }
 
 impl Known<'_> {
-    /// `faults` adds what is wrong within single reads.
+    /// Searches for cycles while `faults` finds the non-cycle anomalies.
     fn analyze(
         &self,
         faults: &(dyn Fn(&mut Findings) + Sync),
@@ -230,7 +231,7 @@ impl Known<'_> {
         budget: &dyn Budget,
     ) -> Result<Analysis, Exhausted> {
         let txns = self.txns;
-        // Neither looks at what the other finds: faults come first, whoever is done first.
+        // The two are independent. Merging in a fixed order keeps the result deterministic.
         let (faulty, circles) = parallel::both(
             self.threads,
             || {
@@ -259,7 +260,7 @@ impl Known<'_> {
         })
     }
 
-    /// What the order of appends that nobody read comes to, for a model of which nothing else is wrong.
+    /// Tries to order the unread appends. Requires that no forbidden anomaly has been found.
     fn unread(
         &self,
         lists: &Lists,
@@ -291,7 +292,7 @@ impl Known<'_> {
         Ok(unread::why(self.txns, &together).map_or(Unread::Fits, Unread::Open))
     }
 
-    /// All edges, and with them the one before the other of these.
+    /// The dependency graph, with an extra ww edge for each pair in `before`.
     fn graph(&self, orders: &[Order], before: &[(u32, u32)]) -> Graph {
         Graph::build(self.txns.len(), |edges| {
             (self.data)(edges);

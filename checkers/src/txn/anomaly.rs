@@ -1,19 +1,19 @@
-//! What can go wrong, by name and in plain words.
+//! The anomalies, with their names and titles.
 //!
-//! Names are those of Adya (1999), Elle (Kingsbury and Alvaro, VLDB 2020), and Cerone, Bernardi and Gotsman (CONCUR 2015), so that results can be looked up. A cycle's
-//! name is made of its worst edges and of the order that it needs: `G-single-realtime` is a cycle with one
-//! anti-dependency that closes only because real time counts. Titles say the same to somebody who reads neither.
+//! Names follow Adya (1999), Elle (Kingsbury and Alvaro, VLDB 2020), and Cerone, Bernardi and Gotsman
+//! (CONCUR 2015). A cycle is named by its dependencies and the extra order it needs: `G-single-realtime` has
+//! one anti-dependency and needs real-time edges.
 
 use super::graph::{
     Kinds, PASS, PROCESS, REALTIME, RW, RW_PROCESS, RW_REALTIME, WR, WW, WW_PROCESS, WW_REALTIME,
 };
 
-/// A cycle by its edges, the worst first.
+/// Adya's classes of cycles, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Cycle {
-    /// Writes alone.
+    /// Only ww edges.
     G0,
-    /// Writes and reads of what was written.
+    /// Only ww and wr edges.
     G1c,
     /// Exactly one anti-dependency.
     GSingle,
@@ -23,14 +23,13 @@ pub(super) enum Cycle {
     G2Item,
 }
 
-/// Which order besides that of the data a cycle needs.
+/// The order that a cycle needs in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Order {
-    /// None.
+    /// Data dependencies only.
     Plain,
-    /// What one process did first came first.
+    /// Process (session) order.
     Process,
-    /// What had ended came before what began later.
     Realtime,
 }
 
@@ -84,8 +83,8 @@ impl Cycle {
             | match self {
                 Self::G0 => WW | PASS,
                 Self::G1c => WW | WR | PASS,
-                // An order of versions that was inferred from the order of processes or from real time holds unless
-                // snapshot isolation does not, so it counts from here on.
+                // A version order inferred from process order or real time is only guaranteed under snapshot
+                // isolation, so G0 and G1c must not use it.
                 Self::GSingle | Self::GNonadjacent | Self::G2Item => WW | WR | PASS | inferred,
             }
     }
@@ -102,22 +101,22 @@ impl Cycle {
     }
 }
 
-/// Something that went wrong, the worst first.
+/// Ordered by severity, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Anomaly {
     /// A read holds an element twice that was appended once.
     DuplicateElements,
-    /// A read holds what nobody wrote.
+    /// A read returned a value that was never written.
     UnwrittenRead,
     /// Two reads cannot come from one list that only grows.
     IncompatibleOrder,
-    /// The order of a register's values runs in a circle.
+    /// A register's version order is cyclic.
     CyclicVersions,
-    /// A read of what a failed transaction wrote.
+    /// Aborted read.
     G1a,
     /// A write on top of what a failed transaction wrote.
     DirtyUpdate,
-    /// A read of a transaction's half-done work.
+    /// Intermediate read.
     G1b,
     /// A read of what the same transaction writes only later.
     FutureRead,
@@ -125,9 +124,9 @@ pub(super) enum Anomaly {
     Internal,
     /// Two transactions changed the same value, each without seeing the other.
     LostUpdate,
-    /// A transaction saw work of another, and missed more of it.
+    /// A transaction observed only some of another's writes.
     FracturedRead(Order),
-    /// A transaction saw what came of another's work, and missed that.
+    /// A transaction missed a write that causally precedes it.
     CausalityViolation(Order),
     Cycle(Order, Cycle),
     /// Whatever the order of versions, there is a cycle with one anti-dependency at most.
@@ -171,13 +170,12 @@ impl Anomaly {
         format!("{base}{}", order.suffix())
     }
 
-    /// A headline.
     pub fn title(self) -> &'static str {
         match self {
             Self::DuplicateElements => "Something that was appended once is in the list twice.",
-            Self::UnwrittenRead => "A value appeared that nobody had written.",
+            Self::UnwrittenRead => "A value was read that was never written.",
             Self::IncompatibleOrder => "Two reads show orders that contradict each other.",
-            Self::CyclicVersions => "Values replaced each other in a circle.",
+            Self::CyclicVersions => "Values replaced each other in a cycle.",
             Self::G1a => "Saw the work of a transaction that had failed.",
             Self::DirtyUpdate => "Built on the work of a transaction that had failed.",
             Self::G1b => "Saw another transaction's half-done work.",
@@ -188,13 +186,13 @@ impl Anomaly {
             Self::FracturedRead(_) => "A process did not see what it had done itself.",
             Self::CausalityViolation(_) => "Saw an effect without its cause.",
             Self::Cycle(order, cycle) => cycle_title(order, cycle),
-            Self::NoViewOrder(_) => "Of two that changed one key, neither can have been first.",
+            Self::NoViewOrder(_) => "Two writers of one key cannot be ordered either way.",
             Self::NoSnapshotOrder(_) => "No order of snapshots explains what was read.",
             Self::NoSerialOrder(_) => "No order of the transactions explains what was read.",
         }
     }
 
-    /// Whether what this names is also what the other names.
+    /// Whether this anomaly is also an instance of `other`.
     pub fn implies(self, other: Self) -> bool {
         match (self, other) {
             (Self::Cycle(order, cycle), Self::Cycle(weaker, wider)) => {
@@ -227,17 +225,17 @@ impl Anomaly {
 fn cycle_title(order: Order, cycle: Cycle) -> &'static str {
     match (order, cycle) {
         (Order::Plain, Cycle::G0) => "Writes of several transactions are interleaved.",
-        (Order::Plain, Cycle::G1c) => "Transactions saw each other's work in a circle.",
+        (Order::Plain, Cycle::G1c) => "Transactions saw each other's work in a cycle.",
         (Order::Plain, Cycle::GSingle) => "Saw one part of another's work and missed the other.",
         (Order::Plain, Cycle::GNonadjacent) => {
-            "Transactions saw each other's work in part, in a circle."
+            "Transactions saw each other's work in part, in a cycle."
         }
         (Order::Plain, Cycle::G2Item) => "Transactions missed each other's writes.",
         (Order::Process, Cycle::G0) => "A process's writes took effect in the wrong order.",
         (Order::Process, Cycle::G1c) => "A process saw its own later work too early.",
         (Order::Process, _) => "A process did not see what it had already seen or done.",
         (Order::Realtime, Cycle::G0) => "Writes took effect in the wrong order.",
-        (Order::Realtime, Cycle::G1c) => "Saw a write before it was begun.",
+        (Order::Realtime, Cycle::G1c) => "Saw a write before it was invoked.",
         (Order::Realtime, Cycle::GSingle) => {
             "A read missed a write that had already been finished."
         }

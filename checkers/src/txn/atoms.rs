@@ -1,4 +1,4 @@
-//! Values in a word each: numbers as they are, anything else by its place in a list.
+//! Values packed into 64 bits: integers inline, other values as an index into an intern table.
 
 use std::{
     collections::HashMap,
@@ -14,13 +14,12 @@ use super::graph::node;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Atom(u64);
 
-/// Numbers from minus this up to it, not included, stand for themselves.
+/// Integers in `-NUMBER_LIMIT..NUMBER_LIMIT` are stored inline.
 const NUMBER_LIMIT: i64 = 1 << 61;
-/// The first word that is a place in the list.
+/// Words from here on are indices into the intern table.
 const OTHERS: u64 = 1 << 62;
 
 impl Atom {
-    /// Null.
     pub const NULL: Self = Self(u64::MAX);
 
     /// A whole number, if it is not too large.
@@ -29,7 +28,7 @@ impl Atom {
         fits.then(|| Self(number.wrapping_add(NUMBER_LIMIT) as u64))
     }
 
-    /// The number, if it is a whole one that is not negative and below the limit.
+    /// The value as an integer, if it is in `0..limit`.
     pub fn small(self, limit: usize) -> Option<usize> {
         let number = self.0.wrapping_sub(NUMBER_LIMIT as u64);
         usize::try_from(number)
@@ -37,12 +36,12 @@ impl Atom {
             .filter(|number| *number < limit)
     }
 
-    /// As it was made.
+    /// The raw representation.
     pub fn word(self) -> u64 {
         self.0
     }
 
-    /// Among other atoms, of which these are the values that are no small numbers, by their places here.
+    /// Translates the atom to another intern table. `known` maps old table indices to new atoms.
     pub fn renamed(self, known: &[Self]) -> Self {
         match self.0.checked_sub(OTHERS).map(usize::try_from) {
             Some(Ok(place)) => known.get(place).copied().unwrap_or(self),
@@ -56,7 +55,7 @@ impl Atom {
     }
 }
 
-/// Values that are no small numbers.
+/// The intern table for values that are not stored inline.
 #[derive(Default)]
 pub(crate) struct Atoms {
     places: HashMap<String, u32>,
@@ -80,7 +79,7 @@ impl Atoms {
         Atom(OTHERS + u64::from(place))
     }
 
-    /// The atom of the value at a cursor, which then stands behind it.
+    /// Parses and interns the value at the cursor.
     pub fn read(&mut self, cursor: &mut Cursor<'_>) -> Option<Atom> {
         let first = cursor.peek()?;
         if first.is_ascii_digit() || first == b'-' {
@@ -93,13 +92,12 @@ impl Atoms {
         Some(self.intern(&cursor.value()?))
     }
 
-    /// The atom of a value of a history.
     pub fn lazy(&mut self, value: &LazyValue) -> Atom {
         let scanned = value.scan(|cursor| self.read(cursor));
         scanned.unwrap_or_else(|| self.intern(&value.read()))
     }
 
-    /// The atoms of a list's items, in place of what is there; `None` if the value is no list.
+    /// Replaces the contents of `into` with the list's atoms. `None` if the value is not a list.
     pub fn read_list(&mut self, list: &LazyValue, into: &mut Vec<Atom>) -> Option<()> {
         into.clear();
         let scanned = list.scan(|cursor| {
@@ -117,12 +115,11 @@ impl Atoms {
         Some(())
     }
 
-    /// The values that are no small numbers, by place.
+    /// The interned values, in table order.
     pub fn others(&self) -> impl Iterator<Item = &Value> {
         self.others.iter()
     }
 
-    /// The value of an atom.
     pub fn value(&self, atom: Atom) -> Value {
         match atom {
             Atom::NULL => Value::Null,
@@ -141,7 +138,7 @@ pub(crate) fn mixed(word: u64) -> u64 {
     (word ^ (word >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }
 
-/// A quick hash of words, for maps that hostile input can make no slower than a walk over what it holds.
+/// A fast unkeyed hasher for words. Hostile input can degrade a lookup to a linear scan.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Quick(u64);
 
@@ -165,7 +162,6 @@ impl Hasher for Quick {
     }
 }
 
-/// A map by words.
 pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<Quick>>;
 
 #[cfg(test)]

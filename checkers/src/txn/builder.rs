@@ -1,15 +1,14 @@
-//! Puts transactions into columns, in whatever order they end.
+//! Builds the columns of `Transactions`, which may complete in any order.
 //!
-//! A list that was read is kept as a length: nearly all reads of a key are prefixes of one another, so that a *chain*, the longest of
-//! them, holds them all. A read that fits no chain begins one of its own.
+//! Nearly all list reads of a key are prefixes of one another, so only the longest is stored, as a *chain*,
+//! and a read is a chain and a length. A read that matches no chain starts a new one.
 //!
 //! ```text
 //! reads of x: [1 2]  [1 2 3]  [1 3]        chain 0: 1 2 3   lengths 2, 3
 //!                                          chain 1: 1 3     length 2
 //! ```
 //!
-//! At the end steps are put in the order in which their transactions were invoked, and keys are numbered in that order, so that
-//! the same history gives the same columns however it was read.
+//! Finally, steps and keys are renumbered in invocation order, so that every parser gives the same columns.
 
 use std::sync::Arc;
 
@@ -24,10 +23,9 @@ use super::{
 /// Chains of a key that a read is compared with.
 const CHAINS_TRIED_LIMIT: usize = 4;
 
-/// Keys that are whole numbers below this are found by their place in a list.
+/// Integer keys below this are looked up in an array instead of a hash map.
 const SMALL_KEYS: usize = 1 << 16;
 
-/// When and by whom a transaction was invoked.
 pub(super) struct Begun<'a> {
     pub index: u64,
     pub invoked_ns: u64,
@@ -35,21 +33,20 @@ pub(super) struct Begun<'a> {
     pub node: Option<&'a Arc<str>>,
 }
 
-/// Lists that are prefixes of one.
+/// A list whose prefixes were read.
 struct Chain {
     elements: Vec<Atom>,
     /// The next chain of the key, or [`NONE`].
     next: u32,
 }
 
-/// The most memory that judging takes at a time, with the columns: measured on histories of 600,000 transactions of 1 to 6 steps.
+/// Peak memory of a check, columns included. Calibrated on 600,000 transactions of 1 to 6 steps.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cost {
     pub txn_bytes: usize,
     pub step_bytes: usize,
 }
 
-/// Transactions on their way into columns.
 pub(super) struct Builder {
     pub shape: Shape,
     pub atoms: Atoms,
@@ -58,7 +55,7 @@ pub(super) struct Builder {
     count: Vec<u32>,
     processes: QuickMap<u64, u32>,
     keys: QuickMap<u64, u32>,
-    /// Keys that are small numbers: their places, or [`NONE`].
+    /// Ids of small integer keys, or [`NONE`].
     small_keys: Vec<u32>,
     chains: Vec<Chain>,
     /// By key: its first chain.
@@ -80,12 +77,12 @@ impl Builder {
         }
     }
 
-    /// What judging the transactions so far takes at that cost.
+    /// Estimated memory for checking the transactions added so far.
     pub fn judging_bytes(&self, cost: Cost) -> u64 {
         (self.txns.len() * cost.txn_bytes + self.txns.step_count() * cost.step_bytes) as u64
     }
 
-    /// The number of a process.
+    /// Interns a process.
     pub fn process(&mut self, process: Process) -> u32 {
         let Process::Client(number) = process else {
             // Histories pair clients' events only; the nemesis has no operations.
@@ -99,7 +96,7 @@ impl Builder {
         place
     }
 
-    /// A transaction, which nobody has seen end so far.
+    /// Adds a transaction and returns its id. It is indeterminate until `end` is called.
     pub fn begin(&mut self, begun: &Begun<'_>) -> u32 {
         let process = self.process(begun.process);
         let known = &mut self.txns.nodes;
@@ -143,19 +140,19 @@ impl Builder {
         self.count[at] = node(self.txns.step_key.len()) - self.txns.start[at];
     }
 
-    /// How many transactions are none.
+    /// The number of malformed transactions.
     pub fn odd_count(&self) -> usize {
         self.txns.odd.len()
     }
 
-    /// Says where the last one of these stands in its file, by line and column.
+    /// Adds a file position to the last malformed transaction's error.
     pub fn locate_odd(&mut self, (line, column): (usize, usize)) {
         if let Some((_, detail)) = self.txns.odd.last_mut() {
             *detail = format!("line {line}, column {column}: {detail}");
         }
     }
 
-    /// A transaction that is none, and what is wrong with it.
+    /// Records a malformed transaction.
     pub fn odd(&mut self, txn: u32, detail: String) {
         self.txns.odd.push((txn, detail));
     }
@@ -196,7 +193,7 @@ impl Builder {
         self.txns.step_what.push(value.word());
     }
 
-    /// A read of a list; None: of null.
+    /// Adds a list read; `None` if it returned null.
     pub fn read_list(&mut self, key: Atom, elements: Option<&[Atom]>) {
         let key = self.key(key);
         let what = match elements {
@@ -209,7 +206,7 @@ impl Builder {
         self.txns.step_what.push(what);
     }
 
-    /// A chain that begins with these elements.
+    /// Finds, extends or creates a chain with this prefix.
     fn chain(&mut self, key: u32, elements: &[Atom]) -> u32 {
         let first = self.first_chain[key as usize];
         let mut at = first;
@@ -228,7 +225,7 @@ impl Builder {
             }
             at = chain.next;
         }
-        // The first stays first: it is the one that most reads fit.
+        // Keep the first chain at the head: most reads match it.
         let fresh = node(self.chains.len());
         let mut chain = Chain {
             elements: elements.to_vec(),
@@ -245,7 +242,7 @@ impl Builder {
         fresh
     }
 
-    /// Puts everything in order. Writes are not looked for: [`find_writes`] does that for who needs them.
+    /// Sorts the columns. Call [`find_writes`] afterwards if the write index is needed.
     pub fn finish(mut self) -> Transactions {
         self.order_steps();
         self.number_keys();
@@ -303,7 +300,7 @@ impl Builder {
     }
 }
 
-/// All writes by key, and in the order of transactions within a key.
+/// Builds the write index, sorted by key and then by transaction.
 pub(super) fn find_writes(txns: &mut Transactions) {
     let mut start = vec![0_u32; txns.keys.len() + 1];
     for step in txns.step_key.iter().filter(|step| **step & WRITE_BIT != 0) {

@@ -1,11 +1,13 @@
-//! Read atomic and causal on registers: is there an order of commits?
+//! Decides read atomic and causal consistency on registers by looking for a commit order.
 //!
-//! After Biswas and Enea (OOPSLA 2019), as [`super::weak`], whose levels have sessions: here they count in the models named `strong-session-` alone, as they do for
-//! lists ([`super::sight`]), which also gives the anomalies their names. Say T3 read x from T1, and T2 wrote x as well. If T3 knew of T2, because it read something of T2's or, for causal,
-//! because reads lead from T2 to it over any number of steps, then T2 commits before T1. What was there at first was committed before everything else. The models hold exactly if
-//! that makes no circle with who read from whom.
+//! Follows Biswas and Enea (OOPSLA 2019). Unlike in [`super::weak`], session order counts only in the
+//! `strong-session-` models, as for lists ([`super::sight`], which also defines the anomalies).
 //!
-//! Who knew of whom is kept as a table of bits, so this is for up to [`TRANSACTIONS_LIMIT`] transactions. Larger histories go to
+//! Suppose T3 read x from T1, and T2 also wrote x. If T2 is visible to T3 (by one wr edge, or for causal by a
+//! path of them), T2 must commit before T1. Initial values commit first. The model holds exactly if these
+//! constraints and the wr edges are acyclic.
+//!
+//! Visibility is a bit matrix, so histories above [`TRANSACTIONS_LIMIT`] transactions go to
 //! [`super::weak::adapter`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -28,7 +30,8 @@ use super::{
     weak::{Reason, circle},
 };
 
-/// Whether these decide a model of who saw whose work: adds what speaks against it. None: there are too many transactions.
+/// Adds violations to `findings` and returns the visibility model that was decided. `None` if no such model
+/// applies, the history is too large, or visibility is cyclic.
 pub(super) fn decide(
     registers: &Registers,
     model: Model,
@@ -56,20 +59,18 @@ pub(super) fn decide(
     Ok(Some(decided))
 }
 
-/// Why one transaction must come before another, or cannot stand where it does.
+/// Why one transaction must precede another.
 #[derive(Clone, Copy)]
 enum Why {
-    /// One process did the first before.
     Session,
     /// The second read what the first wrote.
     Read,
-    /// This read of what the second wrote knew of the first.
+    /// This read observed the second's write although the first was visible to it.
     Commit(Read),
-    /// By this read the first saw what was there at first, and so missed the second.
+    /// The first read the initial value and so missed the second's write.
     Missed(Read),
 }
 
-/// From one transaction to the next of a circle.
 #[derive(Clone, Copy)]
 struct Step {
     from: u32,
@@ -77,23 +78,23 @@ struct Step {
     why: Why,
 }
 
-/// Who saw whom, and who knew of whom.
+/// The visibility relation.
 struct Commits<'r> {
     registers: &'r Registers,
     /// By number: transactions that took effect.
     txns: Vec<u32>,
     /// By transaction: its number, or [`NONE`].
     number: Vec<u32>,
-    /// By number: whom it read from, and the last one that its process had done before, or [`NONE`].
+    /// By number: the transactions it read from. `previous` is its session predecessor, or [`NONE`].
     saw: Vec<Vec<u32>>,
     previous: Vec<u32>,
-    /// By number: a row of bits, of whom it knew.
+    /// By number: a bit row of the transactions visible to it.
     knew: Vec<u64>,
     words: usize,
 }
 
 impl<'r> Commits<'r> {
-    /// As far as the anomaly counts them. None: they saw each other in a circle.
+    /// Computes visibility as `anomaly` defines it. `None` if it is cyclic.
     fn new(registers: &'r Registers, anomaly: Anomaly) -> Option<Self> {
         let all = 0..node(registers.txns.len());
         let txns: Vec<u32> = all
@@ -146,7 +147,7 @@ impl<'r> Commits<'r> {
         })
     }
 
-    /// Fills the rows of bits; false if there is a circle.
+    /// Fills the bit matrix. Returns false on a cycle.
     fn find_known(&mut self, direct: bool) -> bool {
         let graph = Graph::build(self.txns.len(), |edges| {
             self.base()
@@ -163,7 +164,7 @@ impl<'r> Commits<'r> {
         }
         let words = self.words;
         self.knew = vec![0; self.txns.len() * words];
-        // By number: whom the process had done before.
+        // By number: all session predecessors.
         let mut earlier = vec![0; if direct { self.knew.len() } else { 0 }];
         let mut row = vec![0; words];
         for at in ordered {
@@ -194,7 +195,7 @@ impl<'r> Commits<'r> {
         self.knew[at as usize * self.words + (of / 64) as usize] & (1 << (of % 64)) != 0
     }
 
-    /// A circle, if there is one.
+    /// Finds a cycle in the commit order constraints.
     fn broken(&self) -> Option<Vec<Step>> {
         let registers = self.registers;
         let mut demanded: BTreeMap<(u32, u32), Read> = BTreeMap::new();
@@ -253,7 +254,7 @@ impl<'r> Commits<'r> {
         outside.collect()
     }
 
-    /// From who missed it to the one that it knew of, and back by the fewest steps.
+    /// The shortest cycle from `reader` to the visible transaction that it missed, and back.
     fn missed(&self, read: Read, reader: u32, known: u32) -> Vec<Step> {
         let mut onward: Vec<Option<Step>> = vec![None; self.txns.len()];
         let mut open = VecDeque::from([reader]);
@@ -262,7 +263,7 @@ impl<'r> Commits<'r> {
             .filter(|_| onward[known as usize].is_none())
         {
             let previous = std::iter::successors(Some(self.previous[to as usize]), |at| {
-                // What a process did earlier it did before this one too.
+                // Session order is transitive.
                 self.previous.get(*at as usize).copied()
             });
             let previous = previous.take_while(|at| *at != NONE);
@@ -296,7 +297,7 @@ fn merge(into: &mut [u64], more: &[u64]) {
     }
 }
 
-/// A witness of a circle. Who read what was old is to blame.
+/// Builds the witness of a cycle. The stale reader is the culprit.
 fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
     let txns = &registers.txns;
     let reader = |step: &Step| match step.why {
@@ -319,14 +320,14 @@ fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
             .first()
             .map_or_else(String::new, |first| name(first));
         match steps.first().map(|step| step.why) {
-            None => "It is certain that some transactions must each come before the other, but the search for a short circle was given up.".to_owned(),
+            None => "A dependency cycle exists, but the search for a short one reached its limit.".to_owned(),
             Some(Why::Missed(_)) => format!(
-                "{}. But {}. So {culprit} knew of what it missed.",
+                "{}. But {}. So {culprit} missed a write that it depends on.",
                 reasons[0],
                 reasons[1..].join("; ")
             ),
             Some(_) => format!(
-                "{}. So each must come before the next, which is a circle; {culprit} read an old value.",
+                "{}. So each must come before the next, which is a cycle; {culprit} read an old value.",
                 reasons.join("; ")
             ),
         }

@@ -1,4 +1,4 @@
-//! The result of an analysis: verdict, words, figures and witnesses.
+//! Turns an analysis into a `CheckResult`.
 
 use std::collections::BTreeMap;
 
@@ -115,21 +115,21 @@ impl Transactional {
         match verdict {
             Verdict::Valid if counts.is_empty() => {
                 format!(
-                    "{transactions}: nothing speaks against {}",
+                    "{transactions}: no violation of {}",
                     self.model.name()
                 )
             }
             Verdict::Valid => format!(
-                "{transactions}: nothing speaks against {}, but {kinds}: not {}",
+                "{transactions}: no violation of {}, but {kinds}: not {}",
                 self.model.name(),
                 not.join(", not ")
             ),
             Verdict::Unknown if counts.is_empty() => format!(
-                "{transactions}: the order of values is known in part only; {} is left open",
+                "{transactions}: the order of values is only partly known; {} is undecided",
                 self.model.name()
             ),
             Verdict::Unknown => format!(
-                "{transactions}: {kinds}: not {}; {} is left open",
+                "{transactions}: {kinds}: not {}; {} is undecided",
                 not.join(", not "),
                 self.model.name()
             ),
@@ -166,7 +166,7 @@ impl Transactional {
                 "not",
                 Severity::Info,
                 format!(
-                    "what was seen rules out {} and whatever is stronger",
+                    "the anomalies rule out {} and all stronger models",
                     not.join(", ")
                 ),
             ));
@@ -176,7 +176,7 @@ impl Transactional {
                 "left-open",
                 Severity::Error,
                 open.unwrap_or_else(|| format!(
-                    "{} forbids more than what is looked for, and the stronger models that imply it do not hold",
+                    "{} forbids anomalies that are not searched for, and the stronger models that imply it do not hold",
                     self.model.name()
                 )),
             ));

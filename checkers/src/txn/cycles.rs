@@ -1,18 +1,20 @@
-//! Finds cycles and gives them their names, from the weakest set of edges to the strongest.
+//! Finds and classifies the cycles of the dependency graph.
 //!
-//! All cycles lie within strongly connected components of the whole graph, so a history without any is judged by one pass.
-//! Within a component each question is about existence and has an exact answer:
+//! All cycles lie within strongly connected components of the whole graph, so a history without any is judged
+//! by one pass. Within a component each question is about existence and has an exact answer:
 //!
 //! - **G0**, **G1c**: a component of the graph that has only those edges;
-//! - **G-single**: an anti-dependency whose target leads back to its source without another one ([`super::single`]);
-//! - **G-nonadjacent**: a component of the product with "was the last edge an anti-dependency?", where such an edge may not
-//!   follow another. A closed walk that visits a node twice splits in two, and one of the halves still has no two
-//!   adjacent ones; so the walk exists exactly if a cycle does (it is what snapshot isolation forbids: Cerone and Gotsman 2016);
+//! - **G-single**: an anti-dependency whose target leads back to its source without another one
+//!   ([`super::single`]);
+//! - **G-nonadjacent**: a component of the product with "was the last edge an anti-dependency?", where such
+//!   an edge may not follow another. A closed walk that visits a node twice splits in two, and one of the
+//!   halves still has no two adjacent ones; so the walk exists exactly if a cycle does (it is what snapshot
+//!   isolation forbids: Cerone and Gotsman 2016);
 //! - **G2-item**: an anti-dependency within a component.
 //!
-//! First with the data's edges alone, then with the order of each process, then with real time. What a worse finding in the same
-//! component implies is not looked for again: after a G0 no G1c. A short cycle to show is a second, bounded search
-//! ([`super::paths`]); whether it ends well changes no verdict.
+//! The search uses data dependencies first, then adds process order, then real time. Anomalies implied by an
+//! earlier finding in the same component are skipped: no G1c after a G0. A separate, bounded search
+//! ([`super::paths`]) finds a short cycle for the witness and never affects the verdict.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -24,9 +26,7 @@ use super::{
     single::{self, Single},
 };
 
-/// A cycle that exists.
 pub(super) struct Found {
-    /// What it is: its kind and the order that it needs.
     pub anomaly: Anomaly,
     /// Its edges in order, each from the end of the one before; empty if the search for a short one gave up.
     pub steps: Vec<Step>,
@@ -34,16 +34,16 @@ pub(super) struct Found {
     pub among: Vec<u32>,
 }
 
-/// What the graph holds.
+/// The result of the cycle search.
 #[derive(Default)]
 pub(super) struct Cycles {
     /// One for each kind in each component.
     pub found: Vec<Found>,
     /// Number of components.
     pub components: usize,
-    /// Transactions of the largest.
+    /// Transactions in the largest component.
     pub largest: usize,
-    /// Whether a search for cycles with one anti-dependency gave up: they then count as G-nonadjacent, which they are too.
+    /// Whether a G-single search hit its limit. Such cycles are then reported as G-nonadjacent.
     pub singles_undecided: bool,
 }
 
@@ -62,7 +62,7 @@ impl Cycles {
         })
     }
 
-    /// What there may be besides: if a search gave up, a circle that counts as G-nonadjacent may be a G-single, which more models forbid.
+    /// G-single, if it could not be excluded: more models forbid it than G-nonadjacent.
     pub fn undecided(&self) -> Option<Anomaly> {
         let single = Anomaly::Cycle(Order::Plain, Cycle::GSingle);
         self.singles_undecided.then_some(single)
@@ -71,13 +71,13 @@ impl Cycles {
     fn among(&self, counts: impl Fn(Anomaly) -> bool) -> Vec<&[u32]> {
         let found = self.found.iter().filter(|found| counts(found.anomaly));
         let mut components: Vec<&[u32]> = found.map(|found| &*found.among).collect();
-        // What was found in one component stands together.
+        // The findings of one component are adjacent.
         components.dedup();
         components
     }
 }
 
-/// A component, with nodes numbered anew.
+/// A component, with renumbered nodes.
 struct Part {
     graph: Graph,
     /// Nodes of the whole graph.
@@ -86,7 +86,7 @@ struct Part {
     transactions: u32,
 }
 
-/// Finds all there is to say about this graph, whose first nodes are transactions, by the data and the orders named.
+/// Finds the cycles under each of `orders`. The first `transactions` nodes are transactions.
 pub(super) fn search(
     graph: &Graph,
     transactions: usize,
@@ -123,7 +123,7 @@ pub(super) fn groups(graph: &Graph, orders: &[Order]) -> Vec<Vec<u32>> {
 }
 
 impl Part {
-    /// From the weakest edges to the strongest.
+    /// Searches for each class of cycle, most severe first.
     fn climb(
         &self,
         orders: &[Order],
@@ -189,7 +189,8 @@ impl Part {
         )
     }
 
-    /// Cycles without adjacent anti-dependencies. If there are worse ones, that closed walk may be one of them.
+    /// Cycles without adjacent anti-dependencies. If there are worse ones, that closed walk may be one of
+    /// them.
     fn nonadjacent(&self, order: Order, known: &[Anomaly]) -> Option<Vec<Step>> {
         let worse = known
             .iter()

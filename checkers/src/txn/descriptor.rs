@@ -49,14 +49,14 @@ pub(crate) const WEAK_ISOLATION: CheckerInfo = CheckerInfo {
     models: weak::models,
     make: make_weak,
     verifier: Verifier::All(verify::txn::weak_isolation),
-    // It judges the family of `rw-register`.
+    // Covered by the planted bugs of `rw-register`.
     planted: Vec::new,
 };
 
 fn make_lists(name: &'static str, options: &Value) -> MakeResult {
     let options: Options = parse_options(options)?;
     if options.initial.is_some() {
-        return Err("initial is an option of registers; lists begin empty".to_owned());
+        return Err("initial is an option of registers; lists start empty".to_owned());
     }
     make(name, Shape::Lists, options)
 }

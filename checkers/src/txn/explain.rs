@@ -1,4 +1,4 @@
-//! Turns a cycle into words: why each transaction must stand before the next.
+//! Turns a cycle into a witness that explains each edge.
 
 use std::collections::BTreeSet;
 
@@ -23,15 +23,15 @@ use crate::words::{self, Clock, end_ns};
 /// Transactions of a component that are shown if no short cycle was found.
 const AMONG_SHOWN: usize = 20;
 
-/// What lists and registers know of versions.
+/// Version information that lists and registers provide for explanations.
 pub(super) trait Versions: Sync {
-    /// What its writes did: `appended`.
+    /// The verb for a write, such as "appended".
     fn verb(&self) -> &'static str;
 
-    /// What a read shows: `a value`.
+    /// The phrase for a stale result, such as "an old value".
     fn shows(&self) -> &'static str;
 
-    /// What the steps of two transactions say about an edge between them: places of steps.
+    /// The indices of the two steps that cause an edge.
     fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)>;
 
     /// Why the version at the second of these steps is newer, where that is inferred.
@@ -39,7 +39,7 @@ pub(super) trait Versions: Sync {
         None
     }
 
-    /// The steps to show of a circle, and who read what was old.
+    /// Chooses the cycle to display and identifies its stale reader.
     fn righted(&self, found: &Found) -> Righted {
         let old = match is_old_read(found.anomaly) {
             true => Old::WhoMissed,
@@ -52,31 +52,30 @@ pub(super) trait Versions: Sync {
     }
 }
 
-/// A circle to show.
+/// A cycle prepared for display.
 pub(super) struct Righted {
     pub steps: Vec<Step>,
     pub old: Old,
 }
 
-/// Who in a circle read what was old.
+/// Which transaction of a witness made a stale read.
 #[derive(Clone, Copy)]
 pub(super) enum Old {
-    /// That cannot be said.
     Nobody,
-    /// Who missed a write.
+    /// The source of the anti-dependency.
     WhoMissed,
-    /// A transaction that is none of the circle's, and that makes this step of it.
+    /// A transaction outside the cycle whose read causes this edge.
     Behind(Step, u32),
 }
 
-/// A transaction that touched a version.
+/// A transaction that read or wrote a version.
 pub(super) struct Touch {
     pub txn: u32,
     /// It wrote it; otherwise it read it.
     pub wrote: bool,
 }
 
-/// One version was touched before the other.
+/// Two accesses that order two versions.
 pub(super) struct Evidence {
     pub before: Touch,
     pub after: Touch,
@@ -84,8 +83,7 @@ pub(super) struct Evidence {
     pub realtime: bool,
 }
 
-/// Names transactions: in a story each with its process where it is first named, and who is to blame with its time, unless the story tells
-/// times anyway.
+/// Formats transaction names. In a story, the first mention adds the process and, for `timed`, the time.
 struct Names {
     clock: Clock,
     told: Option<BTreeSet<u64>>,
@@ -127,7 +125,6 @@ impl Names {
     }
 }
 
-/// A witness of a cycle.
 pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions) -> Witness {
     if found.steps.is_empty() {
         return without_steps(txns, found);
@@ -151,7 +148,7 @@ pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions)
             edge(txns, step.from, step.to, words)
         })
         .collect();
-    // Who missed something is to blame; without such an edge, whoever saw or wrote what closes the circle.
+    // The culprit is the reader of an rw edge, else of a wr edge, else the first transaction.
     let place = steps
         .iter()
         .position(|step| step.kind & ANY_RW != 0)
@@ -185,7 +182,7 @@ pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions)
     witness
 }
 
-/// Transactions that tell which of two versions is newer.
+/// The transactions that prove the inferred version orders of these edges.
 fn beside(steps: &[Step], versions: &dyn Versions) -> Vec<u32> {
     let evidence = |step: &Step| {
         let (first, second) = versions.reason(step.from, step.to, step.kind)?;
@@ -196,7 +193,7 @@ fn beside(steps: &[Step], versions: &dyn Versions) -> Vec<u32> {
         .collect()
 }
 
-/// Begins with the transaction that was invoked first.
+/// Rotates the cycle to start at the earliest invocation.
 fn from_earliest(steps: &[Step]) -> Vec<Step> {
     let first = (0..steps.len())
         .min_by_key(|at| steps[*at].from)
@@ -204,7 +201,7 @@ fn from_earliest(steps: &[Step]) -> Vec<Step> {
     [&steps[first..], &steps[..first]].concat()
 }
 
-/// What is told of a circle.
+/// Builds the text of a cycle's witness.
 struct Story<'a> {
     txns: &'a Transactions,
     versions: &'a dyn Versions,
@@ -245,14 +242,14 @@ impl Story<'_> {
             let culprit = self.names.of(self.culprit);
             return format!(
                 "{first}. But {second}. So each of the two must come before the other; {culprit} {}.",
-                self.wrong(old, "cannot be placed")
+                self.wrong(old, "cannot be ordered")
             );
         }
         let reason = reason(&mut self, blamed);
         let circle = self.circle.iter().chain(self.circle.first());
         let names: Vec<String> = circle.map(|operation| self.names.of(operation)).collect();
         format!(
-            "{reason}. One after the other, {} must each come before the next, which is a circle: no order of them explains what they saw. {} {}.",
+            "{reason}. The dependencies {} form a cycle: no order of these transactions explains their reads. {} {}.",
             names.join(" → "),
             self.names.of(self.culprit),
             self.wrong(old, "is the first that does not fit")
@@ -272,7 +269,7 @@ fn because(txns: &Transactions, step: Step, versions: &dyn Versions, names: &mut
     if step.kind & REALTIME != 0 {
         let clock = names.clock;
         return format!(
-            "{} had ended ({}) before {} began ({})",
+            "{} had ended ({}) before {} started ({})",
             names.of(&from),
             clock.at(end_ns(&from)),
             names.of(&to),
@@ -366,7 +363,7 @@ fn newer(
         );
     }
     format!(
-        "{begin}{}, which {} {old}, had ended before {}, which {} {new}, began",
+        "{begin}{}, which {} {old}, had ended before {}, which {} {new}, started",
         names.of(&earlier),
         verb(&before),
         names.of(&later),
@@ -380,7 +377,7 @@ pub(super) fn neither_first(
     pair: &NeitherFirst,
     versions: &dyn Versions,
 ) -> Witness {
-    // All of them: a part proves nothing.
+    // The proof needs every one of these transactions.
     let others = pair.among.iter().filter(|txn| !pair.txns.contains(txn));
     let shown = pair.txns.iter().chain(others);
     let shown: Vec<Operation> = shown.map(|txn| txns.operation(*txn)).collect();
@@ -425,7 +422,7 @@ fn without_steps(txns: &Transactions, found: &Found) -> Witness {
         .collect();
     let operations: Vec<&Operation> = operations.iter().collect();
     let story = format!(
-        "It is certain that {} contain such a circle, but the search for a short one was given up.",
+        "{} contain such a cycle, but the search for a short one reached its limit.",
         words::plural(found.among.len(), "transaction", "transactions")
     );
     words::witness(
@@ -437,12 +434,12 @@ fn without_steps(txns: &Transactions, found: &Found) -> Witness {
     )
 }
 
-/// Whether somebody missed what others, or itself, had seen or done before.
+/// Whether the anomaly is a G-single that needs process or real-time order.
 fn is_old_read(anomaly: Anomaly) -> bool {
     matches!(anomaly, Anomaly::Cycle(order, Cycle::GSingle) if order != Order::Plain)
 }
 
-/// Whether reads that were answered from old state explain the cycle: it needs real time, and somebody missed a write.
+/// Whether stale reads can explain the cycle: it needs real time and has an anti-dependency.
 pub(super) fn is_stale_read(anomaly: Anomaly) -> bool {
     matches!(anomaly, Anomaly::Cycle(Order::Realtime, cycle) if cycle >= Cycle::GSingle)
 }

@@ -1,6 +1,7 @@
-//! What was found, and how operations and values are named in the words about it.
+//! Collects anomalies and formats transactions and values for witnesses.
 //!
-//! A transaction is called by its operation's index: `T48`. A list is shown by its end, which is where reads differ.
+//! A transaction is named by its operation's index: `T48`. Long lists show only their end, where reads
+//! differ.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,7 @@ impl Findings {
         }
     }
 
-    /// Counts several of which one is shown.
+    /// Counts `number` occurrences with a single witness.
     pub fn add_many(&mut self, anomaly: Anomaly, number: u64, witness: impl FnOnce() -> Witness) {
         if number > 0 {
             self.add(anomaly, witness);
@@ -53,7 +54,7 @@ impl Findings {
             .map(|(anomaly, (count, _))| (*anomaly, *count))
     }
 
-    /// Witnesses: those of anomalies that `first` chooses before the others, one of each kind before second ones.
+    /// Takes the witnesses. Anomalies that match `first` lead; within each group, kinds alternate.
     pub fn witnesses(&mut self, first: impl Fn(Anomaly) -> bool) -> Vec<Witness> {
         let mut all = Vec::new();
         for (anomaly, (_, witnesses)) in std::mem::take(&mut self.kinds) {
@@ -118,7 +119,6 @@ pub(super) fn equals(of_key: &Value, value: &Value) -> String {
     }
 }
 
-/// A clock for these transactions.
 pub(super) fn clock(operations: &[&Operation]) -> Clock {
     Clock::spanning(
         operations
@@ -127,7 +127,7 @@ pub(super) fn clock(operations: &[&Operation]) -> Clock {
     )
 }
 
-/// A witness: these transactions, the first to blame.
+/// A witness of these transactions. The first is the culprit.
 pub(super) fn witness(
     anomaly: Anomaly,
     txns: &Transactions,
@@ -137,7 +137,7 @@ pub(super) fn witness(
     witness_of(&anomaly.name(), anomaly.title(), txns, numbers, story)
 }
 
-/// The same, of any kind.
+/// Builds a witness with an explicit kind and title.
 pub(super) fn witness_of(
     kind: &str,
     title: &str,
@@ -163,18 +163,17 @@ pub(super) fn witness_of(
     words::witness(kind, title, told, &operations, &culprits)
 }
 
-/// Why who is read from must come after another: the reader, what it read and from whom, and of whom it knew and what that one wrote.
+/// Explains a commit order edge: `reader` read from `from` although the writer `known` was visible to it.
 pub(super) fn knew_of(
     reader: &str,
     (read, from): (&str, &str),
     (known, wrote): (&str, &str),
 ) -> String {
     format!(
-        "{reader} read {read} from {from}, though it knew of {known}, which wrote {wrote}: {known} must come before {from}"
+        "{reader} read {read} from {from}, though it depends on {known}, which wrote {wrote}: {known} must come before {from}"
     )
 }
 
-/// An edge between two transactions.
 pub(super) fn edge(txns: &Transactions, from: u32, to: u32, words: String) -> Edge {
     Edge {
         from: txns.index[from as usize],

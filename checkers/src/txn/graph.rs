@@ -1,11 +1,11 @@
-//! Who must stand before whom: a graph of transactions in compressed arrays.
+//! The dependency graph, in compressed sparse row form.
 //!
-//! Nodes below the number of transactions are transactions; the rest are helpers that stand for nothing and only save
-//! edges: barriers of real time, and the inner nodes of a [`Fan`]. Edges are collected in any order and then put into
-//! rows by two passes, of which the first counts, so that a million transactions take a few words each.
+//! The first nodes are transactions. The rest are helpers that reduce the number of edges: real-time barriers
+//! and the inner nodes of a [`Fan`]. The graph is built in two passes, count and fill, so that a transaction
+//! needs only a few words.
 //!
-//! Kinds of edges are bits, so that a search follows a set of them (Adya 1999 calls the first three write-, read- and
-//! anti-dependencies):
+//! Kinds of edges are bits, so that a search follows a set of them (Adya 1999 calls the first three write-,
+//! read- and anti-dependencies):
 //!
 //! | bit | `from` → `to` |
 //! | --- | --- |
@@ -35,13 +35,12 @@ pub(super) const WW_REALTIME: Kinds = 1 << 8;
 pub(super) const RW_REALTIME: Kinds = 1 << 9;
 /// Every kind of anti-dependency.
 pub(super) const ANY_RW: Kinds = RW | RW_PROCESS | RW_REALTIME;
-/// All kinds.
 pub(super) const ALL: Kinds = Kinds::MAX;
 
 /// Targets up to which a [`Fan`] is not worth inner nodes.
 const FAN_DIRECT_LIMIT: usize = 4;
 
-/// Edges on their way into a [`Graph`]: counted first, then put in their places.
+/// Receives the edges while a [`Graph`] is built.
 pub(super) struct Edges {
     nodes: u32,
     pass: Pass,
@@ -50,7 +49,7 @@ pub(super) struct Edges {
 enum Pass {
     /// By node: how many edges leave it.
     Count(Vec<u32>),
-    /// By node: the place of its next edge; and the rows.
+    /// `next` is each node's next free index in `to` and `kind`.
     Place {
         next: Vec<u32>,
         to: Vec<u32>,
@@ -59,7 +58,7 @@ enum Pass {
 }
 
 impl Edges {
-    /// A helper node.
+    /// Adds a helper node.
     pub fn helper(&mut self) -> u32 {
         if let Pass::Count(degree) = &mut self.pass {
             degree.push(0);
@@ -68,7 +67,7 @@ impl Edges {
         self.nodes - 1
     }
 
-    /// An edge; none from a node to itself.
+    /// Adds an edge, ignoring self-loops.
     pub fn add(&mut self, from: u32, to: u32, kind: Kinds) {
         if from == to {
             return;
@@ -89,7 +88,6 @@ impl Edges {
     }
 }
 
-/// A graph in rows.
 pub(super) struct Graph {
     start: Vec<u32>,
     to: Vec<u32>,
@@ -97,7 +95,7 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    /// Of the edges that `emit` adds, which is called twice and must add the same both times.
+    /// Builds a graph. `emit` is called twice and must add the same edges both times.
     pub fn build(nodes: usize, mut emit: impl FnMut(&mut Edges)) -> Self {
         let mut counted = Edges {
             nodes: node(nodes),
@@ -132,7 +130,6 @@ impl Graph {
         }
     }
 
-    /// Number of edges.
     pub fn edge_count(&self) -> usize {
         self.to.len()
     }
@@ -142,12 +139,12 @@ impl Graph {
         self.start.len() - 1
     }
 
-    /// Where a node's edges stand.
+    /// The indices of a node's outgoing edges.
     pub fn row(&self, node: u32) -> Range<usize> {
         self.start[node as usize] as usize..self.start[node as usize + 1] as usize
     }
 
-    /// Target and kind of the edge at a place of a row.
+    /// Target and kind of the edge at this index.
     pub fn edge(&self, at: usize) -> (u32, Kinds) {
         (self.to[at], self.kind[at])
     }
@@ -156,13 +153,12 @@ impl Graph {
         self.row(node).map(|at| self.edge(at))
     }
 
-    /// Bytes that it takes.
     pub fn memory_bytes(&self) -> u64 {
         (self.start.len() * 4 + self.to.len() * (4 + size_of::<Kinds>())) as u64
     }
 
-    /// The part between some nodes, which are numbered anew in their order. `place` holds `u32::MAX` for every node, before
-    /// and after.
+    /// The subgraph induced by `nodes`, renumbered in that order. The last argument is scratch space that
+    /// holds `u32::MAX` for every node, before and after the call.
     pub fn part(&self, nodes: &[u32], place: &mut [u32]) -> Self {
         for (number, node) in (0_u32..).zip(nodes) {
             place[*node as usize] = number;
@@ -188,18 +184,17 @@ impl Graph {
     }
 }
 
-/// Links sources to ranges of targets with a logarithm of the edges: a segment tree over the targets.
+/// A segment tree that links a source to a range of targets with O(log n) edges.
 ///
-/// A thousand readers of a version and a thousand transactions that wrote over it make a million pairs, of which a reader
-/// that wrote itself must be left out; a range on either side of it does that.
+/// Avoids an edge for every pair of a version's readers and its overwriters. A reader that is also a target
+/// is linked to the ranges on either side of itself.
 pub(super) struct Fan {
     targets: Vec<u32>,
-    /// Number of the node that stands for place 1 of the tree; places from `targets.len()` on are the targets.
+    /// The graph node of tree index 1. Tree indices from `targets.len()` on are the targets.
     first: Option<u32>,
 }
 
 impl Fan {
-    /// Over these targets, in this order.
     pub fn new(edges: &mut Edges, targets: Vec<u32>) -> Self {
         let size = targets.len();
         if size <= FAN_DIRECT_LIMIT {
@@ -259,7 +254,7 @@ impl Fan {
         }
     }
 
-    /// The same, but not to `holes`, sorted places of targets.
+    /// Like `link`, but skips `holes`, which are sorted target indices.
     pub fn link_except(
         &self,
         edges: &mut Edges,
@@ -279,7 +274,7 @@ impl Fan {
     }
 }
 
-/// A place in an array as a node or a row number.
+/// Converts an index to `u32`, saturating.
 pub(super) fn node(place: usize) -> u32 {
     u32::try_from(place).unwrap_or(u32::MAX)
 }

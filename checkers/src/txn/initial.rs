@@ -1,12 +1,12 @@
-//! What registers held before the first write.
+//! The initial values of registers.
 //!
-//! | what is known | a key begins with |
+//! | condition | initial value |
 //! | --- | --- |
 //! | the option `initial`: one value, or an object of values by key | that |
 //! | it is a run of the harness, or a transaction read null | null |
-//! | neither, and nobody wrote a value that was read | that value, the first one; this is an assumption, and the verdict names it |
+//! | neither, and a value was read but never written | the first such value; reported as an assumption |
 //!
-//! The assumption never makes a history look worse than it is: a value that was neither there at first nor written is an anomaly in itself.
+//! The assumption causes no false positives: if it is wrong, that read is itself an anomaly.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::words;
 
-/// What was said about it.
+/// The configured initial values.
 #[derive(Clone, Debug, Default)]
 pub(super) enum Given {
     #[default]
@@ -32,7 +32,7 @@ pub(super) enum Given {
 }
 
 impl Given {
-    /// By the option of that name. With `is_run` null is what was there if the option does not say otherwise.
+    /// From the `initial` option. Runs of the harness default to null.
     pub fn new(option: Option<&Value>, is_run: bool) -> Self {
         match option {
             Some(Value::Object(by_key)) => Self::Each(by_key.clone()),
@@ -54,26 +54,25 @@ impl Given {
     }
 }
 
-/// Reads the option, so that null differs from nothing said.
+/// Deserializes the option so that an explicit null differs from an absent option.
 pub(super) fn option<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
 
-/// What each key begins with.
+/// The initial value of each key.
 #[derive(Default)]
 pub(super) struct Initial {
-    /// By key; nothing at all if all begin with null.
+    /// By key; may be empty if all are null.
     first: Vec<Atom>,
-    /// By key: whether it was said; nothing at all if it was of none.
+    /// By key: whether the value was configured. May be empty if none was.
     said: Vec<bool>,
-    /// Keys of which it is assumed.
+    /// Keys whose initial value is assumed.
     assumed: Vec<u32>,
 }
 
 impl Initial {
-    /// As far as it was said.
     pub fn new(given: &Given, txns: &mut Transactions) -> Self {
         let mut initial = Self::default();
         if matches!(given, Given::Nothing) {
@@ -88,17 +87,15 @@ impl Initial {
         initial
     }
 
-    /// What a key begins with.
     pub fn of(&self, key: u32) -> Atom {
         self.first.get(key as usize).copied().unwrap_or(Atom::NULL)
     }
 
-    /// Whether all keys begin with null.
     pub fn is_null(&self) -> bool {
         self.first.iter().all(|atom| *atom == Atom::NULL)
     }
 
-    /// Why reads do not tell whose work they saw: somebody wrote again what was there at first.
+    /// An error message if a write repeats its key's initial value, which makes reads ambiguous.
     pub fn written_again(&self, txns: &Transactions) -> Option<String> {
         if self.is_null() {
             return None;
@@ -108,15 +105,15 @@ impl Initial {
         };
         let (place, step) = txns.steps().find(again)?;
         Some(format!(
-            "{} was in {} at first and was written there again, so reads do not tell whose work they saw",
+            "{} is the initial value of {} and was written there again, so reads are ambiguous",
             shown(&txns.value(place)),
             key_name(&txns.key(step.key))
         ))
     }
 
-    /// Assumes what was not said, if some read showed what nobody wrote; whether anything was.
+    /// Infers unconfigured initial values from reads of unwritten values. Returns whether it inferred any.
     pub fn assume(&mut self, txns: &Transactions, unwritten: impl Fn(usize) -> bool) -> bool {
-        // The first such value of a key; None: somebody read null.
+        // The first unwritten value of each key; `None` if null was read.
         let mut found: BTreeMap<u32, Option<Atom>> = BTreeMap::new();
         for (txn, places) in txns.each() {
             if txns.outcome(txn) != Outcome::Ok {
@@ -148,15 +145,14 @@ impl Initial {
         !self.assumed.is_empty()
     }
 
-    /// What is assumed, in words.
     pub fn assumption(&self, txns: &Transactions) -> Option<String> {
         let first = *self.assumed.first()?;
         let key = key_name(&txns.key(first));
         let value = shown(&txns.atoms.value(self.of(first)));
         Some(match self.assumed.len() {
-            1 => format!("{key} is taken to begin with {value}, which nobody wrote"),
+            1 => format!("{key} is assumed to start with {value}, which was never written"),
             more => format!(
-                "{} keys are taken to begin with what nobody wrote, as {key} with {value}",
+                "{} keys are assumed to start with a value that was never written, such as {key} with {value}",
                 words::count(more)
             ),
         })
@@ -170,7 +166,7 @@ pub(super) fn name_assumption(result: &mut harness_core::verdict::CheckResult, a
         "initial-value",
         Severity::Warning,
         format!(
-            "{assumed}; the option initial says what was there, as in {{\"initial\":0}}, or by key in {{\"initial\":{{\"x\":0}}}}"
+            "{assumed}; the option initial sets the initial value, as in {{\"initial\":0}}, or by key in {{\"initial\":{{\"x\":0}}}}"
         ),
     ));
 }

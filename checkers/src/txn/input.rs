@@ -1,8 +1,9 @@
-//! Transactions in columns: a few words each, however large their reads.
+//! Columnar storage of transactions: a few words each, however large their reads.
 //!
-//! A transaction is an operation `txn` with the value `[["append",1,2],["r",1,[2]]]` (lists) or `[["w",1,2],["r",1,2]]`
-//! (registers). What a read returned is known of an `ok` transaction only; reads of others are left out here, so that nothing
-//! later can mistake the null of a question for an answer. [`super::take`] reads them, [`super::builder`] puts them here.
+//! A transaction is an operation `txn` with the value `[["append",1,2],["r",1,[2]]]` (lists) or
+//! `[["w",1,2],["r",1,2]]` (registers). Each micro-operation is a *step*. Only `ok` transactions keep their
+//! reads, so the null in an invocation cannot be mistaken for a result. See [`super::take`] and
+//! [`super::builder`].
 
 use std::{ops::Range, sync::Arc};
 
@@ -18,12 +19,12 @@ use super::{
     graph::{Edges, PASS, PROCESS, REALTIME, node},
 };
 
-/// No such place.
+/// An absent index.
 pub(super) const NONE: u32 = u32::MAX;
 /// Marks the key of a step that writes.
 pub(super) const WRITE_BIT: u32 = 1 << 31;
 
-/// What transactions work on.
+/// The data type of the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     /// Lists: `append`, and reads of a whole list.
@@ -32,7 +33,7 @@ pub(super) enum Shape {
     Registers,
 }
 
-/// One step of a transaction.
+/// A micro-operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Step {
     pub key: u32,
@@ -42,12 +43,12 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// What it wrote or appended, or what it read of a register.
+    /// The value written, appended, or read from a register.
     pub fn atom(&self) -> Atom {
         Atom::of_word(self.what)
     }
 
-    /// How many elements it read of a list.
+    /// The length of a list read.
     pub fn length(&self) -> usize {
         match self.what == Atom::NULL.word() {
             true => 0,
@@ -55,7 +56,7 @@ impl Step {
         }
     }
 
-    /// The chain that begins with what it read of a list, if that was a list.
+    /// The chain that a list read is a prefix of; `None` if it returned null.
     pub fn chain(&self) -> Option<usize> {
         (self.what != Atom::NULL.word()).then_some((self.what >> 32) as usize)
     }
@@ -67,7 +68,7 @@ pub(super) struct Write {
     pub key: u32,
     pub element: Atom,
     pub txn: u32,
-    /// Its place among all steps.
+    /// Index among all steps.
     pub step: u32,
     /// Whether the transaction wrote to the key again.
     pub overwritten: bool,
@@ -85,20 +86,20 @@ impl Default for Write {
     }
 }
 
-/// All transactions of a history. By number, in order of invocation:
+/// All transactions of a history, numbered in invocation order. Columns are by transaction unless noted.
 pub(super) struct Transactions {
     /// Index of the invocation.
     pub index: Vec<u64>,
-    /// Index of the completion, or the largest number.
+    /// Index of the completion, or `u64::MAX`.
     pub completed_index: Vec<u64>,
     pub invoked_ns: Vec<u64>,
     pub completed_ns: Vec<u64>,
-    /// Place of its process.
+    /// Index into `processes`.
     pub process: Vec<u32>,
-    /// Place of its node, or [`NONE`].
+    /// Index into `nodes`, or [`NONE`].
     pub node: Vec<u32>,
     pub outcome: Vec<Outcome>,
-    /// Where its steps begin.
+    /// Index of its first step.
     pub start: Vec<u32>,
     pub processes: Vec<Process>,
     pub nodes: Vec<Arc<str>>,
@@ -106,23 +107,23 @@ pub(super) struct Transactions {
     pub step_key: Vec<u32>,
     /// By step: the word of an atom, or chain and length of a list that was read.
     pub step_what: Vec<u64>,
-    /// Lists that begin with what was read.
+    /// Every list read is a prefix of one of these.
     pub chains: Vec<Box<[Atom]>>,
     /// Keys by number.
     pub keys: Vec<Atom>,
     pub atoms: Atoms,
-    /// All writes, by key, then in the order of transactions; none before [`super::builder::find_writes`], as of what follows.
+    /// All writes, by key and transaction. [`super::builder::find_writes`] fills this and the next two
+    /// fields.
     pub writes: Vec<Write>,
-    /// Where each key's writes begin.
+    /// By key: the index of its first write.
     pub writes_start: Vec<u32>,
     pub writers: Writers,
-    /// Transactions that are none: what is wrong with them.
+    /// Malformed transactions with their errors.
     pub odd: Vec<(u32, String)>,
     pub shape: Shape,
 }
 
 impl Transactions {
-    /// None at all.
     pub fn empty(shape: Shape) -> Self {
         Self {
             index: Vec::new(),
@@ -148,17 +149,14 @@ impl Transactions {
         }
     }
 
-    /// Number of transactions.
     pub fn len(&self) -> usize {
         self.index.len()
     }
 
-    /// Number of steps.
     pub fn step_count(&self) -> usize {
         self.step_key.len()
     }
 
-    /// The step at a place.
     pub fn step(&self, place: usize) -> Step {
         let key = self.step_key[place];
         Step {
@@ -168,18 +166,17 @@ impl Transactions {
         }
     }
 
-    /// Number of steps that write.
     pub fn write_count(&self) -> usize {
         let writes = self.step_key.iter().filter(|key| **key & WRITE_BIT != 0);
         writes.count()
     }
 
-    /// All steps with their places.
+    /// All steps with their indices.
     pub fn steps(&self) -> impl Iterator<Item = (usize, Step)> + '_ {
         (0..self.step_count()).map(|place| (place, self.step(place)))
     }
 
-    /// The elements of a read; none of what is no list.
+    /// The elements of a list read; empty for a write or a null.
     pub fn list(&self, place: usize) -> &[Atom] {
         let step = self.step(place);
         match step.chain() {
@@ -188,7 +185,7 @@ impl Transactions {
         }
     }
 
-    /// What a step wrote or read.
+    /// The value that a step wrote or read.
     pub fn value(&self, place: usize) -> Value {
         let step = self.step(place);
         if step.write || self.shape == Shape::Registers || step.chain().is_none() {
@@ -197,7 +194,6 @@ impl Transactions {
         self.values(self.list(place)).into()
     }
 
-    /// The values of atoms.
     pub fn values(&self, atoms: &[Atom]) -> Vec<Value> {
         atoms.iter().map(|atom| self.atoms.value(*atom)).collect()
     }
@@ -206,12 +202,10 @@ impl Transactions {
         self.atoms.value(self.keys[key as usize])
     }
 
-    /// Places of a transaction's steps.
     pub fn places(&self, txn: u32) -> Range<usize> {
         self.start[txn as usize] as usize..self.start[txn as usize + 1] as usize
     }
 
-    /// A transaction's outcome.
     pub fn outcome(&self, txn: u32) -> Outcome {
         self.outcome[txn as usize]
     }
@@ -238,23 +232,23 @@ impl Transactions {
         }
     }
 
-    /// Transactions by number, with the places of their steps.
+    /// Each transaction with the indices of its steps.
     pub fn each(&self) -> impl Iterator<Item = (u32, Range<usize>)> + '_ {
         (0..node(self.len())).map(|txn| (txn, self.places(txn)))
     }
 
-    /// Places of a key's writes.
+    /// The indices of a key's writes.
     pub fn writes_of(&self, key: u32) -> Range<usize> {
         self.writes_start[key as usize] as usize..self.writes_start[key as usize + 1] as usize
     }
 
-    /// The write of that value to that key: the first one.
+    /// The first write of `element` to `key`.
     pub fn writer(&self, key: u32, element: Atom) -> Option<u32> {
         self.writers
             .find(&self.writes, self.writes_of(key), element)
     }
 
-    /// Pairs of writes of one value to one key, by the place of the second.
+    /// Pairs of writes of one value to one key, sorted by the second.
     pub fn repeated(&self) -> Vec<(&Write, &Write)> {
         let pairs = self.writers.repeated.iter();
         let mut pairs: Vec<_> = pairs
@@ -269,9 +263,9 @@ impl Transactions {
         pairs
     }
 
-    /// Edges for what one process did before, among transactions that took effect.
+    /// Adds process order edges between transactions that took effect.
     ///
-    /// One whose outcome is not known may take effect at any time later, so nothing comes after it.
+    /// An indeterminate transaction may take effect at any later time, so it has no outgoing edge.
     pub fn process_edges(&self, took_effect: &[bool], edges: &mut Edges) {
         let mut last = vec![NONE; self.processes.len()];
         for (at, process) in self.process.iter().enumerate() {
@@ -287,16 +281,16 @@ impl Transactions {
         }
     }
 
-    /// Edges for what had ended before, through barriers: at most three for a transaction, and exact.
+    /// Adds the exact real-time order through barrier nodes, with at most three edges per transaction.
     ///
     /// ```text
     /// A ├──┤       ├─ C        A → barrier 1 → C
     ///    B ├──────────┤ ├ D    B → barrier 2 → D, barrier 1 → barrier 2
     /// ```
     ///
-    /// A barrier stands before an invocation that completions precede; completions without an invocation between them share one.
+    /// Completions without an invocation between them share one barrier.
     pub fn realtime_edges(&self, took_effect: &[bool], edges: &mut Edges) {
-        // Few are open at a time, so that what ended fits in a heap of those that began before.
+        // The heap holds only concurrent transactions, so it stays small.
         let mut ended = std::collections::BinaryHeap::new();
         let mut barrier = None;
         for (at, counts) in took_effect.iter().enumerate() {
@@ -329,16 +323,16 @@ impl Transactions {
     }
 }
 
-/// Finds the write of a value: a table for each key, all in one array, twice as large as its writes.
+/// Maps values to writes: one open-addressing table per key, at half load, all in one array.
 #[derive(Default)]
 pub(super) struct Writers {
     slots: Vec<u32>,
-    /// Writes of what the first of the two had written to the same key.
+    /// Pairs of writes of the same value to the same key.
     repeated: Vec<(u32, u32)>,
 }
 
 impl Writers {
-    /// Of writes that stand by key, and where each key's begin.
+    /// `writes` must be sorted by key, and `start` holds each key's offset.
     pub fn new(writes: &[Write], start: &[u32]) -> Self {
         let mut writers = Self {
             slots: vec![NONE; 2 * writes.len()],
@@ -357,7 +351,7 @@ impl Writers {
         writers
     }
 
-    /// Where the write of a value stands, or would.
+    /// The slot that holds the write of `element`, or the free slot for it.
     fn slot(&self, writes: &[Write], range: &Range<usize>, element: Atom) -> usize {
         let (begin, end) = (2 * range.start, 2 * range.end);
         let spread = u128::from(mixed(element.word())) * ((end - begin) as u128);
@@ -383,5 +377,4 @@ impl Writers {
     }
 }
 
-/// The last thing of each process and key.
 pub(super) type ByProcessAndKey = QuickMap<(u32, u32), u32>;

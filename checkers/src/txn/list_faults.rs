@@ -1,15 +1,15 @@
-//! What is wrong with reads of lists before any cycle is looked for.
+//! Non-cycle anomalies of list-append histories.
 //!
 //! | anomaly | the read |
 //! | --- | --- |
-//! | internal | contradicts the transaction's own reads and appends before it (Cerone and others 2015, axiom INT) |
+//! | internal | contradicts the transaction's own reads and appends before it (Cerone et al. 2015, INT) |
 //! | future-read | shows what the transaction appends only later |
 //! | G1a | shows an element of a transaction that failed |
 //! | G1b | ends in the middle of another transaction's appends to the key |
-//! | dirty-update | the order has an element of a failed transaction below one of a transaction that took effect |
+//! | dirty-update | shows a committed append after an aborted one |
 //! | lost-update | two transactions read the same state of a key and both appended to it |
-//! | duplicate-elements, unwritten-read | shows an element twice, or one that nobody appended |
-//! | incompatible-order | is no prefix of the longest read of its key; counted once a key |
+//! | duplicate-elements, unwritten-read | shows an element twice, or one that was never appended |
+//! | incompatible-order | is not a prefix of the longest read of its key; counted once per key |
 
 use std::collections::HashSet;
 
@@ -24,13 +24,12 @@ use super::{
     lists::Lists,
 };
 
-/// Places in the order of a key whose elements are those of failed transactions, or of nobody.
+/// Positions in a key's version order whose elements are aborted or were never appended.
 struct Bad {
     failed: Vec<u32>,
     unwritten: Vec<u32>,
 }
 
-/// Looks through all reads.
 pub(super) fn find(lists: &Lists, findings: &mut Findings) {
     let keys = node(lists.txns.keys.len());
     let bad: Vec<Bad> = (0..keys).map(|key| bad_places(lists, key)).collect();
@@ -93,7 +92,6 @@ fn key_of(lists: &Lists, place: usize) -> String {
     key_name(&lists.txns.key(lists.txns.step(place).key))
 }
 
-/// `7`, of an element.
 fn element_of(lists: &Lists, element: Atom) -> String {
     shown(&lists.txns.atoms.value(element))
 }
@@ -106,7 +104,7 @@ fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
         if step.write {
             continue;
         }
-        // What it did with this key before, back to its last read of it.
+        // Collect the transaction's own appends since its previous read of the key.
         let mut own: Vec<Atom> = Vec::new();
         let mut base = None;
         for earlier in (places.start..place).rev() {
@@ -188,7 +186,7 @@ fn future_read(lists: &Lists, txn: u32, findings: &mut Findings) {
     }
 }
 
-/// Elements of failed transactions, and of nobody.
+/// Finds G1a and unwritten reads.
 fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings: &mut Findings) {
     let step = lists.txns.step(place);
     let here = &bad[step.key as usize];
@@ -354,7 +352,7 @@ fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Finding
         let numbers = [readers[odd], readers[longest]];
         witness(Anomaly::IncompatibleOrder, &lists.txns, &numbers, |operations, clock| {
             format!(
-                "{} read {}, and {} read {}. At place {} the first has {}, the second {}; a list that only grows cannot have been both.",
+                "{} read {}, and {} read {}. At position {} the first has {}, the second {}; a list that only grows cannot have been both.",
                 who(operations[0], clock),
                 read_of(lists, odd),
                 operations.get(1).map_or_else(|| "later it".to_owned(), |other| who(other, clock)),
@@ -367,7 +365,7 @@ fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Finding
     });
 }
 
-/// An element of a failed transaction, and above it one of a transaction that succeeded.
+/// Finds committed appends that follow an aborted one.
 fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
     let mut below: Option<&Write> = None;
     for write in lists.order_of(key) {
@@ -406,7 +404,7 @@ fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
     }
 }
 
-/// Reads of a key before the transaction's first append to it: `(key, version, last element, place, transaction)`.
+/// Groups reads that precede an own append, as `(key, version, last element, step, transaction)`.
 fn lost_updates(lists: &Lists, findings: &mut Findings) {
     let mut updates: Vec<(u32, usize, u32, usize, u32)> = Vec::new();
     for (txn, places) in lists.txns.each() {
@@ -441,7 +439,7 @@ fn lost_updates(lists: &Lists, findings: &mut Findings) {
                 let numbers = [first.4, second.4];
                 witness(Anomaly::LostUpdate, &lists.txns, &numbers, |operations, clock| {
                     format!(
-                        "{} read {} and appended to it; so did {}, which read the same. Neither saw the other's change, so one of them changed what was no longer there.",
+                        "{} read {} and appended to it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
                         who(operations[0], clock),
                         read_of(lists, first.3),
                         operations.get(1).map_or_else(String::new, |other| who(other, clock)),

@@ -1,15 +1,16 @@
-//! Lists that only grow: their reads tell the order of all appends.
+//! Infers version orders and dependencies from list-append histories.
 //!
-//! A read of `[1 2 3]` proves that 1 was appended before 2 and 2 before 3. If all reads of a key are prefixes of the longest,
-//! that one is the order of its versions (Kingsbury and Alvaro, VLDB 2020), and a read is just a length. What was appended and
-//! is in no read came after the longest. From this:
+//! A read of `[1 2 3]` proves that 1 was appended before 2 and 2 before 3. If all reads of a key are prefixes
+//! of the longest, that one is the order of its versions (Kingsbury and Alvaro, VLDB 2020), and a read is
+//! just a length. What was appended and is in no read came after the longest. From this:
 //!
-//! - write-dependencies between neighbours in the order, and from the last that was seen to those that were not;
+//! - write-dependencies between neighbours in the order, and from the last that was seen to those that were
+//!   not;
 //! - read-dependencies from the writer of the last element that was read;
 //! - anti-dependencies to the writer of the first element that was not.
 //!
-//! A transaction whose outcome is not known counts if one of its elements was seen; a failed one never, and the order
-//! passes over its elements.
+//! An indeterminate transaction counts if one of its elements was read. Elements of failed transactions are
+//! skipped.
 
 use harness_core::history::Outcome;
 
@@ -18,24 +19,25 @@ use super::{
     input::{NONE, Transactions},
 };
 
-/// What reads say about the order of appends.
+/// The version order of each key, inferred from reads.
 pub(super) struct Lists {
     pub txns: Transactions,
-    /// By key, one after the other: which writes are in its order; [`NONE`] for what nobody appended.
+    /// The writes of all keys in version order, concatenated; [`NONE`] for an element that was never
+    /// appended.
     order: Vec<u32>,
     order_start: Vec<u32>,
-    /// By write: its place in the order of its key, or [`NONE`].
+    /// By write: its position in the order of its key, or [`NONE`].
     pub position: Vec<u32>,
     /// By key: the step with its longest read, or [`NONE`].
     pub longest: Vec<u32>,
-    /// By step that reads: how many elements of the order it saw, or [`NONE`] if what it read last is not in the order. By step
-    /// that appends: [`NONE`].
+    /// By step that reads: how many elements of the order it saw, or [`NONE`] if what it read last is not in
+    /// the order. By step that appends: [`NONE`].
     pub version: Vec<u32>,
     /// By step: the write whose element it read last, or that it made; or [`NONE`].
     pub last: Vec<u32>,
-    /// By step that reads: whether it is no prefix of the longest, or that one has an element twice.
+    /// By read step: whether it is not a prefix of the longest read, or the longest has duplicates.
     pub odd: Vec<bool>,
-    /// By key: whether its reads contradict each other, and the first step that does.
+    /// By key: the first read that contradicts the longest, or [`NONE`].
     pub contradicted: Vec<u32>,
     /// By transaction: whether it is known to have taken effect.
     pub took_effect: Vec<bool>,
@@ -78,7 +80,7 @@ impl Lists {
         }
     }
 
-    /// Orders from the longest reads; which keys have an element twice in theirs.
+    /// Builds the orders from the longest reads. Returns by key whether that read has duplicates.
     fn find_orders(&mut self) -> Vec<bool> {
         let mut doubled = vec![false; self.longest.len()];
         for key in 0..node(self.longest.len()) {
@@ -105,7 +107,7 @@ impl Lists {
     }
 
     fn place_reads(&mut self, doubled: &[bool]) {
-        // By chain: how many of its elements are those of the longest read; NONE if nobody asked so far.
+        // By chain: the length of its common prefix with the longest read, computed on first use.
         let mut common = vec![NONE; self.txns.chains.len()];
         for (place, step) in self.txns.steps() {
             if step.write {
@@ -165,7 +167,7 @@ impl Lists {
             .collect();
     }
 
-    /// The order of a key: writes, or [`NONE`] for what nobody appended.
+    /// The order of a key: writes, or [`NONE`] for an element that was never appended.
     pub fn order_of(&self, key: u32) -> &[u32] {
         &self.order
             [self.order_start[key as usize] as usize..self.order_start[key as usize + 1] as usize]
@@ -190,11 +192,11 @@ impl Lists {
         unseen
     }
 
-    /// All edges that the data gives.
+    /// Adds the ww, wr and rw edges.
     pub fn edges(&self, edges: &mut Edges) {
         let keys = node(self.txns.keys.len());
         let mut tails = Vec::with_capacity(keys as usize);
-        // By place in all orders: the place of the next append in the order that took effect, from here on.
+        // For each index of `order`: the first append at or after it that took effect.
         let mut next = vec![NONE; self.order.len()];
         for key in 0..keys {
             let (begin, order) = (self.order_start[key as usize], self.order_of(key));
@@ -246,7 +248,7 @@ impl Lists {
         }
     }
 
-    /// Steps of two transactions that make an edge of this kind: `(of from, of to)`. Better neighbours in the order than what is further apart in it.
+    /// The steps of `from` and `to` that cause this edge. Prefers neighbours in the version order.
     pub fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
         let find = |near: bool| {
             let both = |a| self.txns.places(to).map(move |b| (a, b));
@@ -282,7 +284,7 @@ impl Lists {
             && self.first_from(self.txns.writes[before as usize].key, position + 1, after)
     }
 
-    /// Whether this write is the first effective one in the order from a place on, or unseen if there is none.
+    /// Whether this write is the first effective one in the order from `from` on, or unseen if there is none.
     fn first_from(&self, key: u32, from: u32, write: u32) -> bool {
         let order = &self.order_of(key)[from as usize..];
         match order.iter().find(|other| self.writer(**other).is_some()) {

@@ -1,30 +1,30 @@
-//! Transactions on lists and registers: which isolation do they have?
+//! Isolation checkers for transactions on lists and registers.
 //!
-//! After Elle (Kingsbury and Alvaro, "Elle: inferring isolation anomalies from experimental observations", VLDB 2020) and
-//! Adya ("Weak consistency", 1999). What transactions read tells in which order they must have taken effect:
+//! After Elle (Kingsbury and Alvaro, "Elle: inferring isolation anomalies from experimental observations",
+//! VLDB 2020) and Adya ("Weak consistency", 1999). Reads reveal dependencies between transactions:
 //!
 //! ```text
 //! T1 append x 1          T2 read x = [1]        T3 append x 2        T4 read x = [1 2]
 //!    └── wr: T2 saw T1's ──┘  └── rw: T2 missed T3's ─┘  └── wr: T4 saw T3's ─┘
 //! ```
 //!
-//! A circle of such edges is a contradiction, and its edges say which isolation levels forbid it. The way there:
+//! The edges of a cycle determine which consistency models forbid it. The stages:
 //!
-//! 1. `take`, `builder`, `input`: transactions, keys and writes out of the history, in columns; a value that is written twice makes
-//!    the result unknown;
-//! 2. `lists` or `registers`: the order of versions, as far as it is proven, and the edges; `list_faults` and
-//!    `register_faults`: what is wrong within single reads;
-//! 3. `cycles`: circles, exact in what exists; `explain`: words for them, with `stale` of who read an old value;
-//! 4. `sight` for lists, `commits` for registers: who saw a part of what must be seen together, where a circle leaves open whether they are read atomic or causal;
-//! 5. `model`: which consistency models the anomalies rule out.
+//! 1. `take`, `builder`, `input`: parse the history into columns. A repeated write makes the verdict unknown.
+//! 2. `lists` or `registers`: infer version orders and dependencies. `list_faults` and `register_faults` find
+//!    the non-cycle anomalies.
+//! 3. `cycles`: find and classify cycles. `explain` and `stale` build their witnesses.
+//! 4. `sight` (lists) or `commits` (registers): decide read atomic and causal where cycles do not.
+//! 5. `model`: derive the consistency models that the anomalies rule out.
 //!
-//! Outcomes: an `ok` transaction took effect, a failed one never did, one whose outcome is not known did if somebody saw its work. Nothing
-//! comes after the latter in real time: it may have taken effect long after its answer was given up.
+//! An `ok` transaction took effect and a failed one did not. An indeterminate one counts if a write of it was
+//! read. It precedes nothing in real time, because it may take effect long after its timeout.
 //!
-//! For lists the verdict on the models that order all transactions is exact, and that on `read-atomic` and `causal`. That on `snapshot-isolation` and its like is
-//! never wrong, and may stay open where the order of appends that nobody read decides (`unread`). For registers the order of versions
-//! is known in part only, and deciding is NP-complete (Papadimitriou 1979): `invalid` is proof, and so is `valid`; what can be
-//! neither proven nor contradicted within bounds is `unknown` (`settle`).
+//! On lists, the verdict is exact for the serializable models, `read-atomic` and `causal`. For
+//! `snapshot-isolation` and similar models it is sound, but may be unknown if it depends on the order of
+//! unread appends (`unread`). On registers, the version order is only partly known and the problem is
+//! NP-complete (Papadimitriou 1979): `valid` and `invalid` are proven, and a search that hits its limit gives
+//! `unknown` (`settle`).
 
 mod analysis;
 mod anomaly;
@@ -73,21 +73,19 @@ use initial::{Given, Initial};
 use input::{Shape, Transactions};
 use model::Model;
 
-/// The model that is asked for if none is named.
 const DEFAULT_MODEL: &str = "strict-serializable";
-/// Examples of what makes a history unusable.
+/// The maximum number of malformed transactions or repeated writes to report.
 const ODD_SHOWN: usize = 5;
 
-/// What the checker is told besides the history.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// The consistency model that must hold, one of [`models`]; none: `strict-serializable`.
     pub model: Option<String>,
-    /// A sentence with its source that is put beside what a stale read explains: circles that close only because real time
-    /// counts, in which somebody missed a write.
+    /// An explanation, with its source, to attach to witnesses of stale reads: cycles that need real-time
+    /// edges and have an anti-dependency.
     pub explanation_for_realtime: Option<String>,
-    /// Of registers: what was there before the first write, one value for all keys or an object of values by key.
+    /// Registers only: the initial value of all keys, or an object of values by key.
     #[serde(deserialize_with = "initial::option")]
     pub initial: Option<Value>,
 }
@@ -144,7 +142,7 @@ impl Checker for Transactional {
     }
 }
 
-/// Whether a history is of a run of the harness, and not of a file by itself: registers begin with null there.
+/// Whether the history comes from a run of the harness, in which registers start as null.
 fn is_run(meta: &Meta) -> bool {
     meta.started_wall_ns > 0
 }
@@ -171,7 +169,7 @@ impl Transactional {
                 Err(exhausted) => CheckResult::new(
                     self.name,
                     Verdict::Unknown,
-                    format!("{exhausted} before the search for circles was over"),
+                    format!("{exhausted} before the search for cycles finished"),
                 ),
             },
         };
@@ -204,13 +202,13 @@ fn counts(txns: &Transactions) -> BTreeMap<String, Value> {
     .collect()
 }
 
-/// The result where the transactions of a file were too many.
+/// The result if the budget runs out during parsing.
 fn unread_history(name: &str, limit: Exhausted) -> CheckResult {
     let summary = format!("{limit} while reading transactions");
     CheckResult::new(name, Verdict::Unknown, summary)
 }
 
-/// Why nothing can be said about this history: a summary and notes.
+/// A summary and notes if the history cannot be checked.
 fn unusable(
     txns: &Transactions,
     initial: &Initial,
@@ -219,7 +217,7 @@ fn unusable(
         let notes = txns.odd.iter().take(ODD_SHOWN);
         return Some((
             format!(
-                "{} cannot be read as such: {first}",
+                "{} cannot be parsed: {first}",
                 words::plural(txns.odd.len(), "transaction", "transactions")
             ),
             notes
@@ -251,7 +249,7 @@ fn unusable(
         });
         return Some((
             format!(
-                "{} written more than once ({}, for one), so reads do not tell whose work they saw",
+                "{} written more than once (for example {}), so reads are ambiguous",
                 words::plural(repeated.len(), "value was", "values were"),
                 shown(first)
             ),
@@ -272,7 +270,7 @@ fn unusable(
         false => "no transaction succeeded",
     };
     let told = match txns.len() {
-        0 => "no client's operation is a transaction, of kind txn".to_owned(),
+        0 => "no client operation is a transaction (kind txn)".to_owned(),
         _ => words::outcomes_told(txns.outcome.iter().copied(), 0),
     };
     Some((why.to_owned(), vec![(words::NOTHING_JUDGED, told)]))

@@ -1,27 +1,30 @@
-//! Consistency models: what each forbids, and which follows from which.
+//! Consistency models, the anomalies they forbid, and the implications between them.
 //!
-//! A model forbids anomalies of its own and all that the models forbid which it implies. So a set of anomalies found
-//! rules out some models; the weakest of these are the finding (`not`), the stronger ones follow (`also_not`).
+//! A model forbids anomalies of its own and all that the models forbid which it implies. So a set of
+//! anomalies found rules out some models; the weakest of these are the finding (`not`), the stronger ones
+//! follow (`also_not`).
 //!
-//! Sources: Adya 1999 (read uncommitted PL-1, read committed PL-2, monotonic view PL-2L, consistent view PL-2+, forward
-//! consistent view PL-FCV, update serializable PL-3U, repeatable read PL-2.99, serializable PL-3); Bailis and others,
-//! VLDB 2013 (monotonic atomic view, cursor stability); Cerone, Bernardi and Gotsman, CONCUR 2015 (read atomic, causal,
-//! parallel snapshot isolation, prefix, snapshot isolation); Daudjee and Salem, VLDB 2006 (strong and strong session snapshot
-//! isolation); Cerone and Gotsman, PODC 2016 (snapshot isolation forbids exactly the cycles without two adjacent
-//! anti-dependencies), and their longer paper, J. ACM 2018 (parallel snapshot isolation forbids exactly those with one anti-dependency at
-//! most). The relations are those of Elle's map of models, with which results are compared, and one that follows from the last of these and is
-//! not in the map: parallel snapshot isolation implies consistent view.
+//! Sources: Adya 1999 (read uncommitted PL-1, read committed PL-2, monotonic view PL-2L, consistent view
+//! PL-2+, forward consistent view PL-FCV, update serializable PL-3U, repeatable read PL-2.99, serializable
+//! PL-3); Bailis and others, VLDB 2013 (monotonic atomic view, cursor stability); Cerone, Bernardi and
+//! Gotsman, CONCUR 2015 (read atomic, causal, parallel snapshot isolation, prefix, snapshot isolation);
+//! Daudjee and Salem, VLDB 2006 (strong and strong session snapshot isolation); Cerone and Gotsman, PODC 2016
+//! (snapshot isolation forbids exactly the cycles without two adjacent anti-dependencies), and their longer
+//! paper, J. ACM 2018 (parallel snapshot isolation forbids exactly those with one anti-dependency at most).
+//! The relations are those of Elle's map of models, with which results are compared, and one that follows
+//! from the last of these and is not in the map: parallel snapshot isolation implies consistent view.
 //!
-//! Some models forbid more than the anomalies that are looked for ([`PARTIAL`]). For these a finding is proof, and without one they hold for certain
-//! only if a stronger model does that is checked in full. Of these read atomic and causal are decided where that is the question: on lists by [`super::sight`],
-//! on registers by [`super::commits`].
+//! The [`PARTIAL`] models also forbid anomalies that the cycle search does not find. A finding refutes them,
+//! but they are proven only through a stronger, fully checked model. Read atomic and causal have their own
+//! decision procedures: [`super::sight`] on lists and [`super::commits`] on registers.
 //!
-//! Sessions count in the models named `strong-session-` alone, so that serializable, say, implies causal, as it does in Cerone, Bernardi and Gotsman's paper.
-//! The levels of [`super::weak`] have sessions, as in Biswas and Enea's (OOPSLA 2019): its `causal` is `strong-session-causal` here.
+//! Session order counts only in the `strong-session-` models, so serializable implies causal, as in Cerone,
+//! Bernardi and Gotsman. The levels of [`super::weak`] include sessions, as in Biswas and Enea (OOPSLA 2019):
+//! its `causal` is `strong-session-causal` here.
 
 use super::anomaly::{Anomaly, Cycle, Order};
 
-/// A model, by its place in the table.
+/// An index into `ROWS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Model(usize);
 
@@ -192,7 +195,6 @@ static ROWS: [Row; 27] = [
     ),
 ];
 
-/// Other names.
 const ALIASES: [(&str, &str); 4] = [
     ("strong-serializable", "strict-serializable"),
     ("causal-cerone", "causal"),
@@ -203,7 +205,7 @@ const ALIASES: [(&str, &str); 4] = [
     ),
 ];
 
-/// Models of who saw whose work, weak before strong. [`super::sight`] and [`super::commits`] decide them.
+/// Visibility models, weak before strong. [`super::sight`] and [`super::commits`] decide them.
 const BY_SIGHT: [&str; 4] = [
     "read-atomic",
     "causal",
@@ -211,7 +213,7 @@ const BY_SIGHT: [&str; 4] = [
     "strong-session-causal",
 ];
 
-/// Models that forbid more than what is looked for everywhere.
+/// Models that also forbid anomalies which are not always searched for.
 const PARTIAL: [&str; 12] = [
     "monotonic-view",
     "monotonic-snapshot-read",
@@ -233,7 +235,6 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 impl Model {
-    /// The model of that name.
     pub fn named(name: &str) -> Option<Self> {
         let name = ALIASES
             .iter()
@@ -246,9 +247,8 @@ impl Model {
         ROWS[self.0].name
     }
 
-    /// Whether it holds if these are all anomalies of the kinds that are looked for: a model that implies it, or itself,
-    /// is checked in full and forbids none of them. `decided` is one that was decided though it is not checked in full everywhere; `in_order` says
-    /// whether the order of writes is known where models of circles need it.
+    /// Whether this model is proven: it, or a stronger one, is fully checked and forbids none of `anomalies`.
+    /// `decided` counts as fully checked. Models that need the version order do so only if `in_order`.
     pub fn holds(self, anomalies: &[Anomaly], decided: Option<Self>, in_order: bool) -> bool {
         (0..ROWS.len()).map(Self).any(|model| {
             let in_full = !PARTIAL.contains(&model.name()) && (in_order || !model.needs_order());
@@ -258,7 +258,8 @@ impl Model {
         })
     }
 
-    /// Whether it forbids some circles with anti-dependencies and not all: if it forbids all, transactions have an order, and then their writes have one.
+    /// Whether the verdict depends on the version order: the model forbids only some anti-dependency cycles.
+    /// If it forbids all, the serial order of the transactions also orders their writes.
     pub fn needs_order(self) -> bool {
         let forbids = |order, cycle| self.forbids(Anomaly::Cycle(order, cycle));
         Order::ALL.into_iter().any(|order| {
@@ -267,19 +268,17 @@ impl Model {
         })
     }
 
-    /// Which of the models of who saw whose work says most about this one: the strongest that it implies, else the weakest that implies it.
+    /// The nearest visibility model: the strongest that this one implies, else the weakest that implies it.
     pub fn by_sight(self) -> Option<Self> {
         let all = || BY_SIGHT.iter().filter_map(|name| Self::named(name));
         let implied = all().rfind(|model| self.implies(*model));
         implied.or_else(|| all().find(|model| model.implies(self)))
     }
 
-    /// Whether it forbids more than what is looked for.
     pub fn is_partial(self) -> bool {
         PARTIAL.contains(&self.name())
     }
 
-    /// Whether a history with this anomaly does not have this model.
     pub fn forbids(self, anomaly: Anomaly) -> bool {
         let row = &ROWS[self.0];
         row.forbids.iter().any(|own| anomaly.implies(*own))
@@ -290,7 +289,7 @@ impl Model {
                 .any(|weaker| weaker.forbids(anomaly))
     }
 
-    /// The orders besides the data's that it has a say about, the data's own included.
+    /// The orders under which this model forbids some cycle.
     pub fn orders(self) -> Vec<Order> {
         let needs = |order: Order| {
             Cycle::ALL
@@ -303,7 +302,7 @@ impl Model {
             .collect()
     }
 
-    /// Whether whatever has this model has the other one.
+    /// Whether every history that satisfies this model satisfies `other`.
     pub fn implies(self, other: Self) -> bool {
         self == other
             || ROWS[self.0]
@@ -423,7 +422,7 @@ mod tests {
         ] {
             let model = Model::named(name);
             assert_eq!(model.map(Model::needs_order), Some(needs), "{name}");
-            // Nothing was found, and nobody knows in which order was written.
+            // The version order is unknown.
             let holds = model.map(|model| model.holds(&[plain(Cycle::G2Item)], None, false));
             assert_eq!(holds, Some(name == "read-committed"), "{name}");
         }

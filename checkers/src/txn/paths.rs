@@ -1,9 +1,8 @@
-//! The shortest cycle to show: breadth-first searches that share a bound on their work.
+//! Finds a short cycle for a witness, by breadth-first searches with a shared work limit.
 //!
-//! Steps that leave a transaction count one, steps that leave a helper (a barrier of real time, a fan) count nothing, so the
-//! shortest cycle has the fewest transactions. Ties go to what was invoked first, so that the same history
-//! gives the same witness. One that was found bounds the searches after it, and none is shorter than two; so most end soon. What is shown
-//! is the shortest of all unless the bound on the work was reached.
+//! Edges from a transaction cost 1 and edges from a helper node 0, so the shortest cycle has the fewest
+//! transactions. Ties go to the earliest invocation, which makes witnesses deterministic. Each cycle found
+//! bounds the later searches. The result is minimal unless the work limit is reached.
 
 use std::collections::VecDeque;
 
@@ -12,9 +11,9 @@ use super::{
     graph::{Graph, Kinds, PASS},
 };
 
-/// Edges that one search looks at.
+/// Edges that one search may visit.
 const EDGES_LIMIT: usize = 500_000;
-/// Edges that all searches for one cycle look at together.
+/// Edges that all searches for one cycle may visit.
 const EDGES_TOTAL_LIMIT: usize = 8_000_000;
 /// No cycle has fewer transactions.
 const SHORTEST: u32 = 2;
@@ -27,7 +26,7 @@ pub(super) struct Step {
     pub kind: Kinds,
 }
 
-/// Searches one after the other, each for something shorter than what was found before.
+/// State shared by successive searches, each bounded by the best cycle so far.
 struct Search<'g> {
     graph: &'g Graph,
     kinds: Kinds,
@@ -50,13 +49,13 @@ impl<'g> Search<'g> {
         }
     }
 
-    /// Whether looking on may find something shorter.
+    /// Whether work remains and a shorter cycle is possible.
     fn goes_on(&self) -> bool {
         self.looked_at < EDGES_TOTAL_LIMIT
             && self.best.as_ref().is_none_or(|(cost, _)| *cost > SHORTEST)
     }
 
-    /// Looks for a path by transactions over edges that `inside` lets pass which, behind `first`, costs less than the best.
+    /// Searches the edges that `inside` accepts for a path that, appended to `first`, beats the best cycle.
     fn look(
         &mut self,
         first: Option<Step>,
@@ -137,7 +136,7 @@ pub(super) fn shortest_through(
     search.found()
 }
 
-/// The shortest of the cycles that begin with one of these edges. `inside`, of such an edge, lets the others pass.
+/// The shortest cycle that starts with an edge of `first`. `inside` gets that edge and filters the others.
 pub(super) fn shortest_closing(
     graph: &Graph,
     kinds: Kinds,
@@ -161,8 +160,7 @@ pub(super) fn count_anti(steps: &[Step], anti: Kinds) -> usize {
     steps.iter().filter(|step| step.kind & anti != 0).count()
 }
 
-/// Joins steps over helpers to steps between transactions, which are the nodes below `transactions`. The first step of a run says
-/// what it is.
+/// Contracts paths through helper nodes into edges between transactions, keeping the first edge's kind.
 pub(super) fn between_transactions(steps: &[Step], transactions: u32) -> Vec<Step> {
     let mut joined: Vec<Step> = Vec::new();
     for step in steps {
@@ -174,7 +172,7 @@ pub(super) fn between_transactions(steps: &[Step], transactions: u32) -> Vec<Ste
     joined
 }
 
-/// A cycle out of a closed walk without two adjacent anti-dependencies, which has none either.
+/// Reduces a closed walk without adjacent anti-dependencies to a simple cycle with the same property.
 pub(super) fn without_repeats(steps: &[Step], transactions: u32, anti: Kinds) -> Vec<Step> {
     let mut cycle = between_transactions(steps, transactions);
     'again: loop {
@@ -210,7 +208,7 @@ mod tests {
     const TRANSACTIONS: u32 = 7;
     const NODES: u32 = 10;
 
-    /// The fewest transactions of a circle, by relaxing all edges again and again.
+    /// The length of the shortest cycle, by Bellman-Ford.
     fn fewest(edges: &[(u32, u32, Kinds)]) -> Option<u32> {
         let around = (0..TRANSACTIONS).filter_map(|start| {
             let mut cost = [u32::MAX; NODES as usize];
@@ -242,7 +240,7 @@ mod tests {
                     (from, to, if from < TRANSACTIONS { WW } else { PASS })
                 })
                 .collect();
-            // Helpers lead on in one direction only.
+            // Edges between helpers are acyclic.
             edges.retain(|(from, to, kind)| {
                 from != to && (*kind == WW || from < to || *to < TRANSACTIONS)
             });
@@ -256,7 +254,7 @@ mod tests {
             let through = shortest_through(&graph, ALL, 0..TRANSACTIONS, &|_, _| true);
             let expected = fewest(&edges);
             if expected == Some(1) {
-                // No helper leads back to where it was reached from.
+                // Real graphs have no self-loops through helpers.
                 continue;
             }
             assert_eq!(through.as_deref().map(cost), expected, "seed {seed}");

@@ -1,16 +1,16 @@
-//! What is wrong with reads of registers before any cycle is looked for.
+//! Non-cycle anomalies of rw-register histories.
 //!
 //! | anomaly | the read |
 //! | --- | --- |
-//! | internal | contradicts the transaction's own last read or write of the key (Cerone and others 2015, axiom INT) |
+//! | internal | contradicts the transaction's own last read or write of the key (Cerone et al. 2015, INT) |
 //! | future-read | shows what the transaction writes only later |
 //! | G1a | shows the value of a transaction that failed |
 //! | G1b | shows a value that its writer wrote over in the same transaction |
 //! | lost-update | two transactions read the same version and both wrote over it |
-//! | cyclic-versions | read and wrote values of a key in a circle |
-//! | unwritten-read | shows what nobody wrote, and it cannot be the initial value |
+//! | cyclic-versions | read and wrote values of a key in a cycle |
+//! | unwritten-read | shows a value that was never written and cannot be the initial value |
 //!
-//! What a key holds at first is [`super::initial`]'s question.
+//! [`super::initial`] determines the initial values.
 
 use harness_core::history::Outcome;
 
@@ -22,7 +22,6 @@ use super::{
     registers::Registers,
 };
 
-/// Looks through all reads.
 pub(super) fn find(registers: &Registers, findings: &mut Findings) {
     for (txn, places) in registers.txns.each() {
         if registers.txns.outcome(txn) != Outcome::Ok {
@@ -77,7 +76,7 @@ fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
     }
 }
 
-/// Values of failed transactions, intermediate ones, and the reader's own of later.
+/// Finds G1a, G1b and future reads.
 fn of_others(registers: &Registers, txn: u32, place: usize, findings: &mut Findings) {
     let Some(write) = registers.txns.writes.get(registers.saw(place) as usize) else {
         return;
@@ -153,7 +152,7 @@ fn lost_updates(registers: &Registers, findings: &mut Findings) {
             let numbers = [first.txn, second.txn];
             witness(Anomaly::LostUpdate, &registers.txns, &numbers, |operations, clock| {
                 format!(
-                    "{} read {} and wrote over it; so did {}, which read the same. Neither saw the other's change, so one of them changed what was no longer there.",
+                    "{} read {} and wrote over it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
                     who(operations[0], clock),
                     value_of(registers, first.step as usize),
                     operations.get(1).map_or_else(String::new, |other| who(other, clock)),
@@ -163,7 +162,7 @@ fn lost_updates(registers: &Registers, findings: &mut Findings) {
     }
 }
 
-/// Versions that replaced each other in a circle: each has at most one that its writer read.
+/// Finds cyclic version orders. Each version has at most one predecessor: the version that its writer read.
 fn circles(registers: &Registers, findings: &mut Findings) {
     let mut read_before = vec![NONE; registers.txns.writes.len()];
     for read in &registers.reads {
@@ -208,14 +207,14 @@ fn circles(registers: &Registers, findings: &mut Findings) {
     }
 }
 
-/// Reads of what nobody wrote and what was not there at first.
+/// Finds reads of values that are neither written nor initial.
 fn unwritten(registers: &Registers, findings: &mut Findings) {
     for read in registers.reads.iter().filter(|read| read.saw == NONE) {
         let first = registers.initial.of(read.key);
         findings.add(Anomaly::UnwrittenRead, || {
             witness(Anomaly::UnwrittenRead, &registers.txns, &[read.txn], |operations, clock| {
                 format!(
-                    "{} read {}. No transaction ever wrote that, and it is not what was there at first, which was {}.",
+                    "{} read {}. No transaction ever wrote that, and it is not the initial value, which was {}.",
                     who(operations[0], clock),
                     value_of(registers, read.step as usize),
                     shown(&registers.txns.atoms.value(first)),

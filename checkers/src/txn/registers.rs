@@ -1,6 +1,6 @@
-//! Registers with unique writes: reads tell whose value they saw, and something of the order of values.
+//! Infers dependencies and a partial version order from registers with unique writes.
 //!
-//! Unlike a list a register forgets, so the order of its versions is known in part only. What is known, and when it counts:
+//! A register read shows only the last write, so versions are ordered by these rules:
 //!
 //! | version a came before b, because | holds, or else |
 //! | --- | --- |
@@ -9,10 +9,10 @@
 //! | a process read or wrote a and later read or wrote b | there is a G-single-process |
 //! | a was read or written before b was, in real time | there is a G-single-realtime |
 //!
-//! The last two are the zones of Gibbons and Korach (1997): from the earliest end of what touched a version to the latest
-//! begin. Edges that rest on them are of kinds of their own, which only circles use that count process order or real time, so
-//! that a circle is proof either way. From "a before b" follows an anti-dependency of every reader of a to the writer of b;
-//! a [`Fan`] over the later versions keeps these few. What these edges leave open is decided afterwards, by [`super::settle`].
+//! The last two use the zones of Gibbons and Korach (1997): from the earliest completion to the latest
+//! invocation that accessed a version. Their edges have separate kinds, used only in process or real-time
+//! cycles, so a cycle proves an anomaly whether or not the inference holds. "a before b" gives an rw edge
+//! from every reader of a to the writer of b, compressed by a [`Fan`]. [`super::settle`] decides the rest.
 
 use std::collections::HashMap;
 
@@ -30,37 +30,37 @@ use super::{
 /// The version that a key has before the first write.
 pub(super) const INITIAL: u32 = NONE - 1;
 
-/// A transaction's read of a key, before it wrote there: the first one, and what later ones saw of others that was something else.
+/// An external read: one before the transaction's first write to the key. Repeats of a value are omitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Read {
     pub key: u32,
-    /// The write that it saw, [`INITIAL`], or [`NONE`] if nobody wrote that.
+    /// The write that it saw, [`INITIAL`], or [`NONE`] if the value was never written.
     pub saw: u32,
     pub txn: u32,
-    /// Place of the step.
+    /// Index of the step.
     pub step: u32,
     /// The transaction's last write to the key, or [`NONE`].
     pub wrote: u32,
 }
 
-/// What is known of a key's versions.
+/// The inferred versions of all keys.
 pub(super) struct Registers {
     pub txns: Transactions,
     pub initial: Initial,
-    /// All such reads of `ok` transactions, by key, version, transaction.
+    /// The external reads of `ok` transactions, sorted by key, version and transaction.
     pub reads: Vec<Read>,
     /// By transaction: whether it is known to have taken effect.
     pub took_effect: Vec<bool>,
-    /// By write: the first event at which somebody who touched the version had ended.
+    /// By write: the earliest completion of a transaction that accessed the version.
     pub(super) ended: Vec<u64>,
-    /// By write: the last event at which somebody began who touched it.
+    /// By write: the latest invocation of a transaction that accessed the version.
     pub(super) began: Vec<u64>,
     /// Pairs of writes of which some process touched the first before the second; sorted.
     in_process: Vec<(u32, u32)>,
 }
 
 impl Registers {
-    /// Finds out who saw whose value. Writes are unique.
+    /// Matches reads to writes, which must be unique.
     pub fn new(txns: Transactions, initial: Initial) -> Self {
         let mut registers = Self {
             initial,
@@ -81,7 +81,7 @@ impl Registers {
         registers
     }
 
-    /// What a step that reads saw: a write, [`INITIAL`], or [`NONE`].
+    /// The version that a read observed: a write, [`INITIAL`], or [`NONE`].
     pub fn saw(&self, step: usize) -> u32 {
         let step = self.txns.step(step);
         if step.atom() == self.initial.of(step.key) {
@@ -133,8 +133,8 @@ impl Registers {
         self.reads.sort_unstable();
     }
 
-    /// Whether a step says all that a later read of the same key says: it wrote there, or read the same, or the later one reads what the
-    /// transaction wrote itself.
+    /// Whether a read is redundant after the step `earlier` on its key: that step wrote or read the same
+    /// version, or the read observed the transaction's own write.
     fn hides(&self, earlier: usize, txn: u32, saw: u32) -> bool {
         let own = |write: &super::input::Write| write.txn == txn;
         self.txns.step(earlier).write
@@ -195,7 +195,7 @@ impl Registers {
     }
 
     fn follow_processes(&mut self) {
-        // What each transaction touched, in its order: what it read, at first, before what it wrote.
+        // The versions that each transaction accessed: per key, its first read and then its write.
         let mut touched: Vec<(u32, u32, bool, u32, u32)> = Vec::new();
         for read in &self.reads {
             touched.push((read.txn, read.key, false, read.step, read.saw));
@@ -235,9 +235,8 @@ impl Registers {
         &self.reads[low..high]
     }
 
-    /// Whether reads tell the whole order of the versions of every key. They do where a key has one version, and where
-    /// each version but one was written by who had read another, no two the same: a path. Its edges are then all that there are, for who
-    /// read a version leads to who replaced it, and from there reads lead on. (A circle in place of the path is a G1c.)
+    /// Whether reads determine the total version order of every key: the versions form one read-modify-write
+    /// chain. The graph then has all dependencies, at least transitively. (A cyclic chain is a G1c.)
     pub fn is_ordered(&self) -> bool {
         let known = |read: &Read| read.saw == INITIAL || self.is_version(read.saw);
         self.reads.iter().all(known)
@@ -259,7 +258,7 @@ impl Registers {
             })
     }
 
-    /// All edges that the data gives.
+    /// Adds the ww, wr and rw edges.
     pub fn edges(&self, edges: &mut Edges) {
         for read in &self.reads {
             if self.is_version(read.saw) {
@@ -273,7 +272,7 @@ impl Registers {
                 .map(node)
                 .filter(|write| self.is_version(*write))
                 .collect();
-            // By the last begin, so that what came later in real time is a range at the end.
+            // Sort by latest invocation, so that the real-time successors of a version are a suffix.
             versions.sort_unstable_by_key(|version| (self.began[*version as usize], *version));
             let all = Later::new(self, edges, versions);
             for read in self.reads_of(key, INITIAL) {
@@ -285,10 +284,10 @@ impl Registers {
         }
     }
 
-    /// Edges to whatever came after a version.
+    /// Adds the edges to the writers of a version's successors.
     fn after(&self, key: u32, version: u32, all: &Later, edges: &mut Edges) {
         let reads = self.reads_of(key, version);
-        // Who read what it wrote only later replaced nothing.
+        // A future read does not order versions.
         let replaced: Vec<u32> = reads
             .iter()
             .map(|read| read.wrote)
@@ -372,10 +371,10 @@ impl Registers {
     }
 }
 
-/// Versions of a key that came after something, and a fan over their writers.
+/// Successor versions of a key, with a fan over their writers.
 struct Later {
     versions: Vec<u32>,
-    /// Place of each, by number of the write.
+    /// Maps a write to its index in `versions`.
     places: HashMap<u32, usize>,
     fan: Fan,
 }
@@ -393,7 +392,7 @@ impl Later {
         }
     }
 
-    /// Edges to the writers of all versions from a place on but these.
+    /// Adds edges to the writers of `versions[since..]`, except those of `but`.
     fn link(&self, edges: &mut Edges, from: u32, kind: Kinds, since: usize, but: &[u32]) {
         let mut holes: Vec<usize> = but
             .iter()

@@ -1,7 +1,8 @@
 //! Strongly connected components: a cycle exists exactly where a component has more than one node.
 //!
-//! Tarjan's algorithm (1972) without recursion, over the edges of some kinds. Components are numbered in the order in which
-//! they are finished, so an edge between two of them leads from the higher number to the lower.
+//! Tarjan's algorithm (1972) without recursion, over the edges of some kinds. Components are numbered in the
+//! order in which they are finished, so an edge between two of them leads from the higher number to the
+//! lower.
 
 use super::graph::{Graph, Kinds, node};
 
@@ -42,7 +43,7 @@ impl Components {
 pub(super) fn components(graph: &Graph, kinds: Kinds) -> Components {
     const OPEN: u32 = u32::MAX;
     let nodes = graph.len();
-    // By node: 0 not seen, else when it was seen; its component once that is known.
+    // By node: its discovery time, or 0 if unvisited.
     let mut seen = vec![0_u32; nodes];
     let mut low = vec![0_u32; nodes];
     let mut of = vec![OPEN; nodes];

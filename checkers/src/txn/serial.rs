@@ -1,10 +1,10 @@
-//! Plays transactions on registers one after the other: an order that explains all reads is proof.
+//! Greedy search for a serial order of register transactions. Finding one proves serializability.
 //!
-//! A transaction can be next when all that must come before it was played, and when every reader of what it writes over was.
-//! Of several the one that ended first is taken, those that only read before all others: a reader in its place is in nobody's way.
-//! Nothing is taken back, so this takes time by the size of the history and a logarithm. A short history on which that was stuck is played again
-//! a few times, with moments that are drawn between each transaction's beginning and its end in place of its end. Being stuck each time proves nothing
-//! ([`super::versions`] then decides). The order that comes out is believed only after it was replayed on plain values.
+//! A transaction is ready when its predecessors, and all readers of the versions it overwrites, are
+//! scheduled. Read-only transactions go first, since they block nothing; then the earliest completion. There
+//! is no backtracking, so an attempt takes O(n log n). Short histories are retried with random points in each
+//! transaction's interval as priorities. Failure proves nothing; [`super::versions`] then decides. An order
+//! is accepted only after an independent replay.
 
 use std::{
     cmp::Reverse,
@@ -24,18 +24,17 @@ use super::{
     registers::{INITIAL, Registers},
 };
 
-/// Transactions that are played in all, the first time aside: a short history is played often, a long one once.
+/// Total transactions scheduled in retries: short histories get many attempts, long ones a single one.
 const PLAYED_AGAIN: usize = 200_000;
-/// How often at most.
 const TRIES_MAX: u64 = 512;
 
-/// How often a history of so many transactions may be played.
+/// The number of attempts for a history of this size.
 pub(super) fn tries(transactions: usize) -> u64 {
     let again = PLAYED_AGAIN / transactions.max(1);
     (1 + again as u64).min(TRIES_MAX)
 }
 
-/// Whether an order of all transactions was found that explains all reads and keeps the order named.
+/// Whether an attempt finds a serial order that explains all reads and respects `order`.
 pub(super) fn found(registers: &Registers, order: Order, mut attempts: Range<u64>) -> bool {
     let graph = Graph::build(registers.txns.len(), |edges| {
         registers.edges(edges);
@@ -60,7 +59,7 @@ fn kinds(order: Order) -> Kinds {
     WR | RW | PASS | more
 }
 
-/// Whether a transaction ended before another began, as far as the order counts that.
+/// Whether `a` precedes `b` in `order`.
 pub(super) fn ordered(registers: &Registers, order: Order, a: u32, b: u32) -> bool {
     let txns = &registers.txns;
     let (at, after) = (a as usize, b as usize);
@@ -75,7 +74,7 @@ pub(super) fn ordered(registers: &Registers, order: Order, a: u32, b: u32) -> bo
     }
 }
 
-/// When a transaction ended, or began if that is not known: what is taken first.
+/// The scheduling priority: the completion index, or the invocation index unless the outcome is `ok`.
 pub(super) fn rank(registers: &Registers, txn: u32) -> u64 {
     let at = txn as usize;
     match registers.txns.outcome[at] {
@@ -84,8 +83,8 @@ pub(super) fn rank(registers: &Registers, txn: u32) -> u64 {
     }
 }
 
-/// The same for the first attempt, and for others a moment that is drawn, always the same for an attempt: whoever took effect in the order of such
-/// moments can be played in it. When one without an answer took effect is not known at all: half of the attempts say at once.
+/// The priority in an attempt: `rank` in the first, then a pseudo-random point in the transaction's interval.
+/// Indeterminate transactions use their invocation in even attempts and any later point in odd ones.
 fn drawn(registers: &Registers, txn: u32, attempt: u64) -> u64 {
     let at = txn as usize;
     if attempt == 0 || at >= registers.txns.len() {
@@ -104,14 +103,14 @@ fn drawn(registers: &Registers, txn: u32, attempt: u64) -> u64 {
     begin + (mixed ^ (mixed >> 31)) % end.saturating_sub(begin).max(1)
 }
 
-/// A key while it is played on.
+/// The scheduling state of a key.
 #[derive(Default)]
 struct Register {
-    /// Readers of what is there who were not played yet.
+    /// Unscheduled readers of the current version.
     pending: u32,
-    /// Who waits for these.
+    /// Writers that wait for those readers.
     waiting: BinaryHeap<Reverse<(u64, u32)>>,
-    /// Of these, whoever is one of the readers.
+    /// Waiting writers that are also readers of the current version.
     readers_waiting: Vec<u32>,
 }
 
@@ -120,12 +119,12 @@ struct Play<'r> {
     graph: &'r Graph,
     kinds: Kinds,
     attempt: u64,
-    /// By node: how many edges lead to it from what was not played.
+    /// By node: incoming edges from unscheduled nodes.
     before: Vec<u32>,
-    /// By write: its readers.
+    /// By write: the number of its readers.
     readers: Vec<u32>,
     keys: Vec<Register>,
-    /// By transaction: its first reads of versions or of nothing, by places among the reads.
+    /// By transaction: the indices of its external reads.
     reads: HashMap<u32, Vec<u32>>,
     ready: BinaryHeap<Reverse<(u64, u32)>>,
     played: Vec<bool>,
@@ -192,7 +191,7 @@ impl<'r> Play<'r> {
                 if reads_it {
                     register.readers_waiting.push(at);
                 }
-                // Whoever waits for a key that this one does not take may have it.
+                // This transaction is blocked, so other writers may have its remaining keys.
                 for (other, _) in writes {
                     if other != key {
                         self.wake(other);
@@ -234,7 +233,7 @@ impl<'r> Play<'r> {
         self.ready.push(Reverse((first, at)));
     }
 
-    /// Whether a transaction read what is in the register now: as it was not played, nobody wrote over that.
+    /// Whether a ready transaction reads the key. Its version is still current, because writers wait for it.
     fn reads_current(&self, at: u32, key: u32) -> bool {
         self.reads.get(&at).is_some_and(|places| {
             places
@@ -251,7 +250,7 @@ impl<'r> Play<'r> {
         }
     }
 
-    /// Somebody who waits for a key goes on if the key is free.
+    /// Makes one waiting writer ready if the key is free.
     fn wake(&mut self, key: u32) {
         loop {
             let register = &mut self.keys[key as usize];
@@ -260,7 +259,7 @@ impl<'r> Play<'r> {
                 1 => register.readers_waiting.pop(),
                 _ => None,
             };
-            // Readers that wait stand in both lists.
+            // Waiting readers are in both lists, so an entry may already be scheduled.
             match next {
                 Some(at) if self.played[at as usize] => {}
                 Some(at) => return self.push(at),
@@ -302,7 +301,7 @@ impl<'r> Play<'r> {
     }
 }
 
-/// Whether transactions in this order read what was there, and none stands behind what it must precede.
+/// Replays a schedule to check that it explains all reads and respects `order`.
 fn explains(registers: &Registers, order: Order, played: &[u32]) -> bool {
     let txns = &registers.txns;
     let mut now = vec![INITIAL; txns.keys.len()];

@@ -1,17 +1,18 @@
 //! Decides register histories without a forbidden cycle: valid, invalid or unknown.
 //!
-//! | what was asked for | proof that it holds | proof that it does not |
+//! | model | valid if | invalid if |
 //! | --- | --- | --- |
-//! | read (un)committed | no circle: versions can be ordered as transactions saw each other | a circle |
-//! | serializable, repeatable read, snapshot isolation, their session and strong forms | an order of all transactions that explains all reads ([`super::serial`]), or an order of all versions without a forbidden circle ([`super::versions`]) | there is no such order of some of the transactions |
-//! | read atomic, causal, their session forms | the same, or an order of commits ([`super::commits`]) | there is none |
-//! | any other model | the same, of serializability or of snapshot isolation; no circle, where reads tell the whole order of versions ([`Registers::is_ordered`]) | what was found before, or what rules out causal or read atomic if it implies them |
+//! | read (un)committed | no cycle | a cycle |
+//! | serializable, repeatable read, snapshot isolation | a serial or version order exists | none exists |
+//! | read atomic, causal | as above, or a commit order exists ([`super::commits`]) | no commit order |
+//! | other | a stronger model holds, or no cycle and [`Registers::is_ordered`] | a weaker model fails |
 //!
-//! An order that is more than what was asked for is proof as well: one of real time, or one of points for snapshot isolation.
+//! Session and strong variants are treated like their base model. An order for a stronger model also counts.
 //!
-//! The first proof takes history of any size. The second one takes tables that grow by the square, so it is for up to
-//! [`versions::TRANSACTIONS_LIMIT`] transactions; a larger history that is not proven by the first one is unknown,
-//! unless [`super::weak::adapter`] decides it.
+//! The search for a serial order ([`super::serial`]) handles any size. The search for a version order without
+//! forbidden cycles ([`super::versions`]) needs quadratic memory and is limited to
+//! [`versions::TRANSACTIONS_LIMIT`] transactions. A larger history for which no serial order is found is
+//! unknown, unless [`super::weak::adapter`] decides it.
 
 use std::ops::Range;
 
@@ -34,17 +35,17 @@ use super::{
 };
 use crate::words;
 
-/// Transactions up to which one after the other is left out, to see whether the others have no order either.
+/// The largest witness, in transactions, that is minimized by removing one at a time.
 const REDUCE_LIMIT: usize = 200;
-/// Transactions that are shown if there are more.
+/// Transactions named in a witness's text.
 const SHOWN_LIMIT: usize = 20;
 
-/// What is left to be proven of a model.
+/// The proof that a model still needs after the cycle search.
 enum Need {
     Nothing,
-    /// An order under this one; of two points a transaction if it is that of snapshots.
+    /// An order is necessary and sufficient. If the flag is set, snapshot and commit are separate points.
     Exactly(Order, bool),
-    /// An order that is more than the model needs, and keeps this one.
+    /// An order is sufficient, but not necessary.
     Enough(Order),
 }
 
@@ -69,7 +70,7 @@ pub(super) fn skipped_commits(registers: &Registers, model: Model) -> bool {
     matches!(need(model), Need::Enough(_)) && effective.count() > TRANSACTIONS_LIMIT
 }
 
-/// Proves a model of which nothing forbidden was found, or adds to the findings; gives why it stays open if neither is possible.
+/// Proves the model, adds a violation to `findings`, or returns why it is undecided.
 pub(super) fn decide(
     registers: &Registers,
     model: Model,
@@ -82,7 +83,7 @@ pub(super) fn decide(
         Need::Nothing | Need::Exactly(..) => None,
     };
     let forbidden = |(anomaly, _)| model.forbids(anomaly);
-    // The same model, or one that says more; or what rules it out.
+    // The model is proven or refuted.
     if decided.is_some_and(|decided| decided.implies(model)) || findings.counts().any(forbidden) {
         return Ok(Sight {
             decided,
@@ -99,8 +100,8 @@ pub(super) fn decide(
     Ok(Sight { decided, open })
 }
 
-/// Whether circles of the data say all that there is to say of a model that is not decided by orders. Not where a transaction read a
-/// key twice and saw two values, for such reads order versions in either way and lead to no edge of their own.
+/// Whether the cycle search alone decides the model. It does not after a non-repeatable read, which orders
+/// versions without creating an edge.
 fn circles_tell(registers: &Registers, model: Model, findings: &Findings) -> bool {
     let mut kinds = findings.counts().map(|(kind, _)| kind);
     matches!(need(model), Need::Enough(Order::Plain))
@@ -108,13 +109,14 @@ fn circles_tell(registers: &Registers, model: Model, findings: &Findings) -> boo
         && registers.is_ordered()
 }
 
-/// Whether an order of all transactions was found that keeps this one. Most histories keep real time, which leads to an order sooner than nothing does.
+/// Searches for a serial order. Also tries real time, which most histories respect and which guides the
+/// search.
 fn played(registers: &Registers, order: Order, attempts: Range<u64>) -> bool {
     serial::found(registers, order, attempts.clone())
         || order != Order::Realtime && serial::found(registers, Order::Realtime, attempts)
 }
 
-/// By orders of transactions and of versions; gives why it stays open if none helps.
+/// Searches for a serial order, then a version order. Returns the reason if the model stays undecided.
 fn weigh(
     registers: &Registers,
     model: Model,
@@ -139,12 +141,12 @@ fn weigh(
             return Ok(None);
         }
         return Ok(Some(format!(
-            "the order of values is known in part only, and {} are more than the {TRANSACTIONS_LIMIT} of which all orders are weighed",
+            "the order of values is only partly known, and {} exceed the limit of {TRANSACTIONS_LIMIT} for an exhaustive search",
             words::plural(all.len(), "transaction", "transactions")
         )));
     }
     let table_bytes = (2 * 4 * all.len() * all.len() / 8) as u64;
-    // What was asked for first. Where that stays open more than that may be easier to prove: more order leaves less to be weighed.
+    // Try the requested model first, then stronger ones, whose constraints shrink the search.
     let mut tries = vec![(order, split.unwrap_or(false))];
     for more in [Order::Realtime, order] {
         for snapshots in [false, true] {
@@ -174,10 +176,10 @@ fn weigh(
             other => {
                 if let Some(exhausted) = work.exhausted() {
                     return Ok(Some(format!(
-                        "{exhausted} while orders of values were weighed"
+                        "{exhausted} while searching for a version order"
                     )));
                 }
-                // Too hard to weigh: perhaps luck finds an order.
+                // The exhaustive search hit its limit; try random schedules.
                 if matches!(other, Answer::Open) && again.take().is_some_and(&played) {
                     return Ok(None);
                 }
@@ -185,15 +187,15 @@ fn weigh(
         }
     }
     let reason = match split {
-        Some(_) => "weighing the orders of values took too much work",
+        Some(_) => "the search for a version order reached its work limit",
         None => {
-            "the order of values is known in part only, and no order shows more than what was asked for"
+            "the order of values is only partly known, and no stronger model could be proven"
         }
     };
     Ok(Some(reason.to_owned()))
 }
 
-/// Makes it small, as far as the work allows, and adds it under the weakest name that it has.
+/// Minimizes a violation within the work limit and records it for the weakest model that it refutes.
 fn tell(
     registers: &Registers,
     model: Model,
@@ -209,7 +211,7 @@ fn tell(
             Answer::Broken(members, circle) => Some((members, circle)),
             Answer::Fits | Answer::Open => None,
         };
-    // The same with less: first what is enough for less order, then with fewer transactions.
+    // First weaken the model, then remove transactions.
     let mut named = (order, split);
     for weaker in Order::ALL {
         let mut of = |split| broken(members.clone(), weaker, split).map(|found| (found, split));
@@ -229,7 +231,7 @@ fn tell(
             match broken(fewer, order, split) {
                 Some(found) => {
                     (members, circle) = found;
-                    // What was kept before may be gone as well.
+                    // The smaller set may also lack earlier members.
                     at = at.min(members.len());
                 }
                 None => at += 1,
@@ -246,7 +248,7 @@ fn tell(
 
 fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step]) -> Witness {
     let txns = &registers.txns;
-    // Who missed something is to blame, else whoever was last.
+    // The culprit is a reader that missed a write, else the last transaction.
     let missed = |step: &&Step| matches!(step.why, Why::Missed(..) | Why::Initial(_));
     let culprit = circle.iter().find(missed).map(|step| step.from);
     let culprit = culprit.or_else(|| members.last().copied());
@@ -265,11 +267,11 @@ fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step
             .collect();
         let reasons: Vec<&str> = edges.iter().map(|edge| &*edge.words).collect();
         let reasons = match reasons.is_empty() {
-            true => "Every order of what they wrote was weighed".to_owned(),
+            true => "Every order of their writes was tried".to_owned(),
             false => reasons.join(". "),
         };
         format!(
-            "No order of the {count} {} explains what they read. {reasons}. So {} cannot be placed.",
+            "No order of the {count} {} explains what they read. {reasons}. So {} cannot be ordered.",
             names.join(", "),
             operations
                 .first()
@@ -280,7 +282,7 @@ fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step
     witness
 }
 
-/// Why the one must come before the other.
+/// Explains an edge.
 fn because(registers: &Registers, step: Step) -> String {
     let txns = &registers.txns;
     let operation = |txn: u32| -> Operation { txns.operation(txn) };
@@ -299,7 +301,7 @@ fn because(registers: &Registers, step: Step) -> String {
         txns.places(txn).filter(fits)
     };
     let wrote = |txn: u32, of: u32| shown(of, steps(txn, of, true).next_back());
-    // What it read of that transaction, or of nobody.
+    // Formats the read from `from`, or of the initial value.
     let read = |txn: u32, of: u32, from: Option<u32>| {
         let from_it = |place: &usize| {
             let version = registers.saw(*place);
@@ -313,7 +315,7 @@ fn because(registers: &Registers, step: Step) -> String {
             let (from, to) = (operation(step.from), operation(step.to));
             match from.process == to.process {
                 true => format!("Process {} did {a} before {b}", from.process),
-                false => format!("{a} had ended before {b} began"),
+                false => format!("{a} had ended before {b} started"),
             }
         }
         Why::Read(of) => format!(
@@ -331,7 +333,7 @@ fn because(registers: &Registers, step: Step) -> String {
             wrote(step.to, of),
             reader.map_or_else(String::new, |reader| {
                 let reader = name(&operation(reader));
-                format!(", for {reader} read the latter and comes after {a}")
+                format!(", because {reader} read the latter and comes after {a}")
             })
         ),
         Why::Missed(of, writer) => format!(

@@ -1,16 +1,16 @@
-//! Cycles with exactly one anti-dependency: exact, and quick where histories are nearly right.
+//! Exact search for G-single cycles, fast on nearly valid histories.
 //!
-//! An anti-dependency `a → b` closes such a cycle exactly if `b` leads to `a` over the other edges. Without a worse cycle
-//! those have a topological order, and only an edge that runs against it can be one. Many are asked at once:
+//! An rw edge `a → b` closes such a cycle exactly if `b` reaches `a` over the other edges. Their components
+//! have a topological order, and only rw edges against it need a query. Queries run bit-parallel:
 //!
 //! ```text
-//! order   … b1   b2 ……………………… a2   a1 …      64 questions go through one window,
+//! order   … b1   b2 ……………………… a2   a1 …      64 queries go through one window,
 //!           │    └─ bit 1 spreads ─▶│    │      a bit each, node by node
 //!           └───── bit 0 spreads ───────▶│
 //! ```
 //!
-//! The order follows the invocations as far as it can, so windows are about as wide as the concurrency of the history. The work
-//! is bounded by a constant; beyond it the question stays open, and the caller says so.
+//! The order follows the invocations as far as it can, so windows are about as wide as the concurrency of the
+//! history. The work is bounded by a constant; beyond it the result is undecided.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
@@ -24,27 +24,25 @@ use super::{
 
 /// Nodes that all windows together may hold.
 const WORK_LIMIT: usize = 2_000_000_000;
-/// Questions asked at once: bits of a word.
+/// Queries per batch, one per bit.
 const AT_ONCE: usize = 64;
-/// Nodes between two looks at the budget.
+/// Nodes between two budget checks.
 const BUDGET_EVERY: usize = 4_000_000;
 
-/// The answer.
 pub(super) enum Single {
-    /// There is one; its steps, or none if the search for a short one gave up.
+    /// A cycle exists. Empty if the search for a short one hit its limit.
     Found(Vec<Step>),
-    /// There is none.
     None,
-    /// Too much work.
+    /// The work limit was reached.
     GaveUp,
 }
 
 /// An anti-dependency that runs against the order of components.
 struct Question {
     step: Step,
-    /// Place of its target in the order.
+    /// Position of its target in the order.
     low: u32,
-    /// Place of its source.
+    /// Position of its source.
     high: u32,
 }
 
@@ -94,12 +92,12 @@ pub(super) fn search(
     if closed.is_empty() {
         return Ok(Single::None);
     }
-    // The narrowest first: they are likely to have the shortest way back.
+    // Narrow windows first: they are likely to have the shortest cycles.
     closed.sort_by_key(|step| {
         let width = order.place_of(step.from) - order.place_of(step.to);
         (width, step.from, step.to)
     });
-    // A way back never leaves the window of its question.
+    // The return path never leaves the query's window.
     let inside = |edge: &Step, _, to| order.place_of(to) <= order.place_of(edge.from);
     let steps = paths::shortest_closing(graph, base, &closed, &inside);
     Ok(Single::Found(steps.unwrap_or_default()))
@@ -107,9 +105,9 @@ pub(super) fn search(
 
 /// Components in a topological order that follows the numbers of nodes where it can.
 struct InOrder {
-    /// By node: the place of its component.
+    /// By node: the position of its component.
     place: Vec<u32>,
-    /// By place: where its nodes begin in `nodes`.
+    /// By position: the component's offset in `nodes`.
     start: Vec<u32>,
     nodes: Vec<u32>,
 }
@@ -173,7 +171,7 @@ impl InOrder {
         self.place[at as usize]
     }
 
-    /// Answers up to 64 questions; gives the width of their window. `reached` is zero before and after.
+    /// Answers up to 64 queries and returns the width of their window. `reached` is zero before and after.
     fn answer(
         &self,
         block: &[Question],

@@ -1,4 +1,4 @@
-//! Who read an old value, where two versions of a register each seem to come before the other.
+//! Identifies the stale reader when the inferred order of two register versions is contradictory.
 //!
 //! ```text
 //! T1 w x 1 ├──┤
@@ -7,16 +7,16 @@
 //!          T4 r x 1          ├──┤      old
 //! ```
 //!
-//! Versions are ordered by who touched them: 1 came before 2, because T1 had ended before T2 began; and 2 before 1, because T3 had ended
-//! before T4 began. So there are two circles, and each proves that no order explains the history:
+//! 1 precedes 2, because T1 ended before T2 started; and 2 precedes 1, because T3 ended before T4 started.
+//! This gives two cycles, each a proof of the anomaly:
 //!
 //! - T4 missed the 2 that T2 wrote, and T2 had ended before T4 began;
 //! - T3 "missed" the 1 that T1 wrote, and T1 had ended before T3 began.
 //!
-//! The search finds either. What a person must be told is the first: by the time at which T4 began, 2 was known to be the newer value, as
-//! somebody had touched it after somebody had touched 1. Of all such reads of either version the one that began first is told of; what came
-//! before it fits together. Of one process it is the same, by the order of its own transactions; but if the write of one had ended before
-//! that of the other began, that tells which is newer.
+//! The search may find either, but the witness should show the first: when T4 started, 2 was already known to
+//! be newer. The earliest such read of either version is reported, since the history before it is consistent.
+//! Process order is treated the same way, except that two writes that do not overlap are ordered by real
+//! time.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ use super::{
     registers::Registers,
 };
 
-/// Kinds of edges of an order other than that of the data.
+/// The edge kinds of process order or of real time.
 struct Ordered {
     order: Kinds,
     anti: Kinds,
@@ -57,16 +57,15 @@ impl Ordered {
     }
 }
 
-/// Somebody read a version that was old: somebody else had touched the newer one before.
+/// A stale read: `reader` read the old version after the transaction `before` had accessed `new`.
 struct Late {
     new: u32,
-    /// Transactions.
     reader: u32,
     before: u32,
 }
 
 impl Registers {
-    /// The circle to show instead of this one: through who read the old value.
+    /// The cycle to display, rerouted through the stale reader if possible.
     pub fn righted(&self, found: &Found) -> Righted {
         let as_found = |old| Righted {
             steps: found.steps.clone(),
@@ -101,7 +100,7 @@ impl Registers {
                     };
                 }
             }
-            // One process saw them in an order in which they were not written: the circle is another's, too.
+            // A process read the versions against their write order, so that read is the stale one.
             if self.written_before(after, before)
                 && let Some(evidence) = self.evidence(first, second, step.kind)
                 && !evidence.after.wrote
@@ -132,13 +131,13 @@ impl Registers {
         steps
     }
 
-    /// Transactions that touched a version: who wrote it, and who read it.
+    /// The writer and the readers of a version.
     fn touched(&self, version: u32) -> impl Iterator<Item = u32> + '_ {
         let reads = self.reads_of(self.txns.writes[version as usize].key, version);
         std::iter::once(self.writer(version)).chain(reads.iter().map(|read| read.txn))
     }
 
-    /// Who only read a version, and did not write the other one either.
+    /// The readers of `version` that wrote neither version.
     fn readers(&self, version: u32, other: u32) -> impl Iterator<Item = u32> + '_ {
         let writers = [self.writer(version), self.writer(other)];
         self.touched(version)
@@ -159,7 +158,7 @@ impl Registers {
         }
     }
 
-    /// The first who began to read the old version when the other was known to be newer.
+    /// The first read of `old` that was invoked after `new` was known to be newer.
     fn late(&self, old: u32, new: u32) -> Option<Late> {
         let begins = |txn: u32| self.txns.index[txn as usize];
         let known = self
@@ -178,7 +177,7 @@ impl Registers {
         })
     }
 
-    /// Who touched a version and had ended before an event: its writer if that had, else who had first.
+    /// A transaction that accessed `version` and ended before `event`: the writer, else the first to end.
     fn first_ended(&self, version: u32, event: u64) -> Option<u32> {
         let ends = |txn: &u32| self.end_of(*txn);
         let writer = self.writer(version);
@@ -187,7 +186,7 @@ impl Registers {
         chosen.or_else(first).filter(|txn| ends(txn) < event)
     }
 
-    /// The first who read the old version when its process had touched the new one, which was known to be newer.
+    /// The first read of `old` by a process that had accessed `new`, which was known to be newer.
     fn late_in_a_process(&self, old: u32, new: u32) -> Option<Late> {
         let known = match self.written_before(old, new) {
             true => self.writer(new),
@@ -253,7 +252,7 @@ impl Registers {
         })
     }
 
-    /// Transactions of one process of which the first touched one version and the second the other: the earliest second one.
+    /// The earliest pair of transactions in which one process accessed `old` and then `new`.
     pub fn in_one_process(&self, old: u32, new: u32) -> Option<(u32, u32)> {
         let firsts = self.first_by_process(old);
         let pairs = self.touched(new).filter_map(|after| {

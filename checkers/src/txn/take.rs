@@ -1,7 +1,7 @@
-//! Reads transactions: out of a history that is in memory, or straight from the bytes of one.
+//! Parses transactions from an in-memory history or directly from bytes.
 //!
-//! Both ways give the same columns; what the bytes' quick way does not know is left to the general reader, value by value. Threads may
-//! read steps ahead, piece by piece; putting them into columns is for one, in the order of the file.
+//! Both give the same columns: the fast path falls back to the general parser for unusual values. Worker
+//! threads parse chunks ahead, and one thread fills the columns in file order.
 
 use std::ops::Range;
 
@@ -23,12 +23,12 @@ use super::{
     input::{NONE, Shape, Transactions},
 };
 
-/// Transactions that are none of which line and column are told: each takes a look at all lines before.
+/// Malformed transactions that get a line and column. Each costs a scan of the preceding input.
 const LOCATED: usize = 8;
-/// Events between two looks at the budget.
+/// Events between two budget checks.
 const SPEND_EVERY: usize = 1 << 12;
 
-/// Takes the operations `txn` of a history.
+/// Parses the `txn` operations of a history.
 pub(super) fn history(history: &History, shape: Shape) -> Transactions {
     let mut builder = Builder::new(shape);
     for operation in &history.operations {
@@ -58,17 +58,17 @@ pub(super) fn history(history: &History, shape: Shape) -> Transactions {
     builder.finish()
 }
 
-/// Transactions with remarks for people, unless the budget does not allow all of them.
+/// The transactions and the parser's remarks, unless the budget ran out.
 pub(super) type Taken = Result<(Transactions, Vec<String>), Exhausted>;
 
-/// Takes the transactions of a file, if the budget allows to judge them at that cost. None: the general reader says what is wrong with it.
+/// Parses a file, charging `cost` to the budget. `None` on a format error, which the general parser reports.
 pub(super) fn source(
     source: &HistoryBytes<'_>,
     shape: Shape,
     cost: Cost,
     budget: &dyn Budget,
 ) -> Option<Taken> {
-    // Also of what was given back before: remarks and odd lines are looked at again.
+    // Release from offset 0: remarks and error positions read earlier pages again.
     let mut consumed = |until| (source.release)(0..until);
     match bytes(source, shape, (cost, budget), &mut consumed) {
         Ok(taken) => Some(Ok(taken)),
@@ -112,7 +112,7 @@ fn bytes(
     Ok((stream.builder.finish(), remarks))
 }
 
-/// Takes transactions on registers that stand by sessions. For lists there are none in it.
+/// Parses the session formats (AWDIT, Plume), which contain only register transactions.
 fn by_sessions(
     source: &HistoryBytes<'_>,
     shape: Shape,
@@ -169,7 +169,7 @@ fn by_sessions(
     Ok((builder.finish(), remarks))
 }
 
-/// A transaction's steps, or what of it are none.
+/// Adds a transaction's steps, or records it as malformed.
 fn take(builder: &mut Builder, txn: u32, value: &Value, answered: bool) {
     builder.open_steps(txn);
     if let Err(detail) = take_steps(builder, value, answered) {
@@ -179,12 +179,12 @@ fn take(builder: &mut Builder, txn: u32, value: &Value, answered: bool) {
 }
 
 fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<(), String> {
-    let steps = value.as_array().ok_or("its value is no list of steps")?;
+    let steps = value.as_array().ok_or("its value is not a list of steps")?;
     let shape = builder.shape;
     for step in steps {
         let [Value::String(name), key, value] = step.as_array().map_or(&[][..], Vec::as_slice)
         else {
-            return Err(format!("{} is no step", crate::words::show(step)));
+            return Err(format!("{} is not a step", crate::words::show(step)));
         };
         let write = name == shape.writes();
         let fits = match (write, shape) {
@@ -193,7 +193,7 @@ fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<()
             (false, Shape::Registers) => name == "r",
         };
         if !fits {
-            return Err(format!("{} is no step", crate::words::show(step)));
+            return Err(format!("{} is not a step", crate::words::show(step)));
         }
         if !write && !answered {
             continue;
@@ -320,7 +320,7 @@ impl<'a> Stream<'a> {
         self.take(open.txn, &open.input, false)
     }
 
-    /// Whether a value that judges nothing is one, unless somebody read it already.
+    /// Checks the syntax of an unused value, unless a worker has already parsed it.
     fn look_at(
         &mut self,
         payload: &Payload<'a>,
@@ -367,19 +367,19 @@ impl<'a> Stream<'a> {
     }
 }
 
-/// What a thread read of the lines of a piece, before their turn.
+/// A chunk of lines parsed ahead by a worker thread.
 #[derive(Default)]
 struct Ahead {
     steps: Steps,
-    /// Of this piece alone; what is no number has another atom in the columns.
+    /// The chunk's own intern table; its atoms must be translated.
     atoms: Atoms,
-    /// By line: whether its value is one; and of an answer the steps of the usual shape.
+    /// By line: whether its value is well-formed, and the steps of an `ok` completion from the fast path.
     lines: Vec<(bool, Option<Range<usize>>)>,
-    /// Lines that had their turn.
+    /// Lines already consumed.
     past: usize,
 }
 
-/// One of these lines.
+/// A line that was parsed ahead.
 struct Line<'s> {
     valid: bool,
     steps: Option<(&'s Steps, Range<usize>)>,
@@ -403,7 +403,7 @@ impl Ahead {
         self.lines.push((valid, answer));
     }
 
-    /// The next line, with atoms of the columns.
+    /// The next line, translated to `atoms`.
     fn next(&mut self, atoms: &mut Atoms) -> Line<'_> {
         if self.past == 0 {
             let known: Vec<Atom> = self
@@ -425,7 +425,7 @@ impl Ahead {
     }
 }
 
-/// A step of the usual shape.
+/// A step parsed by the fast path.
 #[derive(Clone, Copy)]
 enum Quick {
     Write { key: Atom, element: Atom },
@@ -434,11 +434,10 @@ enum Quick {
     ReadList { key: Atom, start: usize, end: usize },
 }
 
-/// The steps of transactions, as text gives them.
 #[derive(Default)]
 struct Steps {
     steps: Vec<Quick>,
-    /// What reads of lists returned, one after the other.
+    /// The results of all list reads, concatenated.
     elements: Vec<Atom>,
 }
 
@@ -448,7 +447,7 @@ impl Steps {
         self.elements.clear();
     }
 
-    /// Forgets steps from this one on, with what they read.
+    /// Drops the steps from `from` on, with their elements.
     fn cut(&mut self, from: usize) {
         let mut forgotten = self.steps.drain(from..);
         let lists = forgotten.find_map(|step| match step {
@@ -459,7 +458,7 @@ impl Steps {
         self.elements.truncate(lists.unwrap_or(usize::MAX));
     }
 
-    /// Gives every atom that is no number its other one.
+    /// Translates all atoms to another intern table.
     fn rename(&mut self, known: &[Atom]) {
         for element in &mut self.elements {
             *element = element.renamed(known);
@@ -479,7 +478,7 @@ impl Steps {
         }
     }
 
-    /// Puts steps into columns: all of an answer, and of a question what it writes.
+    /// Adds steps to the builder. Reads are dropped unless `answered`.
     fn put(&self, range: Range<usize>, builder: &mut Builder, txn: u32, answered: bool) {
         builder.open_steps(txn);
         for step in &self.steps[range] {
@@ -496,7 +495,7 @@ impl Steps {
         builder.close_steps(txn);
     }
 
-    /// Adds steps of the usual shape, and says which those are; None for whatever is not.
+    /// The fast path: appends the steps and returns their range. `None` if the text needs the general parser.
     fn read(&mut self, text: &Text<'_>, shape: Shape, atoms: &mut Atoms) -> Option<Range<usize>> {
         let (steps, elements) = (self.steps.len(), self.elements.len());
         let read = self.add(text, shape, atoms);

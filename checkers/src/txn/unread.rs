@@ -1,17 +1,17 @@
-//! Appends that nobody read: where their order is not known and decides.
+//! Orders unread appends where the verdict depends on them.
 //!
-//! What no read shows was appended behind what reads show, in an order that nobody knows. If transactions need no circle at all, any order
-//! that they can stand in is one for their appends too. Snapshot isolation and its like allow some circles, and there the order of two such appends to one key may make
-//! a circle that is not allowed, whichever comes first:
+//! Unread appends follow the read ones in an unknown order. In an acyclic graph, any topological order will
+//! do. Snapshot isolation and similar models allow some cycles, and there both orders of two unread appends
+//! to one key may create a forbidden cycle:
 //!
 //! ```text
 //! T1  r y [], append x 1, append z 1        each missed what the other appended, which is allowed;
 //! T2  r z [], append x 2, append y 1        but of two that append to x one must have seen the other
 //! ```
 //!
-//! Only a pair within a component can do that: otherwise the component that comes first has the first append. Some orders are tried, and one that makes no
-//! forbidden circle is proof. If none of them is, pairs are tried both ways: if one of two cannot have been first, the other was; if neither can have been,
-//! that is proof as well. What is left is open.
+//! Only pairs within a component matter; others follow the order of components. A few orders are tried, and
+//! one without a forbidden cycle proves the model. Otherwise each pair is tried both ways: if one way fails,
+//! the other is fixed, and if both fail, the model is violated. Any other case is undecided.
 
 use std::collections::BTreeMap;
 
@@ -28,13 +28,13 @@ use super::{
     paths::{self, Step},
 };
 
-/// Transactions of one component that appended to one key what nobody read.
+/// The transactions of one component with unread appends to one key.
 pub(super) struct Together {
     key: u32,
     txns: Vec<u32>,
 }
 
-/// All of them, by component and key.
+/// Groups the unread appends by component and key.
 pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<Together> {
     let mut all = Vec::new();
     for component in components {
@@ -60,7 +60,7 @@ pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<Together> {
 /// Orders that are tried.
 pub(super) const TRIES: usize = 3;
 
-/// Who comes before whom in one of these orders: as they were invoked, as they ended, or the other way round.
+/// The ww edges of attempt `tried`: completion order, invocation order, or reverse invocation order.
 pub(super) fn ordered(txns: &Transactions, all: &[Together], tried: usize) -> Vec<(u32, u32)> {
     let mut before = Vec::new();
     for together in all {
@@ -75,12 +75,12 @@ pub(super) fn ordered(txns: &Transactions, all: &[Together], tried: usize) -> Ve
     before
 }
 
-/// Why that is not known.
+/// The message for an undecided order.
 pub(super) fn why(txns: &Transactions, all: &[Together]) -> Option<String> {
     let first = all.first()?;
     let told = |at: usize| name(&txns.operation(first.txns[at]));
     Some(format!(
-        "which of {} and {} appended to {} first decides, and nobody read what they appended there",
+        "the verdict depends on which of {} and {} appended to {} first, and neither append was read",
         told(0),
         told(1),
         key(&txns.key(first.key))
@@ -89,17 +89,17 @@ pub(super) fn why(txns: &Transactions, all: &[Together]) -> Option<String> {
 
 /// Two transactions that appended to one key, of which neither can have been first.
 pub(super) struct NeitherFirst {
-    /// What each order of them comes to, at least.
+    /// The anomaly that both orders imply.
     pub anomaly: Anomaly,
     pub key: u32,
     pub txns: [u32; 2],
-    /// From the one to the other and back, without an append of theirs to that key.
+    /// A path from one to the other and back, without the ww edge between them.
     pub steps: Vec<Step>,
-    /// All transactions that this rests on.
+    /// All transactions that the proof uses.
     pub among: Vec<u32>,
 }
 
-/// Edges that all searches for cycles may look at together.
+/// Edges that all searches for cycles may visit together.
 const WORK_LIMIT: usize = 100_000_000;
 
 /// Looks for two such transactions in a graph whose first nodes are transactions.
@@ -140,7 +140,7 @@ pub(super) fn neither_first(
                 others.map(move |second| (*key, *first, *second))
             })
         });
-        // A thousand transactions make half a million pairs: no more than there is work for.
+        // The number of pairs is quadratic, so collect only as many as the work limit allows.
         let pairs = pairs.take(work / component.pair_cost()).collect();
         if let Some(mut found) = component.decide(pairs, &mut work, budget)? {
             let whole = |at: &mut u32| *at = nodes[*at as usize];
@@ -155,9 +155,8 @@ pub(super) fn neither_first(
     Ok(None)
 }
 
-/// The walks that make one kind of forbidden cycle, as a graph that has each node twice: it stands for itself, and plus the number of
-/// nodes for itself behind an anti-dependency, after which there may be no other ([`Cycle::GSingle`]) or none at once
-/// ([`Cycle::GNonadjacent`]).
+/// The product graph for one class of forbidden cycle. Node `n + size` is node `n` after an anti-dependency,
+/// which no other may follow at all ([`Cycle::GSingle`]) or directly ([`Cycle::GNonadjacent`]).
 struct Walks {
     order: Order,
     cycle: Cycle,
@@ -171,18 +170,18 @@ struct Forbidden {
     steps: Vec<Step>,
 }
 
-/// A component, with nodes numbered anew, and what is known of its appends.
+/// A renumbered component and the append orders inferred so far.
 struct Component<'m> {
     graph: Graph,
     /// How many of its nodes are transactions: they come first.
     transactions: u32,
     model: Model,
     orders: &'m [Order],
-    /// Who appended before whom, as the other way round cannot be.
+    /// Inferred ww edges, whose reverse would close a forbidden cycle.
     before: Vec<(u32, u32)>,
-    /// Those of each kind of cycle that the model forbids, with what is known by now.
+    /// A product graph per forbidden class of cycle, including `before`.
     walks: Vec<Walks>,
-    /// Cycles of those other ways, and their transactions.
+    /// The classes of the cycles that justify `before`; `among` has their transactions.
     anomalies: Vec<(Order, Cycle)>,
     among: Vec<u32>,
 }
@@ -208,7 +207,7 @@ impl Component<'_> {
     fn walks(&self, order: Order, cycle: Cycle) -> Graph {
         let size = node(self.graph.len());
         let (base, anti) = (cycle.base(order), order.anti());
-        // Where an edge leads that is no anti-dependency, from behind one.
+        // The target's offset for a non-rw edge that follows an rw edge.
         let behind = match cycle {
             Cycle::GNonadjacent => 0,
             _ => size,
@@ -234,7 +233,7 @@ impl Component<'_> {
         })
     }
 
-    /// Edges that are looked at to find out who of two was first, at most; those of new walks included.
+    /// An upper bound on the edges visited to order one pair, including rebuilding the graphs.
     fn pair_cost(&self) -> usize {
         let edges = self.walks.iter().map(|walks| walks.graph.edge_count());
         (5 * edges.sum::<usize>()).max(1)
@@ -276,7 +275,7 @@ impl Component<'_> {
         }
     }
 
-    /// A forbidden cycle if the first appended before the second. It goes through that step: without it there is none.
+    /// The forbidden cycle, if any, that a ww edge from `first` to `second` would close.
     fn forbidden(&self, first: u32, second: u32) -> Option<Forbidden> {
         let size = node(self.graph.len());
         self.walks.iter().find_map(|walks| {
@@ -323,7 +322,7 @@ impl Component<'_> {
         [forward, backward]: [Forbidden; 2],
     ) -> NeitherFirst {
         let [first, second] = txns;
-        // Without the append that closes each cycle the two of them are one.
+        // Without their assumed ww edges, the two cycles join into one.
         let there = without(&backward.steps, (second, first));
         let back = without(&forward.steps, (first, second));
         let orders = self.anomalies.iter().map(|(order, _)| *order);
@@ -342,7 +341,7 @@ impl Component<'_> {
     }
 }
 
-/// The rest of a cycle behind the step between these two.
+/// The cycle without the ww edge `from → to`, starting at `to`.
 fn without(cycle: &[Step], (from, to): (u32, u32)) -> Vec<Step> {
     let is_it = |step: &Step| step.kind & WW != 0 && (step.from, step.to) == (from, to);
     let at = cycle.iter().position(is_it);

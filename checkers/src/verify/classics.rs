@@ -1,4 +1,4 @@
-//! Witnesses of counters, identifiers, locks, long forks and causal reversals.
+//! Verifies witnesses of counters, identifiers, locks, long forks and causal reversals.
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -43,7 +43,7 @@ fn pairs<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)
         .collect()
 }
 
-/// A counter: `out-of-bounds`. Every sum that some adds give, of those that may count and with those that must.
+/// Verifies `out-of-bounds` against the smallest and largest sum of the certain and possible adds.
 pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let bad = culprits(input, witness);
     let [read] = bad.as_slice() else {
@@ -71,7 +71,7 @@ pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
     }
     Finding::of(
         is(read, "read", Outcome::Ok) && !(least..=most).contains(&i128::from(seen)),
-        "what was added allows what that read gave",
+        "that read is within the bounds of the adds",
     )
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -
         let handed_out = both.iter().all(|one| is(one, "generate", Outcome::Ok));
         handed_out && one.output == other.output
     });
-    Finding::of(twice, "no two of its operations were given the same")
+    Finding::of(twice, "no two of its operations returned the same id")
 }
 
 /// A lock: `two-owners`, `not-owner`.
@@ -115,7 +115,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
                     && had < got
                     && got < released(one)
             });
-            Finding::of(overlap, "no two of its owners surely had the lock at once")
+            Finding::of(overlap, "no two of its owners certainly held the lock at once")
         }
         "not-owner" => {
             let bad = culprits(input, witness);
@@ -134,14 +134,14 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
                 > earlier("release", &[Outcome::Ok]);
             Finding::of(
                 is(release, "release", Outcome::Ok) && !has,
-                "who released the lock may have had it",
+                "the releasing process may have held the lock",
             )
         }
-        other => Finding::NotTried(format!("{other} is not known here")),
+        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
-/// What a transaction read: key, and whether there was anything.
+/// The keys that a transaction read, each with whether it had a value.
 fn reads(operation: &Operation) -> Vec<(&Value, bool)> {
     let steps = operation.output.as_array().into_iter().flatten();
     steps
@@ -190,6 +190,6 @@ pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
     });
     Finding::of(
         is(read, "read", Outcome::Ok) && reversed,
-        "no write that it names had ended before another began that the read has without it",
+        "the read does not contain a later write while missing an earlier one",
     )
 }

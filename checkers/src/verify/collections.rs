@@ -1,4 +1,4 @@
-//! Witnesses of sets, bank accounts and queues.
+//! Verifies witnesses of sets, bank accounts and queues.
 
 use std::collections::BTreeMap;
 
@@ -68,11 +68,11 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
             };
             Finding::of(
                 !elements(bad).iter().all(explained),
-                "somebody had begun to add each element of that read",
+                "every element of that read has an add that was invoked in time",
             )
         }
         "lost" | "stale" => {
-            // The element: what was added by an operation of the witness, or what one of its reads has.
+            // Candidates: the elements that the witness's other operations added or read.
             let named = all.iter().filter(|other| {
                 witness.operations.contains(&other.index) && other.index != bad.index
             });
@@ -107,7 +107,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
                 "no element that it names was known before that read, missing in it, and gone",
             )
         }
-        other => Finding::NotTried(format!("{other} is not known here")),
+        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -
             .map(|map| map.clone().into_iter().collect())
             .unwrap_or_default()
     };
-    // What is there in whole numbers; None if something else is there.
+    // The sum of the balances; `None` if one is not an integer.
     let sum = |operation: &Operation| -> Option<i128> {
         let there = balances(operation);
         let there = there.values().filter(|balance| !balance.is_null());
@@ -177,9 +177,9 @@ pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -
             } else {
                 held.keys().any(|name| !names.contains(name))
             };
-            Finding::of(proved, "that read has the accounts that there are")
+            Finding::of(proved, "that read has the expected accounts")
         }
-        other => Finding::NotTried(format!("{other} is not known here")),
+        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
@@ -191,7 +191,7 @@ pub(super) fn number(value: &Value) -> Option<i64> {
         .or_else(|| format!("{:.0}", float?).parse().ok())
 }
 
-/// Whether takes that nobody saw can explain all that is missing.
+/// Whether dequeues and drains with unknown results can explain all missing elements.
 fn taken_unseen(all: &[Operation]) -> bool {
     let (mut left, mut unseen) = (BTreeMap::<String, i64>::new(), 0);
     for one in all {
@@ -248,14 +248,14 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
             let end = bad.completed_index.unwrap_or(u64::MAX);
             Finding::of(
                 taken(bad).iter().any(|value| tries(value, end) == 0),
-                "somebody had begun to put in what it took",
+                "every value it returned has an enqueue that was invoked in time",
             )
         }
         "duplicated" => Finding::of(
             taken(bad)
                 .iter()
                 .any(|value| times(value) > tries(value, u64::MAX)),
-            "it came out no more often than it was put in",
+            "it was dequeued no more often than it was enqueued",
         ),
         "lost" => {
             let acknowledged = all
@@ -288,9 +288,9 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
                     && bad.outcome == Outcome::Ok
                     && times(&bad.input) < acknowledged
                     && !taken_unseen(all),
-                "it came out as often as it was acknowledged, may have been taken unseen, or the queue was not emptied",
+                "it was dequeued as often as acknowledged, an indeterminate dequeue may have taken it, or the queue was not emptied",
             )
         }
-        other => Finding::NotTried(format!("{other} is not known here")),
+        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
     }
 }

@@ -1,7 +1,7 @@
-//! Values that carry keys: which, and what happened to one key alone.
+//! Detects keyed histories and extracts one key's operations.
 //!
-//! Keys are told by their look. What there is of the object says so, all of it: what is put in is `[key, something]`, a
-//! question `[key, null]`, its answer `[key, answer]`; and nothing that the object has looks like that by itself.
+//! A history is keyed if all updates are `[key, argument]`, all queries `[key, null]` and all results
+//! `[key, result]`. Except for locks, there must be a query, since updates alone are ambiguous.
 
 use harness_core::{
     history::{History, Operation, Outcome},
@@ -15,7 +15,7 @@ fn two(value: &Value) -> Option<(&Value, &Value)> {
     word.then(|| (&array[0], &array[1]))
 }
 
-/// Whether an answer behind a key is one that the object gives. None: the operation asks nothing.
+/// Whether a result, without its key, has the object's type. `None` if `f` is not a query.
 fn answers(object: &str, f: &str, answer: &Value) -> Option<bool> {
     Some(match (object, f) {
         ("set" | "membership", "read" | "list") | ("list" | "reverse", "read") => {
@@ -28,7 +28,7 @@ fn answers(object: &str, f: &str, answer: &Value) -> Option<bool> {
     })
 }
 
-/// Whether what is put in behind a key is what the object takes. None: the operation puts nothing in.
+/// Whether an argument, without its key, has the object's type. `None` if `f` is not an update.
 fn takes(object: &str, f: &str, given: &Value) -> Option<bool> {
     Some(match (object, f) {
         ("mutex" | "owned-mutex", "acquire" | "release") => given.is_null(),
@@ -44,8 +44,8 @@ fn takes(object: &str, f: &str, given: &Value) -> Option<bool> {
     })
 }
 
-/// Whether values carry keys. `object` is a model of `linearizable`, or `reverse`; `f` says what a kind of operation is
-/// called there, or None if it is none of the object's.
+/// Whether values carry keys. `object` is a model of `linearizable`, or `reverse`. `f` maps an operation's
+/// name to the model's name for it, or to `None` to skip it.
 pub(super) fn are_present<'a>(
     object: &str,
     operations: impl Iterator<Item = &'a Operation>,
@@ -100,7 +100,7 @@ fn in_operations(object: &str, kinds: &[&str], input: &CheckInput<'_>) -> bool {
     })
 }
 
-/// What happened to the key of the witness' culprit, without keys.
+/// The history of the culprit's key, with keys stripped.
 pub(super) fn part(history: &History, witness: &Witness) -> History {
     let all = &history.operations;
     let culprit = all

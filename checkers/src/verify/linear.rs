@@ -1,13 +1,12 @@
-//! Witnesses of linearizability.
+//! Verifies witnesses of linearizability.
 //!
 //! A read of a wrong value is proved by at most three operations:
 //!
-//! - nobody who may have written the value began before the read had ended; or
-//! - somebody showed or left another value (the evidence), after everybody who may have written this one had ended and
-//!   before the read began; and who writes it later began after the read had ended.
+//! - no possible write of the value was invoked before the read ended; or
+//! - another value was read or written after all those writes had ended and before the read started.
 //!
-//! Anything else is proved by trying all orders of what happened to that key until the culprit had ended. That needs a
-//! model that has all kinds of operations there: else nothing is tried.
+//! Other witnesses are verified by brute force over the key's history up to the culprit's completion. They
+//! are not tried if the verifier's model lacks one of the operations.
 
 use harness_core::{
     format::MISMATCH,
@@ -53,14 +52,14 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
     let counted = counted(options, operations);
     let given = first(options, model, &counted, culprit);
     let (Some(initial), Some(kinds)) = (order::initial(model, given), order::kinds(model)) else {
-        return Finding::NotTried(format!("the model {model} is not known here"));
+        return Finding::NotTried(format!("the model {model} is unknown to the verifier"));
     };
     if let Some(strange) = counted.iter().find(|one| !kinds.contains(&&*one.f)) {
-        return Finding::NotTried(format!("{} is no operation of {model} here", strange.f));
+        return Finding::NotTried(format!("{} is not an operation of the verifier's {model} model", strange.f));
     }
     let acts = acts(options, model, counted, culprit);
     if let Some(strange) = acts.iter().find(|act| !order::fits(model, act)) {
-        return Finding::NotTried(format!("{} is nothing that {model} gives", strange.result));
+        return Finding::NotTried(format!("{} is not a possible result of {model}", strange.result));
     }
     let Some(target) = acts.iter().find(|act| act.operation.index == culprit.index) else {
         return Finding::Refuted("the culprit is not among its key's operations".to_owned());
@@ -78,7 +77,7 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
         .filter(|act| act.operation.index < until)
         .collect();
     if let Some(some) = about(model, &prefix, witness) {
-        // Of a stack a witness does not always name all that it takes.
+        // A stack witness may omit operations that the proof needs.
         let whole = std::mem::replace(&mut prefix, some);
         let exists = || order::exists(model, &initial, &cut(prefix.clone(), until));
         if model == "stack" && exists() != Some(false) {
@@ -91,7 +90,7 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
     }
 }
 
-/// Who had not ended by then is owed no place; reads of that kind say nothing.
+/// Makes operations that are in flight at `until` optional, and drops optional reads.
 fn cut(acts: Vec<Act<'_>>, until: u64) -> Vec<Act<'_>> {
     acts.into_iter()
         .map(|act| Act {
@@ -106,7 +105,7 @@ fn cut(acts: Vec<Act<'_>>, until: u64) -> Vec<Act<'_>> {
         .collect()
 }
 
-/// Of a queue or a stack, only the values that the witness names: taking a value away altogether keeps an order legal.
+/// Restricts a queue or stack to the witness's values. Removing a value preserves linearizability.
 fn about<'a>(model: &str, acts: &[Act<'a>], witness: &Witness) -> Option<Vec<Act<'a>>> {
     if !matches!(model, "queue" | "stack") {
         return None;
@@ -120,7 +119,7 @@ fn about<'a>(model: &str, acts: &[Act<'a>], witness: &Witness) -> Option<Vec<Act
         .filter(|act| witness.operations.contains(&act.operation.index))
         .map(value)
         .collect();
-    // An empty take speaks of all values.
+    // An empty take depends on all values.
     (!named.iter().any(Value::is_null)).then(|| {
         acts.iter()
             .filter(|act| named.contains(&value(act)))
@@ -129,7 +128,7 @@ fn about<'a>(model: &str, acts: &[Act<'a>], witness: &Witness) -> Option<Vec<Act
     })
 }
 
-/// The operations that are the model's.
+/// The operations that the `ignore` option does not exclude.
 fn counted<'a>(options: &Value, operations: &'a [Operation]) -> Vec<&'a Operation> {
     let ignored = |operation: &Operation| {
         options.get("ignore").and_then(Value::as_array).map_or_else(
@@ -143,7 +142,7 @@ fn counted<'a>(options: &Value, operations: &'a [Operation]) -> Vec<&'a Operatio
         .collect()
 }
 
-/// What the culprit's key began with, as the option says: for all keys, or by key if it names one of these.
+/// The initial value of the culprit's key, from the `initial` option.
 fn first<'a>(
     options: &'a Value,
     model: &str,
@@ -196,7 +195,7 @@ fn acts<'a>(
     culprit: &Operation,
 ) -> Vec<Act<'a>> {
     let keyed = has_keys(options, model, &counted);
-    // A store of many keys taken as one is its keys all the same.
+    // An unpartitioned store can still be verified by key.
     let whole = options.get("partition") == Some(&Value::Bool(false)) && model == "key-value";
     let keyed = keyed || whole;
     let silent_null = options.get("null_matches_any") == Some(&Value::Bool(true));
@@ -255,7 +254,7 @@ fn shows(act: &Act<'_>) -> Option<Value> {
     }
 }
 
-/// The value that a register has behind the operation, seen or left.
+/// The register's value after the operation.
 fn leaves(act: &Act<'_>) -> Option<Value> {
     match &*act.operation.f {
         "read" | "r" | "get" => Some(act.result.clone()),
@@ -288,7 +287,7 @@ fn wrong_value(
     ) {
         return Finding::of(
             writers.is_empty() && value != initial,
-            "somebody may have written it in time",
+            "it may have been written in time",
         );
     }
     let proves = |act: &&Act<'_>| {

@@ -1,9 +1,8 @@
-//! The independent verifier: small, slow, and of another make than what it checks.
+//! The independent verifier of witnesses: simple, slow, and sharing no code with the searches.
 //!
-//! It takes a history and what a checker said of it, and looks at each witness again, from the history alone and by
-//! definitions. It shares no code with the searches. A witness is **confirmed** if the operations that it names prove
-//! what it claims, **refuted** if they do not (then the checker is wrong, not the system), and **not tried** where the
-//! proof is too long for this slow way, which says so.
+//! It checks each witness against the history, directly from the definitions. A witness is **confirmed** if
+//! its operations prove its claim, **refuted** if they do not (a bug in the checker), and **not tried**, with
+//! a reason, if the verifier cannot decide it.
 
 pub(crate) mod classics;
 pub(crate) mod collections;
@@ -17,12 +16,12 @@ pub(crate) mod txn;
 use harness_core::verdict::{CheckInput, CheckResult, Witness};
 use serde_json::Value;
 
-/// What became of one witness.
+/// The result of verifying one witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// It proves what it claims.
     Confirmed,
-    /// It does not.
+    /// It does not prove its claim, for this reason.
     Refuted(String),
     /// The verifier cannot decide it, for this reason.
     NotTried(String),
@@ -46,7 +45,8 @@ pub(crate) enum Verifier {
     /// For a checker that reports no witnesses.
     None,
     Each(VerifyWitness),
-    /// For a checker of one object that also accepts `[key, value]` histories: `each` then sees only the witness's key.
+    /// For a checker of one object that also accepts `[key, value]` histories: `each` then sees only the
+    /// witness's key.
     PerKey {
         has_keys: fn(&Value, &CheckInput<'_>) -> bool,
         each: VerifyWitness,

@@ -1,4 +1,4 @@
-//! Witnesses about nodes: one that does not serve again, processes that died by themselves, and lines of logs.
+//! Verifies witnesses of unavailable nodes, crashes and log lines.
 
 use harness_core::{
     history::Outcome,
@@ -11,14 +11,14 @@ use serde_json::Value;
 use super::Finding;
 use crate::logs::patterns::PATTERNS;
 
-/// What is allowed if nothing is said, milliseconds.
+/// The default recovery timeout.
 const RECOVERY_MS: u64 = 60_000;
 const NS_PER_MS: u64 = 1_000_000;
-/// Signals whose cause lies in the program that gets them, on Linux: those of a fault of the processor, of `abort` and of a forbidden call.
+/// Linux signals that a program causes itself: CPU exceptions, `abort` and forbidden system calls.
 const OWN: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
 const SIGKILL: i32 = 9;
 
-/// A node that is to serve was tried until the time was over, and no attempt that ended in time succeeded.
+/// A node was probed until the recovery timeout, and no probe succeeded in time.
 pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let meta = input.meta;
     let ([node], Some(phase)) = (witness.nodes.as_slice(), meta.phase("recover")) else {
@@ -33,7 +33,7 @@ pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
     let until_ns = healed_ns + limit_ms.unwrap_or(RECOVERY_MS) * NS_PER_MS;
     let must = said("live_nodes").and_then(Value::as_array);
     if must.is_some_and(|names| !names.iter().any(|name| name == node.as_str())) {
-        return Finding::Refuted(format!("{node} was not to serve"));
+        return Finding::Refuted(format!("{node} was not expected to serve"));
     }
     let attempts = input.history.operations.iter().filter(|operation| {
         &*operation.f == "availability"
@@ -51,10 +51,10 @@ pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
     if served {
         return Finding::Refuted(format!("{node} served in time"));
     }
-    Finding::of(tried, "nobody tried it for so long")
+    Finding::of(tried, "attempts stopped before the timeout")
 }
 
-/// What is claimed of a process or of a core dump stands in what was recorded of its node.
+/// The node's record contains the claimed process exit or core dump.
 pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let named = |node: &&NodeMeta| [node.name.as_str()] == witness.nodes.as_slice();
     let Some(node) = input.meta.nodes.iter().find(named) else {
@@ -74,7 +74,7 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
     let proves = |exit: &ProcessExit| {
         let own = exit.signal.is_some_and(|signal| OWN.contains(&signal));
         match witness.kind.as_str() {
-            // Who is asked to go may, but leaves no core.
+            // A requested stop is a crash only if it dumps core.
             "crash" if exit.expected => exit.core,
             "crash" => own,
             "killed" => !exit.expected && exit.signal == Some(SIGKILL),
@@ -87,15 +87,15 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
     };
     Finding::of(
         node.exits.iter().filter(is_meant).any(proves),
-        "no process that was recorded there ended so",
+        "no process that was recorded there ended that way",
     )
 }
 
-/// The line that is claimed to say that something broke stands in that log, and says so.
+/// The cited log line exists and matches the pattern.
 pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let mut patterns = PATTERNS.iter().filter(|one| one.kind == witness.kind);
     let Some(says) = patterns.find_map(|one| Regex::new(one.regex).ok()) else {
-        return Finding::NotTried(format!("{} is not known here", witness.kind));
+        return Finding::NotTried(format!("{} is unknown to the verifier", witness.kind));
     };
     let logs = input.logs.iter();
     let mut logs = logs.filter(|log| [log.node] == witness.nodes.as_slice());
@@ -106,5 +106,5 @@ pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -
             witness.story.starts_with(&place) && says.is_match(line)
         })
     });
-    Finding::of(proved, "no such line stands there")
+    Finding::of(proved, "the log has no such line")
 }

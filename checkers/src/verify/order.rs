@@ -1,7 +1,7 @@
-//! Is there an order at all? Every order is tried (Wing and Gong 1993), on objects written down as plainly as possible.
+//! Brute-force linearizability (Wing and Gong 1993) over minimal models.
 //!
-//! An operation of a kind that its model does not have ([`kinds`]) is never stepped over in silence: it would have no
-//! place in any order, and every claim about its history would be confirmed.
+//! Callers must reject operations that the model lacks ([`kinds`]). Such an operation fits no order, so every
+//! witness would be confirmed.
 
 use std::collections::HashSet;
 
@@ -11,9 +11,9 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// Places tried before it gives up.
+/// The maximum number of search steps.
 const TRIES_LIMIT: usize = 2_000_000;
-/// Operations of a history that is tried at all: one bit each.
+/// The largest history to search: one mask bit per operation.
 const OPERATIONS_LIMIT: usize = 128;
 
 /// One operation of one object.
@@ -22,7 +22,7 @@ pub(super) struct Act<'a> {
     pub operation: &'a Operation,
     pub argument: Value,
     pub result: Value,
-    /// It must have a place.
+    /// It must appear in the linearization.
     pub owed: bool,
 }
 
@@ -44,19 +44,19 @@ pub(super) fn kinds(model: &str) -> Option<&'static [&'static str]> {
     })
 }
 
-/// Whether the operation only looks: nothing is known of it if nobody saw its answer.
+/// Whether the operation is a read.
 pub(super) fn looks(f: &str) -> bool {
     matches!(f, "read" | "r" | "get" | "list")
 }
 
-/// Whether an answer is of a shape that the object gives: what it holds is a list, or null for an empty one.
+/// Whether the result has a valid shape: a read of a collection returns a list or null.
 pub(super) fn fits(model: &str, act: &Act<'_>) -> bool {
     let holds = matches!(model, "set" | "membership" | "list") && looks(&act.operation.f);
     let known = act.operation.outcome == Outcome::Ok;
     !(holds && known) || act.result.is_array() || act.result.is_null()
 }
 
-/// A text as it is, nothing as the empty text, anything else as its JSON.
+/// A string unchanged, null as the empty string, anything else as its JSON.
 fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
@@ -76,7 +76,7 @@ fn elements(value: &Value) -> Vec<Value> {
     value.as_array().cloned().unwrap_or_default()
 }
 
-/// Whether some order is legal; None if it is too much to try.
+/// Whether a linearization exists; `None` if a limit is reached.
 pub(super) fn exists(model: &str, initial: &Value, acts: &[Act<'_>]) -> Option<bool> {
     if acts.len() > OPERATIONS_LIMIT {
         return None;
@@ -106,7 +106,7 @@ fn go(
     if !seen.insert((done, state.to_string())) {
         return Some(false);
     }
-    // Whoever comes next began before every open one ended.
+    // The next operation must be invoked before any remaining required one completes.
     let first_end = (0..acts.len())
         .filter(|at| open(*at) && acts[*at].owed)
         .filter_map(|at| acts[at].operation.completed_index)
@@ -125,7 +125,7 @@ fn go(
     Some(false)
 }
 
-/// What the object is after the operation; None if it cannot answer so.
+/// The state after the operation; `None` if its result is impossible.
 fn step(model: &str, state: &Value, act: &Act<'_>) -> Option<Value> {
     let known = act.operation.outcome == Outcome::Ok;
     let says = |answer: &Value| !known || *answer == act.result;
@@ -203,7 +203,7 @@ fn plus(state: &Value, amount: i64) -> Option<Value> {
     Some(json!(state.as_i64()?.checked_add(amount)?))
 }
 
-/// Who asks, as an owner.
+/// The operation's process as a lock owner.
 fn owner(act: &Act<'_>) -> Value {
     match act.operation.process {
         Process::Client(number) => json!(number),
@@ -211,8 +211,7 @@ fn owner(act: &Act<'_>) -> Value {
     }
 }
 
-/// Reads and writes of registers one after the other, reads only if what they saw is known. What the answer leaves out is
-/// as it was asked.
+/// Applies a multi-register transaction, from its result if it has one. Reads are checked only if `known`.
 fn transaction(state: &Value, act: &Act<'_>, known: bool) -> Option<Value> {
     let mut registers = state.as_object()?.clone();
     let told = known && act.result.is_array();
@@ -238,7 +237,7 @@ fn transaction(state: &Value, act: &Act<'_>, known: bool) -> Option<Value> {
     Some(registers.into())
 }
 
-/// What an object of that model is at first.
+/// The model's initial state.
 pub(super) fn initial(model: &str, given: &Value) -> Option<Value> {
     Some(match (model, given) {
         ("key-value", given) => json!(text(given)),

@@ -1,8 +1,8 @@
-//! Read atomic and causal on lists: by hand, by definition, and as weak isolation says of the same history written otherwise.
+//! Read atomic and causal on lists: fixed examples, and random histories against oracles.
 //!
 //! Two oracles, which share no code with the checker:
-//! - every order of commits of a small history is tried (Cerone, Bernardi and Gotsman, CONCUR 2015): a transaction sees whom it must, and reads of a list exactly the
-//!   appends of whom it sees, in the order of commits, which must be how the list began;
+//! - brute force over commit orders (Cerone, Bernardi and Gotsman, CONCUR 2015): a read returns exactly the
+//!   visible appends in commit order, and must be a prefix of the final list;
 //! - a list is written as a register for each element, which `weak-isolation` judges.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 
 /// Small histories that are tried.
 const CASES: u64 = 6_000;
-/// Models, and what the definition makes of each: whether sessions count, and whether it counts over more than one step.
+/// Each model, whether it uses session order, and whether visibility is transitive.
 const MODELS: [(&str, bool, bool); 4] = [
     ("read-atomic", false, false),
     ("causal", false, true),
@@ -53,7 +53,7 @@ fn asked(value: &Value) -> Value {
     steps.map(ask).collect::<Vec<_>>().into()
 }
 
-/// Each begins when the one before of its process has ended, and all else overlaps.
+/// A history in which each process is sequential and processes overlap.
 fn history(lines: &[Line]) -> History {
     let mut events: Vec<(u64, EventType, Value)> = Vec::new();
     let mut open: BTreeMap<u64, (EventType, Value)> = BTreeMap::new();
@@ -92,7 +92,7 @@ fn check(checker: &str, model: &str, history: &History) -> CheckResult {
     judge(&*checker, history, &Meta::default())
 }
 
-/// What a witness must not be taken for: more than it is.
+/// Copies of a witness that claim a stronger anomaly.
 fn exaggerated(witness: &Witness) -> Vec<Witness> {
     let mut all = Vec::new();
     if let Some(kind) = witness.kind.strip_suffix("-process") {
@@ -110,7 +110,7 @@ fn exaggerated(witness: &Witness) -> Vec<Witness> {
     all
 }
 
-/// Every witness holds, and is told; and none would hold for more.
+/// Asserts that every witness is confirmed and explained, and that stronger claims are refuted.
 fn assert_witnesses(result: &CheckResult, history: &History) {
     let meta = Meta::default();
     let input = CheckInput::of_history(history, &meta);
@@ -146,7 +146,7 @@ fn together(all: &[Value]) -> Vec<Line> {
 const VALID: Verdict = Verdict::Valid;
 const INVALID: Verdict = Verdict::Invalid;
 
-/// A history, its verdicts in the order of [`MODELS`], and the anomaly of who saw what under the last of them.
+/// A history, its verdicts in the order of [`MODELS`], and the visibility anomaly under the last of them.
 type Row = (&'static str, Vec<Line>, [Verdict; 4], &'static str);
 
 fn seen_by_elements() -> Vec<Row> {
@@ -171,7 +171,7 @@ fn seen_by_elements() -> Vec<Row> {
             "fractured-read",
         ),
         (
-            "what was missed lies behind what others appended",
+            "the missed append follows those of others",
             together(&[
                 json!([["append", "y", 1]]),
                 json!([["r", "y", [1]], ["append", "x", 1], ["append", "y", 2]]),
@@ -182,7 +182,7 @@ fn seen_by_elements() -> Vec<Row> {
             "fractured-read",
         ),
         (
-            "an own append is no reason not to see what is below it",
+            "an own append does not hide earlier elements",
             together(&[
                 json!([["append", "x", 1], ["append", "y", 1]]),
                 json!([["append", "x", 2], ["r", "x", [1, 2]], ["r", "y", null]]),
@@ -201,7 +201,7 @@ fn seen_by_elements() -> Vec<Row> {
             "causality-violation",
         ),
         (
-            "an effect of an effect, and a cause that nobody read",
+            "an effect of an effect, and an unread cause",
             together(&[
                 json!([["append", "x", 1], ["append", "z", 1]]),
                 json!([["r", "z", [1]], ["append", "y", 1]]),
@@ -213,7 +213,7 @@ fn seen_by_elements() -> Vec<Row> {
             "causality-violation",
         ),
         (
-            "to append behind an element is not to have seen it",
+            "appending after an element does not observe it",
             together(&[
                 json!([["append", "x", 1], ["append", "z", 1]]),
                 json!([["append", "x", 2], ["append", "y", 1]]),
@@ -239,7 +239,7 @@ fn outcomes_and_sessions() -> Vec<Row> {
             "",
         ),
         (
-            "a process that did not see its own work, which a circle of the data needs as well",
+            "a process that missed its own write",
             vec![
                 (0, "ok", json!([["append", "x", 1]])),
                 (0, "ok", json!([["r", "x", null]])),
@@ -258,7 +258,7 @@ fn outcomes_and_sessions() -> Vec<Row> {
             "causality-violation-process",
         ),
         (
-            "nothing comes after an outcome that is not known",
+            "nothing comes after an indeterminate transaction",
             vec![
                 (0, "info", json!([["append", "x", 1]])),
                 (0, "ok", json!([["r", "x", null]])),
@@ -268,7 +268,7 @@ fn outcomes_and_sessions() -> Vec<Row> {
             "",
         ),
         (
-            "an unknown outcome that was seen counts with what nobody read",
+            "an observed indeterminate transaction counts with its unread appends",
             vec![
                 (0, "info", json!([["append", "x", 1], ["append", "y", 1]])),
                 (1, "ok", json!([["r", "x", [1]], ["r", "y", null]])),
@@ -277,7 +277,7 @@ fn outcomes_and_sessions() -> Vec<Row> {
             "fractured-read",
         ),
         (
-            "an unknown outcome that nobody saw does not count, nor does a failure",
+            "unobserved indeterminate transactions and failed ones do not count",
             vec![
                 (0, "info", json!([["append", "x", 1], ["append", "y", 1]])),
                 (1, "fail", json!([["append", "x", 2], ["append", "y", 2]])),
@@ -308,13 +308,13 @@ fn who_missed_what() {
             for witness in result.witnesses.iter().filter(|_| model == MODELS[3].0) {
                 println!("{what}: {} {}", witness.kind, witness.story);
             }
-            // What is not asked for is not looked for.
+            // The anomaly is searched for only if the model forbids it.
             let shown = |kind: &str| result.witnesses.iter().any(|witness| witness.kind == kind);
             if !anomaly.is_empty() {
                 assert_eq!(shown(anomaly), expected == INVALID, "{what}, {model}");
             }
         }
-        // Whoever asks for more has had the answer.
+        // A stronger model must fail too.
         let strict = check("append", "strong-session-snapshot-isolation", &history);
         assert!(verdicts[3] == VALID || strict.verdict == INVALID, "{what}");
     }

@@ -16,7 +16,7 @@ impl Txn {
         of_key.filter_map(|step| step.1)
     }
 
-    /// What others had appended when it read, if it does not contradict itself: by key.
+    /// The external part of its reads, by key. `None` if it is internally inconsistent.
     fn external(&self) -> Option<BTreeMap<u64, Vec<u64>>> {
         let mut external: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         let mut own: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
@@ -162,7 +162,7 @@ fn by_definition(txns: &[Txn], sessions: bool, causal: bool) -> bool {
 
 /// Transactions on lists that only grow, whose reads are of some state of each list, mostly a recent one.
 ///
-/// A process whose outcome is not known goes on or not.
+/// With `goes_on`, a process continues after an indeterminate transaction.
 fn made(rng: &mut ChaCha8Rng, count: u64, keys: u64, recent: f64, goes_on: bool) -> Vec<Line> {
     let mut lists: Vec<Vec<u64>> = vec![Vec::new(); keys as usize];
     let mut plans: Vec<Plan> = Vec::new();
@@ -222,7 +222,7 @@ fn made(rng: &mut ChaCha8Rng, count: u64, keys: u64, recent: f64, goes_on: bool)
 #[test]
 fn small_histories_by_definition() {
     let mut seen = [[0_u32; 2]; 4];
-    // The same where that was the question: there is a circle that says nothing of the model.
+    // Counts the cases that the cycle search alone does not decide.
     let mut asked = [[0_u32; 2]; 4];
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -254,7 +254,7 @@ fn small_histories_by_definition() {
             asked[place][usize::from(expected)] += u32::from(decided);
         }
     }
-    println!("invalid and valid by model: {seen:?}, where a circle left it open: {asked:?}");
+    println!("invalid and valid by model: {seen:?}, where cycles did not decide: {asked:?}");
     assert!(
         seen.iter().flatten().all(|number| *number > 500),
         "{seen:?}"
@@ -265,7 +265,8 @@ fn small_histories_by_definition() {
     );
 }
 
-/// A register for each element: written by its append, and read by every read of its list, null where the list does not hold it.
+/// A register for each element: written by its append, and read by every read of its list, null where the
+/// list does not hold it.
 fn as_registers(history: &History) -> History {
     let mut elements: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let steps = |txn: &harness_core::history::Operation| txn.input.as_array().unwrap().clone();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Registers on which reads show any of the values written so far or soon, mostly recent ones; what was there at first is null.
+/// Register transactions that usually read the latest value, and sometimes any other. Keys start as null.
 fn on_registers(rng: &mut ChaCha8Rng, count: u64, keys: u64, alone: bool) -> Vec<Line> {
     let mut value = 0;
     let plans: Vec<Vec<(u64, Option<u64>)>> = (0..count)
@@ -109,7 +109,8 @@ fn weak_isolation_says_the_same_of_registers() {
     }
 }
 
-/// Above 4,096 transactions another algorithm looks for the commit order. Unrelated writes must not change a verdict.
+/// Above 4,096 transactions another algorithm looks for the commit order. Unrelated writes must not change a
+/// verdict.
 #[test]
 fn large_register_histories_get_the_verdict_of_their_small_part() {
     let padding = (1_000..5_100).map(|key| (50, "ok", json!([["w", key, 1]])));

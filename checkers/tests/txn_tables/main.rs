@@ -1,4 +1,4 @@
-//! Each anomaly in the smallest history that has it: its name, the models that fall, and the words.
+//! A minimal history for each anomaly, with the expected name, ruled-out models and witness text.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -49,7 +49,7 @@ fn history(lines: &[Line]) -> History {
     .unwrap()
 }
 
-/// A transaction that runs while nothing else does, of a process, with its outcome.
+/// A transaction that overlaps no other.
 fn alone(process: u64, end: &'static str, value: Value) -> [Line; 2] {
     [(process, "invoke", asked(&value)), (process, end, value)]
 }
@@ -67,7 +67,7 @@ fn together(all: &[(&'static str, Value)]) -> Vec<Line> {
     begin.chain(end).collect()
 }
 
-/// What was asked when this was answered: reads without values.
+/// The invocation value for a result: reads without their values.
 fn asked(value: &Value) -> Value {
     let steps = value.as_array().unwrap().iter();
     steps
@@ -275,7 +275,7 @@ fn lists() -> Vec<Row> {
             &[],
         ),
         row(
-            "a write seen before it was begun",
+            "a write seen before it was invoked",
             [
                 alone(1, "ok", json!([["r", "x", [1]]])),
                 alone(0, "ok", json!([["append", "x", 1]])),
@@ -349,7 +349,7 @@ fn registers() -> Vec<Row> {
             &["read-atomic"],
         ),
         row(
-            "the second value is of who saw the reader's work",
+            "the second value comes from a transaction that observed the reader",
             together(&[
                 ("ok", json!([["w", "x", 1]])),
                 ("ok", json!([["r", "x", 1], ["r", "x", 2], ["w", "y", 1]])),
@@ -374,7 +374,7 @@ fn registers() -> Vec<Row> {
             &["read-committed"],
         ),
         row(
-            "two values that nobody wrote",
+            "two unwritten values",
             alone(0, "ok", json!([["r", "x", 1]]))
                 .into_iter()
                 .chain(alone(0, "ok", json!([["r", "x", 2]])))
@@ -504,7 +504,7 @@ fn models_decide_what_is_invalid() {
     assert!(registry::checker("rw-register", &json!({"modle": "x"})).is_err());
 }
 
-/// Whichever value came first, the reader missed who wrote over it and saw the other: no order of transactions explains both.
+/// A non-repeatable read has no serial order, whichever value came first.
 #[test]
 fn a_register_that_changes_under_its_reader() {
     let twice = together(&[

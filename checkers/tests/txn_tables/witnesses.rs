@@ -1,8 +1,9 @@
-//! Unread appends, what witnesses say, and histories that cannot be judged.
+//! Unread appends, witness texts, and histories that cannot be judged.
 
 use super::*;
 
-/// Each missed what the other appended, which snapshot isolation allows unless both append to one key. Nobody read what they appended there.
+/// Write skew, which snapshot isolation allows unless both append to one key, even if those appends are
+/// unread.
 #[test]
 fn the_order_of_unread_appends_is_not_made_up() {
     let skew = |first: Value, second: Value| {
@@ -57,7 +58,7 @@ fn the_order_of_unread_appends_is_not_made_up() {
     );
     let result = check("append", &json!({"model": "update-atomic"}), &one_key);
     let told =
-        "which of T0 and T1 appended to x first decides, and nobody read what they appended there";
+        "the verdict depends on which of T0 and T1 appended to x first, and neither append was read";
     assert!(
         result
             .notes
@@ -68,14 +69,14 @@ fn the_order_of_unread_appends_is_not_made_up() {
     );
 }
 
-/// Each saw the one before it, but two, half the way round, missed it: of the two that they missed neither can have been first to append to z.
+/// A ring of wr edges with two opposite rw edges. Their targets both append to z, and neither can be first.
 #[test]
 fn a_witness_of_unread_appends_names_all_that_it_rests_on() {
     for (size, found) in [
         (6, Finding::Confirmed),
         (
             30,
-            Finding::NotTried("no-view-order of too many".to_owned()),
+            Finding::NotTried("no-view-order with too many transactions or orders".to_owned()),
         ),
     ] {
         let half = size / 2;
@@ -148,7 +149,7 @@ fn the_explanation_stands_beside_stale_reads_only() {
     assert_eq!(witness.culprits, [2]);
     assert_eq!(
         witness.story,
-        "T0 (process 0) had ended (0.100 s) before T2 (process 1) began (0.200 s). \
+        "T0 (process 0) had ended (0.100 s) before T2 (process 1) started (0.200 s). \
          But T2 read x as empty and missed the 1 that T0 appended. \
          So each of the two must come before the other; T2 read an old state."
     );
@@ -158,7 +159,7 @@ fn the_explanation_stands_beside_stale_reads_only() {
     );
 }
 
-/// Circles go through fresh reads as well: whoever is told of one must be told who read the old value.
+/// Cycles also pass through fresh reads, but the culprit must be the stale one.
 #[test]
 fn who_read_an_old_register_is_named() {
     let write = |process, value: i64| alone(process, "ok", json!([["w", "x", value]]));
@@ -236,7 +237,7 @@ fn who_read_an_old_register_is_named() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
-    /// One read of many shows an old value: it is to blame, however fresh ones lie around it.
+    /// A single stale read is the culprit, wherever the fresh reads are.
     #[test]
     fn the_one_old_read_is_to_blame(
         steps in prop::collection::vec((any::<bool>(), 0..4_u64), 4..24),
@@ -293,7 +294,7 @@ fn what_cannot_be_judged_is_unknown() {
             ]),
         ),
         (
-            "cannot be read",
+            "cannot be parsed",
             alone(0, "ok", json!([["w", "x", 1]])).to_vec(),
         ),
         ("no transaction succeeded", Vec::new()),
@@ -318,8 +319,8 @@ fn what_cannot_be_judged_is_unknown() {
     assert_eq!(result.verdict, Verdict::Unknown, "{}", result.summary);
 }
 
-/// Ten thousand transactions in one component that only real time holds together: everybody works on keys of their own, and the
-/// last one misses what the first one did.
+/// Ten thousand transactions on separate keys form one real-time component, because the last misses the
+/// first one's write.
 #[test]
 fn a_giant_realtime_component_is_decided_with_a_short_witness() {
     let mut lines: Vec<Line> = alone(0, "ok", json!([["append", "x", 1]])).to_vec();

@@ -1,32 +1,30 @@
-//! Read atomic and causal on lists: who saw work of another and missed what must be seen with it.
+//! Decides read atomic and causal consistency on lists.
 //!
-//! A circle with one anti-dependency (G-single) rules out snapshot isolation, and says nothing of these two models: what matters is what a
-//! transaction saw. After Cerone, Bernardi and Gotsman (CONCUR 2015), whose names for the anomalies these are, and Biswas and Enea (OOPSLA 2019): T3
-//! reads x; T2 appended to x, and T3 does not see that.
+//! A G-single rules out snapshot isolation but not these models, which depend on visibility. See Cerone,
+//! Bernardi and Gotsman (CONCUR 2015), who name the anomalies, and Biswas and Enea (OOPSLA 2019). Suppose T3
+//! reads x and misses an append of T2:
 //!
-//! | model | what forbids it | anomaly |
+//! | model | forbidden if | anomaly |
 //! | --- | --- | --- |
-//! | read-atomic | T3 saw something else of T2's | fractured read |
-//! | causal | T3 saw something of a transaction's that saw something of … T2's | causality violation |
-//! | the same with `strong-session-` | likewise, where a process also saw all that it did before | the same with `-process` |
+//! | read-atomic | T3 observed another write of T2 | fractured read |
+//! | causal | a path of wr edges leads from T2 to T3 | causality violation |
+//! | `strong-session-` variants | as above, with session order counted as visibility | suffix `-process` |
 //!
 //! ```text
 //! T2  append x 1, append y 1 ───┐ saw        T2  append x 1
 //! T3  r y [1], r x []  ◀────────┘            T1  r x [1], append y 1         T3  r y [1], r x []
 //! ```
 //!
-//! Laws:
-//! - a read shows the work of everybody whose element is in it, not only of whoever appended the last one. So a list is as good as a register for each
-//!   element, and the models with sessions are the levels of [`super::weak`] on those registers; a test asserts it. To have appended behind
-//!   an element is not to have seen it;
-//! - nothing else has to be looked for. Who saw whom never contradicts the order of appends where read committed holds (no G1c), and an order of commits
-//!   that keeps both lets everybody read what he read. An append that took effect and that no read shows came after those that were
-//!   read; where it stands among others of its kind is nobody's concern, for any order that keeps who saw whom will do. So the answer is exact;
-//! - such a circle lies within a component in which a G-single was found, so only those are looked at.
+//! Properties:
+//! - A read observes the writers of all its elements; an append observes nothing. A list thus behaves like
+//!   one register per element, and the session models equal the levels of [`super::weak`] on those registers.
+//! - The check is exact. Without a G1c, visibility agrees with the order of appends, and any commit order
+//!   that respects both explains all reads. Unread appends come last, in any order that respects visibility.
+//! - Every violation lies in a component with a G-single, so only those are searched.
 //!
-//! How: transactions in an order that keeps who saw whom, and once through it for every eight keys, with the furthest append to each that
-//! is known of. What reads of a list know is handed on from append to append, so that it takes no more edges than there are steps. The work is
-//! bounded by a constant; beyond it the question stays open.
+//! The algorithm sorts the visibility graph topologically and makes one pass per eight keys, propagating the
+//! latest visible append to each. Appends are chained, so the graph is linear in the number of steps. Beyond
+//! a fixed work limit the model stays undecided.
 
 mod pass;
 mod ways;
@@ -45,7 +43,7 @@ use super::{
 use pass::{Answer, Pass};
 use ways::Ways;
 
-/// What is looked for, the worst first.
+/// The visibility anomalies, most severe first.
 const KINDS: [Anomaly; 4] = [
     Anomaly::FracturedRead(Order::Plain),
     Anomaly::CausalityViolation(Order::Plain),
@@ -53,16 +51,16 @@ const KINDS: [Anomaly; 4] = [
     Anomaly::CausalityViolation(Order::Process),
 ];
 
-/// What came of it.
+/// The outcome of a search that follows the cycle search.
 #[derive(Default)]
 pub(super) struct Sight {
-    /// The model that what was found, or that nothing was, decides with all that it implies.
+    /// The model that was fully checked.
     pub decided: Option<Model>,
-    /// Why nothing is decided, if that was the question.
+    /// Why the search was inconclusive.
     pub open: Option<String>,
 }
 
-/// Looks for what decides a model, within these components, in which there is a circle with one anti-dependency.
+/// Searches `components`, those with a G-single, for the visibility anomalies relevant to `model`.
 pub(super) fn decide(
     lists: &Lists,
     model: Model,
@@ -87,7 +85,7 @@ pub(super) fn decide(
                 Answer::GaveUp => {
                     return Ok(Sight {
                         decided: None,
-                        open: Some("following who saw whose work took too much work".to_owned()),
+                        open: Some("the visibility search reached its work limit".to_owned()),
                     });
                 }
                 Answer::Missed(missed) if missed.is_empty() => {}
@@ -109,12 +107,12 @@ pub(super) fn decide(
     })
 }
 
-/// What must be looked for to decide one of these models, the worst first.
+/// The visibility anomalies that a model forbids, most severe first.
 pub(super) fn kinds(decided: Model) -> impl Iterator<Item = Anomaly> {
     KINDS.into_iter().filter(move |kind| decided.forbids(*kind))
 }
 
-/// Whether an anomaly counts what processes did first.
+/// Whether the anomaly uses session order.
 pub(super) fn with_sessions(anomaly: Anomaly) -> bool {
     matches!(
         anomaly,
@@ -122,7 +120,7 @@ pub(super) fn with_sessions(anomaly: Anomaly) -> bool {
     )
 }
 
-/// An append that reads show: in all of them by key, then in the order of the list.
+/// An append that was read. Sorts by key, then by list position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Mark {
     key: u32,
@@ -136,26 +134,26 @@ struct Read {
     key: u32,
     /// How many elements it shows.
     length: u32,
-    /// The last of the marks that it shows and that are not its own transaction's, or [`NONE`].
+    /// The last append of another transaction that it contains, or [`NONE`].
     mark: u32,
 }
 
-/// How far a transaction appended to a key: the place behind its last element there, or [`NONE`] if that is behind all that reads show.
+/// The list length needed to observe an append, or [`NONE`] if it was never read.
 #[derive(Clone, Copy)]
 struct Reach {
     key: u32,
     end: u32,
 }
 
-/// Transactions of a component, numbered anew, and what they read of and appended to keys, numbered anew as well.
+/// The reads and appends of one component, with renumbered transactions and keys.
 struct Group<'l> {
     lists: &'l Lists,
     /// In the order of invocation.
     txns: &'l [u32],
-    /// Keys that somebody here appended to.
+    /// Keys that the component appends to.
     keys: Vec<u32>,
     marks: Vec<Mark>,
-    /// By transaction: where its reads and its reaches begin.
+    /// By transaction: its offsets in `reads` and `reaches`.
     start: Vec<(u32, u32)>,
     reads: Vec<Read>,
     reaches: Vec<Reach>,
@@ -216,7 +214,8 @@ impl<'l> Group<'l> {
         found.map(super::graph::node)
     }
 
-    /// The last mark that so long a list shows a transaction. What it appended itself stands at the end, which `G0` and `internal` see to.
+    /// The last foreign append in a list prefix. Own appends are at the end, or else there is a `G0` or
+    /// `internal` anomaly.
     fn last_mark(&self, txn: usize, key: u32, length: u32) -> u32 {
         let shown = |mark: &Mark| (mark.key, mark.position) < (key, length);
         let mut behind = self.marks.partition_point(shown);

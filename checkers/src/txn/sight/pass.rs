@@ -1,4 +1,4 @@
-//! How much of some keys each transaction knew of, in one pass through who saw whom for every few keys.
+//! Propagates the visible length of each list through the visibility graph, a few keys per pass.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -8,23 +8,21 @@ use super::{
     ways::{Missed, Ways},
 };
 
-/// Keys that one pass looks at.
+/// Keys per pass.
 const LANES: usize = 8;
-/// No lane.
 const NO_LANE: u8 = u8::MAX;
-/// Nodes that all passes together may look at.
+/// Nodes that all passes together may visit.
 const WORK_LIMIT: usize = 2_000_000_000;
-/// Reads that missed something, among which a short circle is looked for.
+/// Violating reads to collect as candidates for a short cycle.
 const MISSED_LIMIT: usize = 32;
 
-/// By lane: behind which place of the key's list nothing is known of; 0: nothing at all is.
+/// By lane: the list length that a read must at least return.
 type Known = [u32; LANES];
 
-/// What the passes came to.
 pub(super) enum Answer {
-    /// These, or the first of them.
+    /// Violating reads, possibly not all. Empty if there are none.
     Missed(Vec<Missed>),
-    /// Too much work.
+    /// The work limit was reached, or visibility is cyclic.
     GaveUp,
 }
 
@@ -32,16 +30,15 @@ pub(super) enum Answer {
 #[derive(Default)]
 pub(super) struct Work(usize);
 
-/// Passes over a group.
 pub(super) struct Pass<'g> {
     group: &'g Group<'g>,
     ways: &'g Ways,
-    /// Only what was seen directly counts.
+    /// Visibility is not transitive (read atomic).
     direct: bool,
     missed: Vec<Missed>,
 }
 
-/// A key, and the places between which it matters: from the first append to the last read that may miss one.
+/// A key's range in the topological order: from its first append to the last read that may miss one.
 struct Span {
     low: u32,
     high: u32,
@@ -49,7 +46,6 @@ struct Span {
 }
 
 impl<'g> Pass<'g> {
-    /// Of one kind.
     pub fn new(group: &'g Group<'g>, ways: &'g Ways, direct: bool) -> Self {
         Self {
             group,
@@ -59,9 +55,9 @@ impl<'g> Pass<'g> {
         }
     }
 
-    /// Looks at all keys, or until enough was found.
+    /// Checks all keys, stopping early at `MISSED_LIMIT` violations.
     pub fn run(mut self, work: &mut Work, budget: &dyn Budget) -> Result<Answer, Exhausted> {
-        // Only a circle keeps a node out, and a circle is worse than all that is looked for here.
+        // An incomplete topological order means a cycle, which is a more severe anomaly.
         if self.ways.sequence.len() < self.ways.graph.len() {
             return Ok(Answer::GaveUp);
         }

@@ -1,9 +1,9 @@
-//! Who saw whose work, as edges: from who did it to who saw it.
+//! The visibility graph: edges lead from writers to the transactions that observed them.
 //!
 //! ```text
-//! T1 append x 1 ──▶ (1) ───▶ (1 2) ◀── T2 append x 2      an inner node for each append that a read shows; and with sessions
-//!                    ▼          ▼                          one behind each transaction, which hands on what the
-//!                T3 r x [1]   T4 r x [1 2]                 process did before
+//! T1 append x 1 ──▶ (1) ───▶ (1 2) ◀── T2 append x 2      a helper node per observed append; with sessions,
+//!                    ▼          ▼                          also one after each transaction, to propagate
+//!                T3 r x [1]   T4 r x [1 2]                 the session order
 //! ```
 //!
 //! Nodes below the number of transactions are transactions.
@@ -24,10 +24,10 @@ use super::{
     Group,
 };
 
-/// Edges that are looked at for a shorter way than one that is known.
+/// Edges that the search for a shorter cycle may visit.
 const EDGES_LIMIT: usize = 8_000_000;
 
-/// A read that missed what its transaction knew of.
+/// A read that missed a visible append.
 #[derive(Clone, Copy)]
 pub(super) struct Missed {
     pub txn: u32,
@@ -43,17 +43,16 @@ impl Missed {
     }
 }
 
-/// The edges, and an order of all nodes that keeps them.
+/// The graph with a topological order.
 pub(super) struct Ways {
     pub graph: Graph,
-    /// Nodes in order: the order of invocation as far as it can be.
+    /// Nodes in topological order; ties go to the earliest invocation.
     pub sequence: Vec<u32>,
-    /// By node: its place in that. Nodes of a circle have none, [`NONE`].
+    /// By node: its index in `sequence`, or [`NONE`] if a cycle blocks it.
     pub place: Vec<u32>,
 }
 
 impl Ways {
-    /// Of all of the group.
     pub fn new(group: &Group<'_>, sessions: bool, budget: &dyn Budget) -> Result<Self, Exhausted> {
         let nodes = group.txns.len() + group.marks.len();
         budget.spend((nodes * 8 * size_of::<u32>()) as u64)?;
@@ -103,7 +102,7 @@ impl Ways {
         Ok(ways)
     }
 
-    /// Inner nodes as soon as they can be, of transactions the one that was invoked first.
+    /// Sorts topologically, preferring helper nodes and then the earliest invocation.
     fn put_in_order(&mut self, transactions: u32) {
         let mut waits_for = vec![0_u32; self.graph.len()];
         for from in 0..node(self.graph.len()) {
@@ -128,7 +127,8 @@ impl Ways {
         }
     }
 
-    /// The shortest of the circles that begin with one of these: from who missed an append to who made it, and back by what was seen.
+    /// The shortest cycle from a violating read to the writer that it missed, and back along visibility
+    /// edges.
     pub fn shortest(&self, group: &Group<'_>, missed: &[Missed]) -> Vec<Step> {
         let back = Graph::build(self.graph.len(), |edges| {
             for from in 0..node(self.graph.len()) {
@@ -152,7 +152,7 @@ impl Ways {
     }
 }
 
-/// Goes back from who missed an append, transaction by transaction, to the nearest one that made such a one: in less than so many steps.
+/// Searches backwards from a read for the nearest writer that it missed, for a cycle shorter than `limit`.
 fn nearest(
     group: &Group<'_>,
     back: &Graph,
@@ -161,7 +161,7 @@ fn nearest(
     looked_at: &mut usize,
 ) -> Option<Vec<Step>> {
     let transactions = node(group.txns.len());
-    // By node: the step that led on from it, of a transaction.
+    // By transaction: its next edge towards the reader.
     let mut onward: Vec<Option<Step>> = vec![None; back.len()];
     let mut seen = vec![false; back.len()];
     seen[missed.txn as usize] = true;
@@ -195,7 +195,7 @@ fn nearest(
     None
 }
 
-/// From who missed it to who made it, and along the steps that lead on from there.
+/// Assembles the cycle: the rw edge from `missed` to `made`, then the path back.
 fn circle(made: u32, missed: u32, onward: &[Option<Step>]) -> Vec<Step> {
     let mut steps = vec![Step {
         from: missed,

@@ -1,15 +1,15 @@
-//! Puts in order what saturation leaves open, without taking anything back: where it ends well, there is an order.
+//! Greedily orders the write pairs that saturation leaves unordered. Success proves that an order exists.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
 use super::{Case, Key, Work, state::State};
 use crate::txn::{anomaly::Order, serial};
 
-/// Of the open pairs this part is put in order before it is looked at again what follows.
+/// One in this many unordered pairs is ordered before the next saturation.
 const OPEN_AT_ONCE: usize = 2;
 
 impl Case<'_> {
-    /// Pairs that are open, each as the guess has it, in its order.
+    /// The unordered write pairs, oriented and sorted by `guess`.
     pub(super) fn open(&self, state: &State, guess: &[u32]) -> Vec<(usize, usize, usize)> {
         let mut open = Vec::new();
         for (at, key) in self.keys.iter().enumerate() {
@@ -29,8 +29,8 @@ impl Case<'_> {
         open.into_iter().map(|(.., pair)| pair).collect()
     }
 
-    /// The same with the surest pairs first: of two that did not overlap the one that had ended is taken to be the earlier. Most stores
-    /// write now, whatever they read; and what overlapped mostly follows.
+    /// Orders non-overlapping writes by real time first, then the rest in batches. Most stores apply writes
+    /// in real-time order even if their reads are stale, and saturation then orders most overlapping ones.
     pub(super) fn dive_by_time(&self, mut state: State, work: &mut Work<'_>) -> bool {
         let by_time = |key: &Key, a: usize, b: usize| {
             let (a, b) = (key.writers[a] as usize, key.writers[b] as usize);
@@ -60,7 +60,8 @@ impl Case<'_> {
         }
     }
 
-    /// Puts open pairs in order as told, or the other way round where that would close a circle; whether that closes none.
+    /// Orders each pair as given, or reversed if that would close a cycle. False on a cycle or the work
+    /// limit.
     pub(super) fn take(
         &self,
         state: &mut State,
@@ -82,10 +83,10 @@ impl Case<'_> {
         true
     }
 
-    /// By local number: the place of its end in an order of all points that keeps what is known, as transactions ended.
+    /// Guesses each transaction's commit position by a topological sort that prefers completion order.
     ///
-    /// A writer stands back while somebody who reads what it writes over was not placed, and with two points while another
-    /// writer of the key has begun and not ended.
+    /// A writer is deferred while a reader of the current version is unscheduled and, under snapshot
+    /// isolation, while another writer of the key is running.
     pub(super) fn guess(&self, state: &State, work: &mut Work<'_>) -> Vec<u32> {
         let points = self.points() as u32;
         let mut waits = Waits::new(points);
@@ -178,27 +179,27 @@ impl Case<'_> {
     }
 }
 
-/// Which points still wait for others: each for one that leads to it, and then for the next one.
+/// Readiness tracking for the topological sort. A point watches one unscheduled predecessor at a time.
 struct Waits {
-    /// Points that were not placed.
+    /// Bit set of the unscheduled points.
     left: Vec<u64>,
-    /// By point: who waits for it.
+    /// By point: the points that wait for it.
     waiting: Vec<Vec<u32>>,
 }
 
 impl Waits {
     fn new(points: u32) -> Self {
         Self {
-            // A bit beyond the last point is nobody's.
+            // Bits beyond the last point are unused.
             left: vec![u64::MAX; points.div_ceil(u64::BITS) as usize],
             waiting: vec![Vec::new(); points as usize],
         }
     }
 
-    /// Whether nothing that was not placed leads to a point; it waits otherwise.
+    /// Whether all predecessors are scheduled. If not, registers the point with one of them.
     fn is_ready(&mut self, state: &State, point: u32, work: &mut Work<'_>) -> bool {
         work.spend(state.words());
-        // Mostly later points are placed later.
+        // The highest predecessor is likely to be scheduled last.
         match state.last_before(point, &self.left) {
             None => true,
             Some(other) => {
@@ -208,7 +209,7 @@ impl Waits {
         }
     }
 
-    /// Places a point, and gives who waited for it.
+    /// Marks a point as scheduled and returns the points that waited for it.
     fn placed(&mut self, point: u32) -> Vec<u32> {
         self.left[(point / u64::BITS) as usize] &= !(1 << (point % u64::BITS));
         std::mem::take(&mut self.waiting[point as usize])

@@ -1,23 +1,22 @@
-//! Decides whether the versions of registers can be put in an order under which nothing is wrong.
+//! Searches for a version order of registers that has no forbidden cycle.
 //!
-//! A transaction is one point (serializable) or two, of which it reads at the first and writes at the second (snapshot
-//! isolation, where an order of these points exists exactly if there is no circle without two adjacent anti-dependencies: Cerone and
-//! Gotsman 2016). What is known leads from point to point. For each two writes of a key one is the earlier:
+//! For serializability a transaction is one point. For snapshot isolation it reads at a start point and
+//! writes at an end point; these can be ordered exactly if every cycle has two adjacent anti-dependencies
+//! (Cerone and Gotsman 2016). Every pair of writes to a key must be ordered, which adds edges:
 //!
 //! ```text
 //! a before b:   end of a ──▶ start of b        and for each reader of a:   its start ──▶ end of b
 //! ```
 //!
-//! 1. *Saturation*: if one of the two would close a circle, the other one holds, until nothing is new. So if a comes before a reader of
-//!    b, a comes before b; if a comes before b, the readers of a come before b.
-//! 2. A circle then is a contradiction. Without one, a *dive* puts the rest in order, looking one step ahead: first those writes of
-//!    which one had ended before the other began, then, after saturation, the others as transactions ended. Without the first of
-//!    these, several recorded histories of 1,500 transactions that have an order stayed open.
-//! 3. Where that ends badly the first open pair is tried both ways, each from step 1. Deciding is NP-complete (Papadimitriou 1979), so
-//!    the work is bounded; beyond it the question stays open.
+//! 1. *Saturation*: if one orientation of a pair would close a cycle, choose the other, until a fixed point.
+//!    A cycle at this stage proves a violation.
+//! 2. *Dive*: order the remaining pairs greedily, with one step of lookahead. Non-overlapping writes go
+//!    first, in real-time order, which large real histories need; the rest follow in completion order.
+//! 3. If the dive fails, branch on the first unordered pair and repeat from step 1. The problem is
+//!    NP-complete (Papadimitriou 1979), so beyond a work limit the result is undecided.
 //!
-//! The same answers any part of a history: if some transactions have no order, all have none. So what is shown is made small by leaving
-//! out one transaction after the other.
+//! If a subset of the transactions has no order, neither has the history. Witnesses are therefore minimized
+//! by removing one transaction at a time.
 
 mod dive;
 mod state;
@@ -34,37 +33,37 @@ use super::{
 use state::{Circle, Foundation, State};
 pub(super) use work::Work;
 
-/// Transactions up to which versions are put in order: two tables take the square of that in bits each, four times if transactions are split.
+/// The largest history to search. Each of two matrices takes n² bits, or 4n² with split transactions.
 pub(super) const TRANSACTIONS_LIMIT: usize = 4_096;
-/// Pairs that are tried both ways, one within the other.
+/// The maximum branching depth.
 const DEPTH_LIMIT: usize = 24;
 
 /// Why a point comes before another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Why {
-    /// A process or real time has it so.
+    /// Process or real-time order.
     Order,
     /// The second read what the first wrote to the key.
     Read(u32),
-    /// The first read the key before anybody wrote there, and the second wrote there.
+    /// The first read the key's initial value, and the second wrote the key.
     Initial(u32),
-    /// Of two who wrote the key, the first is the earlier; some reader of the second may be why.
+    /// The first wrote the key before the second, optionally as forced by this reader of the second.
     Wrote(u32, Option<u32>),
     /// The first read the key from this transaction, and the second is a later writer than that.
     Missed(u32, u32),
 }
 
-/// From one transaction to the next.
+/// An edge between two points.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     from: u32,
     to: u32,
     why: Why,
-    /// The opposite would close a circle with the way from the first of these points to the second.
+    /// The endpoints of the path with which the opposite orientation would close a cycle.
     because: Option<(u32, u32)>,
 }
 
-/// An edge of a circle between two transactions.
+/// An edge of a cycle between two transactions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Step {
     pub from: u32,
@@ -75,22 +74,22 @@ pub(super) struct Step {
 pub(super) enum Answer {
     /// Versions have an order.
     Fits,
-    /// They have none: transactions that suffice for this, and a circle if saturation alone finds one.
+    /// No order exists: a subset of transactions that proves it, and a cycle if saturation alone finds one.
     Broken(Vec<u32>, Vec<Step>),
-    /// Too much work, or too little time.
+    /// The work limit or the budget was exhausted.
     Open,
 }
 
 struct Key {
     key: u32,
-    /// Local numbers of those who wrote it.
+    /// Local ids of the key's writers.
     writers: Vec<u32>,
-    /// By writer: local numbers of those who read that.
+    /// By writer: local ids of the readers of its version.
     readers: Vec<Vec<u32>>,
     initial: Vec<u32>,
 }
 
-/// Some transactions, and what is asked of them.
+/// A set of transactions and the model to check them against.
 pub(super) struct Case<'r> {
     registers: &'r Registers,
     txns: Vec<u32>,
@@ -106,7 +105,7 @@ enum Stop {
 }
 
 impl<'r> Case<'r> {
-    /// Of these transactions, which took effect, in order of invocation.
+    /// `txns` must have taken effect and be in invocation order.
     pub fn new(registers: &'r Registers, txns: Vec<u32>, order: Order, split: bool) -> Self {
         let local: HashMap<u32, u32> = txns.iter().copied().zip(0..).collect();
         let mut keys: Vec<Key> = Vec::new();
@@ -148,7 +147,6 @@ impl<'r> Case<'r> {
         }
     }
 
-    /// Decides it, as far as the work allows.
     pub fn decide(&self, work: &mut Work<'_>) -> Answer {
         match self.solve(None, work, 0) {
             Ok(()) => Answer::Fits,
@@ -188,11 +186,11 @@ impl<'r> Case<'r> {
         serial::ordered(self.registers, self.order, txn(a), txn(b))
     }
 
-    /// What the history says by itself.
+    /// The state with the edges that do not depend on the version order.
     fn begin(&self, work: &mut Work<'_>) -> Result<State, Stop> {
         let count = self.txns.len() as u32;
         let mut foundation = Foundation::new(self.points());
-        // The latest first, so that what it leads to is complete; nearer ones first, so that farther ones are known.
+        // Go backwards so that successors' rows are complete. Near successors first make far ones redundant.
         for a in (0..count).rev() {
             if self.order != Order::Plain {
                 for b in a + 1..count {
@@ -221,7 +219,7 @@ impl<'r> Case<'r> {
                 }
             }
         }
-        // The latest first here as well: most links then have nothing before them that must learn of them.
+        // Backwards again: most edges then have no predecessors whose rows need updating.
         links.sort_by_key(|(from, ..)| Reverse(*from));
         for (from, to, why) in links {
             if state.add(from, to, why, None, work).is_err() {
@@ -231,7 +229,7 @@ impl<'r> Case<'r> {
         Ok(state)
     }
 
-    /// What makes it impossible that `a` wrote the key before `b`: a path from the second point to the first.
+    /// The endpoints of a path that rules out writer `a` preceding writer `b`.
     fn against(&self, state: &State, key: &Key, a: usize, b: usize) -> Option<(u32, u32)> {
         let (first, second) = (key.writers[a], key.writers[b]);
         let closes = |from: u32, to: u32| from == to || state.leads(from, to);
@@ -331,7 +329,7 @@ impl<'r> Case<'r> {
                     other => return other,
                 }
             }
-            // That way it cannot be; a circle now rests on more than its own links.
+            // That branch failed. Later cycles depend on this case split, so their edges alone prove nothing.
             let other = self.orient(&mut state, (at, b, a), None, work);
             state.links.clear();
             if other.is_err() {

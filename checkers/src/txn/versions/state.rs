@@ -1,22 +1,20 @@
-//! What leads to what, in tables of bits that are always closed.
+//! Incremental transitive closure in bit matrices.
 //!
-//! There is a table for each direction, so that a new link touches only those rows that learn something from it: those of points
-//! that lead to its begin and not yet to its end, and those of points behind its end that its begin did not lead to (Italiano
-//! 1986). All links together so touch a row at most once for each pair of points, and far less often in practice.
+//! With a matrix for each direction, a new edge updates only the rows that change (Italiano 1986). In total a
+//! row is updated at most once per pair of points, and far less often in practice.
 
 use super::{Link, Why, Work};
 
-/// Bits of a word.
 const WORD_BITS: u32 = u64::BITS;
 
-/// A square of bits.
+/// A square bit matrix.
 #[derive(Clone)]
 struct Table {
     words: usize,
     bits: Vec<u64>,
 }
 
-/// What is known so far.
+/// The transitive closure of the edges added so far.
 #[derive(Clone)]
 pub(super) struct State {
     /// By point: the points that it leads to.
@@ -28,10 +26,10 @@ pub(super) struct State {
     pub done: Vec<Vec<bool>>,
 }
 
-/// A link closed a circle: it is the last one.
+/// The edge added last closed a cycle.
 pub(super) struct Circle;
 
-/// Tells the numbers of the bits of a row.
+/// Visits the index of each set bit.
 fn each(row: &[u64], mut told: impl FnMut(u32)) {
     for (place, word) in (0_u32..).zip(row) {
         let mut left = *word;
@@ -42,7 +40,6 @@ fn each(row: &[u64], mut told: impl FnMut(u32)) {
     }
 }
 
-/// Adds the bits of the one row to the other.
 fn merge(into: &mut [u64], more: &[u64]) {
     for (into, more) in into.iter_mut().zip(more) {
         *into |= *more;
@@ -71,7 +68,7 @@ impl Table {
         word >> (bit % WORD_BITS) & 1 != 0
     }
 
-    /// A row, and a bit of its own.
+    /// A copy of a row with its diagonal bit set.
     fn row_with(&self, of: u32) -> Vec<u64> {
         let mut row = self.row(of).to_vec();
         row[(of / WORD_BITS) as usize] |= 1 << (of % WORD_BITS);
@@ -94,7 +91,7 @@ impl Table {
     }
 }
 
-/// Builds the first state: what needs no link to be told.
+/// Builds the initial closure from the order edges, which are not stored in `links`.
 pub(super) struct Foundation {
     reach: Table,
 }
@@ -110,13 +107,13 @@ impl Foundation {
         self.reach.has(from, to)
     }
 
-    /// `from`, to which nothing leads so far, leads to `to` and to all that `to` leads to.
+    /// Adds an edge and its closure. `from` must not have predecessors yet.
     pub fn follow(&mut self, from: u32, to: u32) {
         let row = self.reach.row_with(to);
         merge(self.reach.row_mut(from), &row);
     }
 
-    /// Nothing must be added in front of what was followed before.
+    /// Finishes the closure by computing its transpose.
     pub fn done(self, done: Vec<Vec<bool>>) -> State {
         State {
             back: self.reach.turned(),
@@ -137,7 +134,7 @@ impl State {
         self.reach.has(from, to)
     }
 
-    /// Of the points of a set that lead to a point, the one with the largest number.
+    /// The highest point of `set` that reaches `point`.
     pub fn last_before(&self, point: u32, set: &[u64]) -> Option<u32> {
         let row = self.back.row(point);
         for place in (0..row.len()).rev() {
@@ -149,7 +146,7 @@ impl State {
         None
     }
 
-    /// Adds a link and what follows from it.
+    /// Adds an edge and updates the closure.
     pub fn add(
         &mut self,
         from: u32,

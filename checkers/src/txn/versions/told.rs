@@ -1,10 +1,10 @@
-//! What a contradiction rests on: its circle, and the transactions that suffice for it.
+//! Extracts the proof of a violation: its cycle and the transactions it depends on.
 
 use super::{Case, Step, Why, state::State};
 use crate::txn::anomaly::Order;
 
 impl Case<'_> {
-    /// A shortest way between two points over what was known before a link: by links' places, or `None` for what is not written down.
+    /// A shortest path using `links[..until]`. Each edge has its index there, or `None` if it is implicit.
     fn path(
         &self,
         state: &State,
@@ -53,7 +53,7 @@ impl Case<'_> {
         steps
     }
 
-    /// The circle that the link at a place closed, between transactions.
+    /// The cycle that `links[last]` closed, as edges between transactions.
     pub(super) fn circle(&self, state: &State, last: usize) -> Vec<Step> {
         let link = state.links[last];
         let mut steps = vec![(link.from, link.to, Some(last))];
@@ -72,7 +72,7 @@ impl Case<'_> {
         told.filter(|step| step.from != step.to).collect()
     }
 
-    /// Marks the transactions that a circle rests on, and what each of its links rests on.
+    /// Marks the transactions of the cycle and, recursively, of the paths that forced its edges.
     pub(super) fn support(&self, state: &State, last: usize, needed: &mut [bool]) {
         let mut seen = vec![false; state.links.len()];
         let link = state.links[last];

@@ -1,16 +1,15 @@
-//! How much a search may do: so much by count, so that answers repeat, and no longer than the caller's budget allows.
+//! Limits a search by a deterministic work count and by the caller's budget.
 
 use harness_core::verdict::{Budget, Exhausted};
 
-/// Words of tables that one search may look at.
+/// Matrix words that one search may visit.
 const WORK_LIMIT: usize = 1_000_000_000;
-/// Words after which the caller's budget is asked again.
+/// Words between two budget checks.
 const ASKED_EVERY: usize = 1_000_000;
 
-/// What was done so far.
 pub(in crate::txn) struct Work<'b> {
     done: usize,
-    /// When the budget is asked next.
+    /// The value of `done` at the next budget check.
     ask_at: usize,
     memory_bytes: u64,
     budget: &'b dyn Budget,
@@ -18,7 +17,7 @@ pub(in crate::txn) struct Work<'b> {
 }
 
 impl<'b> Work<'b> {
-    /// Nothing yet; tables of so many bytes.
+    /// `memory_bytes` is the size of the search's matrices.
     pub fn new(budget: &'b dyn Budget, memory_bytes: u64) -> Self {
         Self {
             done: 0,
@@ -29,7 +28,6 @@ impl<'b> Work<'b> {
         }
     }
 
-    /// Counts so many words.
     pub fn spend(&mut self, words: usize) {
         self.done += words;
         if self.done >= self.ask_at {
@@ -40,12 +38,11 @@ impl<'b> Work<'b> {
         }
     }
 
-    /// Whether there is no more to be done.
+    /// Whether the work limit or the budget is exhausted.
     pub fn is_over(&self) -> bool {
         self.exhausted.is_some() || self.done > WORK_LIMIT
     }
 
-    /// What the caller's budget ran out of.
     pub fn exhausted(&self) -> Option<&Exhausted> {
         self.exhausted.as_ref()
     }

@@ -1,7 +1,7 @@
 //! Read atomic and causal for `rw-register`, on histories too large for the table of `commits`.
 //!
-//! Causal without session order is decided only if it holds with session order too: with one session a transaction, the vector
-//! clocks would grow by the square of the history.
+//! Causal without session order is decided only if it also holds with session order: with one session per
+//! transaction, the vector clocks would need quadratic memory.
 
 use harness_core::verdict::{Budget, Exhausted, Witness};
 

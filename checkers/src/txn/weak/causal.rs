@@ -1,8 +1,8 @@
-//! Causal consistency, in time and memory of transactions times sessions, one word each.
+//! Causal consistency by vector clocks, in O(transactions × sessions) time and memory.
 //!
-//! `clock[t][s]` is how much of session s leads to t by sessions and reads. It says which writes of x a reader of x knew of, and of each session
-//! only the last one counts: what came before it there comes before it anyway. So what must precede a transaction in
-//! the commit order is, again, a length of each session:
+//! `clock[t][s]` is the length of the prefix of session s that causally precedes t. Of the writes of x
+//! visible to a reader, only each session's last one matters. The commit order predecessors of a transaction
+//! are therefore also a prefix of each session:
 //!
 //! ```text
 //!             s0  s1  s2
@@ -10,8 +10,8 @@
 //! need[t1]  =  3   …   …      then t1 comes after the first 3 of s0, and so on.
 //! ```
 //!
-//! An order exists exactly if sessions can be played to their ends, each next transaction only when what it needs was played. Where
-//! all are stuck, each waits for another, which is a circle.
+//! A commit order exists exactly if all sessions can be replayed, each transaction after those it needs. A
+//! deadlock in the replay is a cycle.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -25,10 +25,10 @@ use super::{
     reads::{INITIAL, Sessions},
 };
 
-/// Transactions between two looks at the budget.
+/// Transactions between two budget checks.
 const BUDGET_EVERY: usize = 65_536;
 
-/// What makes the order impossible; None if it is not.
+/// Finds a violation, or `None` if a commit order exists.
 pub(super) fn search(
     sessions: &Sessions,
     budget: &dyn Budget,
@@ -60,7 +60,7 @@ pub(super) fn search(
     Ok(clocks.play(&need).map(Broken::Circle))
 }
 
-/// A table of rows of one word a session.
+/// A matrix with one column per session.
 struct Rows {
     width: usize,
     words: Vec<u32>,
@@ -125,7 +125,7 @@ impl<'s> Clocks<'s> {
         Ok(Self { sessions, rows })
     }
 
-    /// What must be played before each transaction; or a read of the initial value that came too late.
+    /// The commit order predecessors of each transaction, or a stale read of an initial value.
     fn needs(&self, budget: &dyn Budget) -> Result<Result<Rows, Broken>, Exhausted> {
         let sessions = self.sessions;
         let width = sessions.count();
@@ -133,7 +133,7 @@ impl<'s> Clocks<'s> {
             width,
             words: self.rows.words.clone(),
         };
-        // By key and session: the last write among what the session that is looked at knows.
+        // By key and session: the last write visible to the current transaction.
         let mut last = Rows::new(sessions.txns.keys.len(), width);
         for members in &sessions.members {
             budget.spend((3 * need.words.len() * size_of::<u32>()) as u64)?;
@@ -169,7 +169,7 @@ impl<'s> Clocks<'s> {
                     for (need, last) in target.iter_mut().zip(row) {
                         *need = (*need).max(*last);
                     }
-                    // The last one there may be the one that was read; nobody waits for himself.
+                    // If the last visible write is the one that was read, it must not wait for itself.
                     if row[own] == sessions.position[read.from as usize] {
                         target[own] = before;
                     }
@@ -179,12 +179,12 @@ impl<'s> Clocks<'s> {
         Ok(Ok(need))
     }
 
-    /// Plays all sessions; if they are stuck, a circle of who waits for whom.
+    /// Replays all sessions. Returns the wait-for cycle if they deadlock.
     fn play(&self, need: &Rows) -> Option<Vec<Edge>> {
         let sessions = self.sessions;
         let width = sessions.count();
         let mut done = vec![0_u32; width];
-        // By session: which other one its next transaction waits for; who waits for it, and until which place.
+        // By session: the session it waits for, and the sessions that wait for it to reach a position.
         let mut stuck_on = vec![NONE; width];
         let mut waiting: Vec<Vec<(u32, u32)>> = vec![Vec::new(); width];
         let mut ready: Vec<u32> = (0..node(width)).collect();
@@ -194,7 +194,7 @@ impl<'s> Clocks<'s> {
             stuck_on[at] = NONE;
             while let Some(txn) = sessions.members[at].get(done[at] as usize) {
                 let row = need.row(*txn);
-                // Its own place in its session is no condition; a later one can never be met.
+                // Needing a later position of the own session can never be satisfied.
                 let unmet = row.iter().zip(&done).position(|(need, done)| need > done);
                 if let Some(other) = unmet {
                     stuck_on[at] = node(other);
@@ -216,7 +216,7 @@ impl<'s> Clocks<'s> {
             }
         }
         let start = stuck_on.iter().position(|other| *other != NONE)?;
-        // Whoever is waited for waits too, so that the walk comes back.
+        // Every awaited session is itself blocked, so the walk ends in a cycle.
         let mut walk = vec![start];
         let first = loop {
             let next = stuck_on[walk[walk.len() - 1]] as usize;
@@ -228,7 +228,8 @@ impl<'s> Clocks<'s> {
         let circle = &walk[first..];
         let mut edges: Vec<Edge> = Vec::new();
         for (place, session) in circle.iter().enumerate() {
-            // `txn` waits for the transaction at `until` of `on`, which comes after what that session is stuck at.
+            // `txn` waits for the transaction at `until` of `on`, which comes after what that session is
+            // stuck at.
             let on = circle[(place + 1) % circle.len()];
             let txn = sessions.members[*session][done[*session] as usize];
             let until = need.row(txn)[on];

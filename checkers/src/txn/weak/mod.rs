@@ -1,8 +1,8 @@
 //! Weak isolation of plain reads and writes: read committed, read atomic, causal.
 //!
-//! After Biswas and Enea ("On the complexity of checking transactional consistency", OOPSLA 2019), with the algorithms' costs of
-//! AWDIT (Møldrup and Pavlogiannis, PLDI 2025). A level holds if transactions can be put in one order, the *commit order*, which keeps the order of
-//! every session and who read from whom, and in which the following is true. Say T3 read x from T1, and T2 wrote x as well:
+//! Follows Biswas and Enea ("On the complexity of checking transactional consistency", OOPSLA 2019), with the
+//! complexity of AWDIT (Møldrup and Pavlogiannis, PLDI 2025). A level holds if there is a *commit order* that
+//! respects session order, wr edges and the rule below. Suppose T3 read x from T1, and T2 also wrote x:
 //!
 //! | level | T2 comes before T1 if |
 //! | --- | --- |
@@ -17,11 +17,13 @@
 //! T3              r y=2, r x=1          so T2 ▶ T1 in the commit order
 //! ```
 //!
-//! Values are unique, so all such edges are known, and the level holds exactly if they form no circle. Before that each read must show what
-//! some transaction that took effect wrote last, its own writes first. The initial value was written before everything else.
+//! Values are unique, so all these edges are known, and the level holds exactly if they are acyclic. In
+//! addition, each read must return the transaction's own last write or, without one, the final write of a
+//! committed transaction. The initial value precedes all writes.
 //!
-//! A process is a session. These levels are not Adya's: reading T2's y and then an older x, as above with T2 after T1, is
-//! read committed there and not here. `append` and `rw-register` decide the other two as well, by the names `strong-session-read-atomic` and `strong-session-causal`.
+//! A process is a session. These levels differ from Adya's: reading T2's y and then an older x is read
+//! committed there, but not here. `append` and `rw-register` offer the other two levels as
+//! `strong-session-read-atomic` and `strong-session-causal`.
 
 pub(super) mod adapter;
 mod causal;
@@ -57,16 +59,14 @@ const COST: Cost = Cost {
 };
 /// The kind of a cycle of session order and reads alone.
 const CAUSALITY_CYCLE: &str = "causality-cycle";
-/// The level that is asked for if none is named.
 const DEFAULT_MODEL: &str = "causal";
 
-/// What the checker is told besides the history.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// The level that must hold, one of [`models`]; none: `causal`.
     pub model: Option<String>,
-    /// What was there before the first write, one value for all keys or an object of values by key.
+    /// The initial value of all keys, or an object of values by key.
     #[serde(deserialize_with = "super::initial::option")]
     pub initial: Option<Value>,
 }
@@ -86,7 +86,7 @@ impl Level {
         (Self::Causal, "causal"),
     ];
 
-    /// What makes a commit order impossible, if anything does.
+    /// Finds a violation, or `None` if a commit order exists.
     fn search(self, sessions: &Sessions, budget: &dyn Budget) -> Result<Option<Broken>, Exhausted> {
         match self {
             Self::Causal => causal::search(sessions, budget),
@@ -114,7 +114,7 @@ pub struct WeakIsolation {
     initial: Option<Value>,
 }
 
-/// Why transactions that differ cannot be put in order.
+/// Why one transaction must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     /// One session did the first before the second.
@@ -125,7 +125,6 @@ pub(super) enum Reason {
     Commit,
 }
 
-/// From one transaction to the next of a circle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Edge {
     pub from: u32,
@@ -133,12 +132,12 @@ pub(super) struct Edge {
     pub reason: Reason,
 }
 
-/// What makes an order impossible.
+/// Why no commit order exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Broken {
     /// Transactions that must each come before the next.
     Circle(Vec<Edge>),
-    /// A read of the initial value: by a step of a transaction, which saw this other one that wrote the key.
+    /// `txn` read an initial value at `step`, although the key's writer `saw` was visible to it.
     Initial { txn: u32, step: u32, saw: u32 },
 }
 
@@ -284,7 +283,7 @@ impl Broken {
     }
 }
 
-/// Whether a transaction of this outcome took effect if nobody saw it.
+/// Whether this outcome alone proves that the transaction took effect.
 fn took_effect_unseen(outcome: Outcome) -> bool {
     outcome == Outcome::Ok
 }

@@ -1,4 +1,4 @@
-//! Read committed and read atomic: edges of the commit order, as many as there are reads, and a look for circles.
+//! Read committed and read atomic: derives commit order edges from reads and searches them for a cycle.
 
 use harness_core::verdict::{Budget, Exhausted};
 
@@ -14,10 +14,10 @@ use super::{
 };
 use crate::parallel;
 
-/// Transactions between two looks at the budget.
+/// Transactions between two budget checks.
 const BUDGET_EVERY: u32 = 262_144;
 
-/// What makes the order impossible; None if it is not.
+/// Finds a violation, or `None` if a commit order exists.
 pub(super) fn search(
     sessions: &Sessions,
     level: Level,
@@ -61,7 +61,7 @@ pub(super) fn search(
     Ok(circle(&graph).map(Broken::Circle))
 }
 
-/// Edges of sessions and of reads.
+/// Visits the session order and wr edges.
 pub(super) fn base(sessions: &Sessions, mut each: impl FnMut(u32, u32, Reason)) {
     for members in &sessions.members {
         for pair in members.windows(2) {
@@ -76,7 +76,7 @@ pub(super) fn base(sessions: &Sessions, mut each: impl FnMut(u32, u32, Reason)) 
     }
 }
 
-/// A short circle of the graph, if it has any: within the smallest component, so that it is found quickly.
+/// A short cycle, if there is one. Searches only the smallest component, for speed.
 pub(in super::super) fn circle(graph: &Graph) -> Option<Vec<Edge>> {
     let parts = components(graph, super::super::graph::ALL);
     let smallest = parts.groups().into_iter().min_by_key(Vec::len)?;
@@ -101,15 +101,15 @@ pub(in super::super) fn circle(graph: &Graph) -> Option<Vec<Edge>> {
     Some(edges.collect())
 }
 
-/// Edges of the commit order on the way.
+/// Collects commit order edges.
 #[derive(Default)]
 struct Commit {
     edges: Vec<(u32, u32)>,
     /// The first read of the initial value that came too late.
     initial: Option<Broken>,
-    /// The reads of a transaction by key and place.
+    /// The current transaction's reads, sorted by key and step.
     sorted: Vec<External>,
-    /// Transactions that one has read from so far.
+    /// Transactions that the current one has read from so far.
     seen: Vec<u32>,
 }
 
@@ -118,7 +118,7 @@ impl Commit {
         (self.edges.len() * size_of::<(u32, u32)>()) as u64
     }
 
-    /// `txn` read what it read although it saw the transaction `before`, which wrote the same key.
+    /// Orders `before`, a writer of the key that is visible to `txn`, before the writer that `read` observed.
     fn add(&mut self, txn: u32, before: u32, read: &External) {
         if read.from == INITIAL {
             self.initial.get_or_insert(Broken::Initial {
@@ -131,8 +131,8 @@ impl Commit {
         }
     }
 
-    /// For each transaction that it read from, and each key of that: the first read of the key from another one
-    /// after it. The reads after that one follow from edges between those who were read.
+    /// For each observed writer and each of its keys, adds an edge for the next read of that key from another
+    /// writer. Later reads follow by transitivity.
     fn read_committed(&mut self, sessions: &Sessions, txn: u32) {
         let reads = sessions.external(txn);
         self.sort(reads);
@@ -152,7 +152,7 @@ impl Commit {
                     if let Some(later) = of_key.clone().find(|later| later.from != before) {
                         self.add(txn, before, later);
                     }
-                    // One of the initial value is no transaction's, and no edge leads on from it.
+                    // The initial value has no node, so transitivity does not cover it.
                     if let Some(later) = of_key.clone().find(|later| later.from == INITIAL) {
                         self.add(txn, before, later);
                     }
@@ -168,7 +168,7 @@ impl Commit {
         self.sorted = sorted;
     }
 
-    /// For each transaction that it read from, and each key of that: all whom it read the key from.
+    /// For each observed writer and each of its keys, adds an edge for every read of that key.
     fn read_atomic(&mut self, sessions: &Sessions, txn: u32) {
         let reads = sessions.external(txn);
         self.sort(reads);
@@ -198,9 +198,10 @@ impl Commit {
         self.sorted = sorted;
     }
 
-    /// For each read, the last transaction before it in its session that wrote the key: what came earlier there follows.
+    /// For each read, adds an edge from the session's last writer of the key. Earlier ones follow
+    /// transitively.
     fn of_sessions(&mut self, sessions: &Sessions) {
-        // By key: the session that wrote it last, and the transaction. Sessions are looked at one after the other.
+        // By key: the session and transaction of the last write. Sessions are processed one at a time.
         let mut last = vec![(NONE, NONE); sessions.txns.keys.len()];
         for (session, members) in (0_u32..).zip(&sessions.members) {
             for txn in members.iter().copied() {

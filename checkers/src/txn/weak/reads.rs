@@ -1,4 +1,4 @@
-//! Sessions, who read from whom, and reads that are wrong by themselves.
+//! Sessions, the reads-from relation, and non-cycle anomalies.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub(super) use super::saw::INITIAL;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct External {
     pub key: u32,
-    /// Place among all steps.
+    /// Index among all steps.
     pub step: u32,
     /// The transaction that it read from, or [`INITIAL`].
     pub from: u32,
@@ -34,24 +34,24 @@ pub(super) struct Sessions {
     pub initial: Initial,
     /// By transaction: its session, or [`NONE`] if it is not known to have taken effect.
     pub session: Vec<u32>,
-    /// By transaction: its place in the session, from 1; 0 if it has none.
+    /// By transaction: its position in the session, from 1; 0 if it has none.
     pub position: Vec<u32>,
     /// By session: its transactions.
     pub members: Vec<Vec<u32>>,
     saw: Saw,
-    /// By transaction: where its keys begin.
+    /// By transaction: its offset in `written`.
     written_start: Vec<u32>,
     /// Keys that transactions wrote, sorted, each once.
     written: Vec<u32>,
-    /// By transaction: where its reads of others begin.
+    /// By transaction: its offset in `external`.
     external_start: Vec<u32>,
     external: Vec<External>,
-    /// Whether some read is wrong whatever the order.
+    /// Whether some read has a non-cycle anomaly.
     faulty: bool,
     pub threads: usize,
 }
 
-/// What is found out about some transactions that follow one another.
+/// One thread's results for a range of transactions.
 #[derive(Default)]
 struct Part {
     written: Vec<u32>,
@@ -62,7 +62,7 @@ struct Part {
     faulty: bool,
 }
 
-/// Appends; the first part is taken as it is.
+/// Appends `part`, without copying if `all` is empty.
 fn join<T>(all: &mut Vec<T>, part: Vec<T>) {
     if all.is_empty() {
         *all = part;
@@ -72,14 +72,14 @@ fn join<T>(all: &mut Vec<T>, part: Vec<T>) {
 }
 
 impl Sessions {
-    /// Finds out who took effect and who read from whom, if that is not known. Writes are unique.
+    /// Builds the sessions, and the reads-from relation unless `saw` has it. Writes must be unique.
     pub fn new(txns: Transactions, saw: Option<Saw>, mut initial: Initial, threads: usize) -> Self {
         let mut saw = saw.unwrap_or_else(|| Saw::new(&txns, threads));
         if !initial.is_null() {
             saw.begin_with(&txns, &initial);
         }
         let mut sessions = Self::of(txns, saw, threads);
-        // What nobody wrote is a fault, if it was not there at first.
+        // An unwritten value may be the initial one.
         let unwritten = |place: usize| sessions.saw.from(place) == NONE;
         if sessions.faulty && initial.assume(&sessions.txns, unwritten) {
             let Self { txns, mut saw, .. } = sessions;
@@ -92,7 +92,7 @@ impl Sessions {
 
     fn of(txns: Transactions, saw: Saw, threads: usize) -> Self {
         let mut seen = vec![false; txns.len()];
-        // Of the others it does not matter.
+        // Being observed matters only for indeterminate transactions.
         if txns.outcome.contains(&Outcome::Info) {
             saw.seen().for_each(|txn| seen[txn as usize] = true);
         }
@@ -134,7 +134,7 @@ impl Sessions {
             let outcome = txns.outcome[txn];
             took_effect_unseen(outcome) || outcome == Outcome::Info && seen[txn]
         };
-        // An unknown outcome in the middle of a session may have taken effect after what follows: it gets a session of its own.
+        // An indeterminate transaction may take effect after its successors, so it gets its own session.
         let mut last = vec![NONE; txns.processes.len()];
         for txn in 0..txns.len() {
             if counts(txn) {
@@ -177,7 +177,8 @@ impl Sessions {
         }
     }
 
-    /// Whether a process has several sessions, because it went on after an indeterminate transaction that took effect.
+    /// Whether a process has several sessions, because it went on after an indeterminate transaction that
+    /// took effect.
     pub fn splits_a_process(&self) -> bool {
         let mut seen = vec![false; self.txns.processes.len()];
         self.members.iter().any(|members| {
@@ -240,7 +241,7 @@ impl Sessions {
         part
     }
 
-    /// The place of the last write of the key that is read, in the same transaction before it.
+    /// The index of the transaction's last write of the key before this read.
     fn own_write(&self, txn: u32, place: usize) -> Option<usize> {
         let key = self.txns.step(place).key;
         (self.txns.places(txn).start..place).rev().find(|earlier| {
@@ -249,13 +250,13 @@ impl Sessions {
         })
     }
 
-    /// Reads of other transactions that took effect, in the order of the steps. Reads after an own write of the key are none.
+    /// Reads from other committed transactions, in step order. Excludes reads after an own write of the key.
     pub fn external(&self, txn: u32) -> &[External] {
         let at = txn as usize;
         &self.external[self.external_start[at] as usize..self.external_start[at + 1] as usize]
     }
 
-    /// Reads that are wrong whatever the order: how many of each kind, and witnesses of the first few.
+    /// The non-cycle anomalies: a count per kind, and witnesses of the first few.
     pub fn faults(&self, per_kind: usize) -> (Vec<(&'static str, u64)>, Vec<Witness>) {
         let mut counts: Vec<(&'static str, u64)> = Vec::new();
         let mut witnesses = Vec::new();
@@ -289,7 +290,7 @@ impl Sessions {
         (counts, witnesses)
     }
 
-    /// What is wrong with a read, and whose write it was.
+    /// The kind of a read's anomaly, and the writer involved.
     fn fault(&self, txn: u32, place: usize, own: Option<usize>) -> Option<(&'static str, u32)> {
         if let Some(own) = own {
             let same = self.txns.step(own).atom() == self.txns.step(place).atom();
@@ -320,7 +321,7 @@ impl Sessions {
                 format!("Before that it had itself written another value to {key}"),
             ),
             "unwritten-read" => (
-                "A value appeared that nobody had written.",
+                "A value was read that was never written.",
                 format!("No transaction ever wrote that to {key}"),
             ),
             "future-read" => (

@@ -1,10 +1,7 @@
-//! Who wrote what each read saw.
+//! The reads-from relation: the writer that each read observed.
 //!
-//! Values that are whole numbers near one another, each written once in the whole history, are looked up by the number itself: reads see
-//! mostly what was written shortly before, which stands near there.
-//!
-//! Others are looked up key by key, so that a key's table stays in the processor's cache: reads are first put in order of their keys, which
-//! is a walk over as many streams as there are keys, and the answers come back the same way.
+//! Dense, globally unique integers index an array directly. This has good locality, as most reads return
+//! recent writes. Otherwise reads are bucketed by key, so that each key's hash table stays in the CPU cache.
 
 use super::super::{
     atoms::Atom,
@@ -14,21 +11,22 @@ use super::super::{
 };
 use crate::parallel;
 
-/// What a read shows that was there at first.
+/// The writer of an initial value.
 pub(super) const INITIAL: u32 = NONE - 1;
-/// Marks the transaction of a write that it wrote over itself. There are less than so many transactions: each takes some fifty bytes.
+/// Flags an intermediate write. Transaction ids never reach this bit: each takes about 50 bytes of memory.
 const OVERWRITTEN: u32 = 1 << 31;
 
-/// Steps of a transaction that are compared with one another.
+/// The longest transaction for the direct lookup, which compares its steps pairwise.
 const STEPS_COMPARED_LIMIT: usize = 256;
-/// Spare places of a table by value, beside two for each write.
+/// Extra slots allowed in a table indexed by value, beyond two per write.
 const TABLE_SLACK: u64 = 1_024;
 
-/// Answers by step.
+/// By step: the writer that it read from.
 pub(super) struct Saw(Vec<u32>);
 
 impl Saw {
-    /// Of all reads, by the values themselves. None: these are far apart, or one was written twice, if only to different keys.
+    /// The direct lookup. `None` if values are sparse or repeat (even across keys), or a transaction is too
+    /// long.
     pub fn direct(txns: &Transactions, threads: usize) -> Option<Self> {
         let (mut low, mut high, mut writes) = (u64::MAX, 0, 0_u64);
         for (key, what) in txns.step_key.iter().zip(&txns.step_what) {
@@ -75,7 +73,7 @@ impl Saw {
         Some(Self(answers))
     }
 
-    /// Of all reads, key by key. Writes are unique.
+    /// The lookup by key. Writes must be unique.
     pub fn new(txns: &Transactions, threads: usize) -> Self {
         let reads = || txns.step_key.iter().filter(|key| **key & WRITE_BIT == 0);
         let mut start = vec![0_u32; txns.keys.len() + 1];
@@ -122,7 +120,7 @@ impl Saw {
         Self(answers.collect())
     }
 
-    /// Takes what keys begin with for [`INITIAL`], and nothing else. Nobody wrote it.
+    /// Marks exactly the reads of these initial values as [`INITIAL`]. The values must never be written.
     pub fn begin_with(&mut self, txns: &Transactions, initial: &Initial) {
         for ((_, step), answer) in txns.steps().zip(&mut self.0) {
             if step.write {
@@ -136,7 +134,7 @@ impl Saw {
         }
     }
 
-    /// The transaction that a read saw, [`INITIAL`], or [`NONE`] if nobody wrote that.
+    /// The transaction that a read saw, [`INITIAL`], or [`NONE`] if the value was never written.
     pub fn from(&self, place: usize) -> u32 {
         match self.0[place] {
             apart @ (NONE | INITIAL) => apart,
@@ -144,7 +142,7 @@ impl Saw {
         }
     }
 
-    /// Whether who wrote that wrote over it before the end.
+    /// Whether the read observed an intermediate write.
     pub fn was_overwritten(&self, place: usize) -> bool {
         !matches!(self.0[place], NONE | INITIAL) && self.0[place] & OVERWRITTEN != 0
     }

@@ -1,4 +1,4 @@
-//! Turns what makes an order impossible into words.
+//! Builds witnesses of commit order violations.
 
 use harness_core::verdict::Witness;
 
@@ -22,19 +22,19 @@ fn initial(sessions: &Sessions, txn: u32, step: usize, saw: u32) -> Witness {
     let read = sessions.shown(step);
     let written = sessions.wrote_last(saw, sessions.txns.step(step).key);
     let said = format!(
-        "{} read {read}, though it knew of {}, which wrote {written}",
+        "{} read {read}, though it depends on {}, which wrote {written}",
         name(&sessions.txns.operation(txn)),
         name(&sessions.txns.operation(saw)),
     );
     let mut witness = witness_of(
         "initial-value-too-late",
-        "Saw what was there at first after it had been written over.",
+        "Read the initial value after it had been overwritten.",
         &sessions.txns,
         &[txn, saw],
         |operations, clock| {
             let writer = operations.get(1).copied().unwrap_or(operations[0]);
             format!(
-                "{} read {read}. What it had read or done before leads back to {}, which wrote {written}.",
+                "{} read {read}. Through its reads or its session it depends on {}, which wrote {written}.",
                 who(operations[0], clock),
                 who(writer, clock),
             )
@@ -46,7 +46,7 @@ fn initial(sessions: &Sessions, txn: u32, step: usize, saw: u32) -> Witness {
 
 fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witness {
     let title = match kind {
-        CAUSALITY_CYCLE => "Transactions saw each other's work in a circle.",
+        CAUSALITY_CYCLE => "Transactions saw each other's work in a cycle.",
         _ => "No order of commits explains what was read.",
     };
     let mut numbers: Vec<u32> = edges.iter().map(|edge| edge.from).collect();
@@ -64,10 +64,10 @@ fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witn
     let reasons: Vec<&str> = told.iter().map(|edge| &*edge.words).collect();
     let mut witness = witness_of(kind, title, &sessions.txns, &numbers, |_, _| {
         if edges.is_empty() {
-            return "It is certain that some transactions must each come before the other, but the search for a short circle was given up.".to_owned();
+            return "A dependency cycle exists, but the search for a short one reached its limit.".to_owned();
         }
         format!(
-            "{}. So {} must each come before the next, which is a circle.",
+            "{}. So {} must each come before the next, which is a cycle.",
             reasons.join(". "),
             names.join(" → ")
         )
@@ -76,7 +76,7 @@ fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witn
     witness
 }
 
-/// The reason of an edge in words, and the transaction whose reads tell it.
+/// Explains an edge. Also returns the third transaction whose read forces it, if any.
 fn because(sessions: &Sessions, step: Edge, level: Level) -> (String, Option<u32>) {
     let name_of = |txn: u32| name(&sessions.txns.operation(txn));
     let (from, to) = (name_of(step.from), name_of(step.to));
@@ -118,7 +118,7 @@ fn because(sessions: &Sessions, step: Edge, level: Level) -> (String, Option<u32
     )
 }
 
-/// Who knows of a transaction.
+/// Tests the visibility of the transaction `of` under a level.
 struct Knowledge<'s> {
     sessions: &'s Sessions,
     level: Level,
@@ -126,7 +126,7 @@ struct Knowledge<'s> {
 }
 
 impl Knowledge<'_> {
-    /// Whether a reader knew of it when it read.
+    /// Whether `of` was visible to `reader` at `read`.
     fn before(&self, reader: u32, reads: &[External], read: &External) -> bool {
         let sessions = self.sessions;
         let in_session = sessions.session[self.of as usize] == sessions.session[reader as usize]
@@ -140,7 +140,7 @@ impl Knowledge<'_> {
         }
     }
 
-    /// Whether it leads to another transaction by sessions and reads: a walk back from there.
+    /// Whether `of` reaches `reader` by session order and wr edges.
     fn leads_to(&self, reader: u32) -> bool {
         let sessions = self.sessions;
         let mut seen = vec![false; sessions.txns.len()];

@@ -1,7 +1,8 @@
-//! Witnesses of membership's invariants: what is claimed of places, operations and faults is looked up again.
+//! Verifies witnesses of membership invariants against the recorded views, operations and faults.
 //!
-//! A witness of quiescence ends at a moment at which all places still said what it claims: so then nothing had been done for the settle
-//! time, and places that count said so. Others name operations, or readings by their node and time.
+//! A witness about quiescence is checked at its end time: the cluster must have been undisturbed for the
+//! settle time, and the relevant sources must show the claim. Other witnesses name operations, or views by
+//! node and time.
 
 mod quiet;
 mod record;
@@ -16,7 +17,7 @@ use harness_core::{
 use super::Finding;
 use world::{Deed, World};
 
-/// By its kind, so that it is the same whether the invariant was asked for or all of them.
+/// Dispatches on the witness's kind, so it works for one invariant or for all together.
 pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
     let world = &World::new(input);
     let claims = result.witnesses.iter();
@@ -54,7 +55,7 @@ fn look(claim: &Claim<'_, '_>) -> Finding {
         "way-out-refused" => tried::way_out(claim),
         "not-restored" => tried::not_restored(claim),
         "hung" => tried::hung(claim),
-        other => Finding::NotTried(format!("{other} is not known here")),
+        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What places said when it was quiet.
+//! Verifies claims about the sources during quiescence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use super::{
 pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     if !world.calm(at_ns) {
-        return Finding::Refuted("it was not quiet at its end".to_owned());
+        return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
     }
     let said = world.all_said(at_ns);
     match claim.witness.kind.as_str() {
@@ -27,10 +27,10 @@ pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
         _ => return outcome(claim, &said),
     }
     let Some(name) = world.subject(&claim.witness.title) else {
-        return Finding::Refuted("its headline names nobody".to_owned());
+        return Finding::Refuted("its title names no member".to_owned());
     };
     if !claim.witness.nodes.contains(&name) && !name.starts_with("foreign ") {
-        return Finding::Refuted(format!("{name} is not among those concerned"));
+        return Finding::Refuted(format!("{name} is not among the witness's nodes"));
     }
     let standing = match name.starts_with("foreign ") {
         true => Standing::Out,
@@ -49,10 +49,10 @@ pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
         "pending" => said.iter().any(|(_, members)| members.iter().any(waits)),
         _ => roles(world, &said, &name, at_ns).len() > 1,
     };
-    Finding::of(proved, "places did not say so of that member at its end")
+    Finding::of(proved, "the sources do not show that for the member at its end")
 }
 
-/// What an operation said against what places hold, where it is the last word on its member.
+/// Verifies that the sources contradict the outcome of a member's last change.
 fn outcome(claim: &Claim<'_, '_>, said: &Said<'_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     let Some(deed) = claim.deed() else {
@@ -83,18 +83,19 @@ fn outcome(claim: &Claim<'_, '_>, said: &Said<'_>) -> Finding {
         others.is_empty()
     };
     if !deed.is(kind, ended) || world.standing(deed.member, at_ns) != standing {
-        return Finding::Refuted("that operation does not leave the member so".to_owned());
+        return Finding::Refuted("that operation does not imply the claimed membership".to_owned());
     }
     if ended != Info && !last(others.collect()) {
-        return Finding::Refuted("it is not the last word on that member".to_owned());
+        return Finding::Refuted("it is not the last change of that member".to_owned());
     }
     Finding::of(
         wrong,
-        "places said at its end what that operation lets expect",
+        "at its end the sources match that operation's outcome",
     )
 }
 
-/// Roles that places give somebody. A cache counts once raft has shown the role of now, and no other, for the settle time.
+/// The roles that sources report for a member. A cache counts once the Raft role has been stable for the
+/// settle time.
 fn roles(world: &World<'_>, said: &Said<'_>, name: &str, at_ns: u64) -> BTreeSet<Role> {
     let given = |members: &[Member]| -> BTreeSet<Role> {
         let entries = members.iter().filter(|member| world.who(member) == name);
@@ -105,7 +106,7 @@ fn roles(world: &World<'_>, said: &Said<'_>, name: &str, at_ns: u64) -> BTreeSet
         .map(|(_, members)| world.role(members, name))
         .collect();
     let one = (now.len() == 1).then(|| now.into_iter().next().flatten());
-    // When each look at raft ended, and the role that it gave.
+    // The end time and role of each Raft view.
     let looks: Vec<(u64, Role)> = raft()
         .flat_map(|(of, _)| world.readings(*of))
         .filter(|view| view.end_ns <= at_ns)
@@ -122,7 +123,7 @@ fn roles(world: &World<'_>, said: &Said<'_>, name: &str, at_ns: u64) -> BTreeSet
     });
     let late = |of: Place<'_>| {
         let readings = world.readings(of);
-        // The reading of the last sample, of which the witness speaks.
+        // The view of the last sample, which the witness refers to.
         let read = readings.iter().rfind(|view| view.start_ns <= at_ns);
         let read_ns = read.map_or(0, |view| view.start_ns);
         changed_ns.is_some_and(|changed| read_ns < changed.saturating_add(world.settle_ns()))
@@ -135,7 +136,7 @@ fn roles(world: &World<'_>, said: &Said<'_>, name: &str, at_ns: u64) -> BTreeSet
 
 fn voters(world: &World<'_>, said: &Said<'_>, at_ns: u64) -> Finding {
     let Some(target) = world.voters() else {
-        return Finding::Refuted("nobody said how many voters there should be".to_owned());
+        return Finding::Refuted("the run has no voter target".to_owned());
     };
     let running: BTreeSet<&str> = said.iter().map(|((.., on), _)| *on).collect();
     let nodes = &world.input.meta.nodes;
@@ -164,7 +165,7 @@ fn voters(world: &World<'_>, said: &Said<'_>, at_ns: u64) -> Finding {
     Finding::of(proved, "raft had as many voters as it should everywhere")
 }
 
-/// What tells members apart: the word for it, and what a member has of it.
+/// The identifying attributes of a member, as name and value.
 pub(super) fn attributes(member: &Member) -> [(&'static str, Option<String>); 4] {
     let number = member.raft_id.map(|id| id.to_string());
     [
@@ -207,5 +208,5 @@ fn mixed(world: &World<'_>, said: &Said<'_>, title: &str) -> Finding {
     let proved = goes
         .iter()
         .any(|(headline, with)| told(headline) && with.len() > 1);
-    Finding::of(proved, "one goes with one at its end")
+    Finding::of(proved, "the identities are consistent at its end")
 }

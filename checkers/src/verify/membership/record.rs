@@ -1,4 +1,4 @@
-//! What readings and faults show over time.
+//! Verifies claims about views and faults over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,14 +15,14 @@ use super::{
     world::{Deed, World, force, stops},
 };
 
-/// A place no longer listed who was removed, and did again, though no join can have taken effect until then.
+/// A source dropped a removed member and listed it again, although no join can have taken effect.
 pub(super) fn resurrected(claim: &Claim<'_, '_>) -> Finding {
     let world = claim.world;
     let Some(remove) = claim.deed() else {
         return Finding::Refuted(NOBODY.to_owned());
     };
     if !remove.is(ChangeKind::Remove, Outcome::Ok) {
-        return Finding::Refuted("that operation removed nobody for certain".to_owned());
+        return Finding::Refuted("that operation is not a successful remove".to_owned());
     }
     let may_join = |deed: &Deed<'_>| {
         deed.member == remove.member
@@ -53,7 +53,7 @@ pub(super) fn resurrected(claim: &Claim<'_, '_>) -> Finding {
     });
     Finding::of(
         rose,
-        "no place of a lasting member lost it and had it again",
+        "no source on a stable member dropped it and listed it again",
     )
 }
 
@@ -91,7 +91,7 @@ pub(super) fn quorum(claim: &Claim<'_, '_>) -> Finding {
     Finding::of(proved, "more than half of raft's voters ran")
 }
 
-/// Whether a fault kept a node down from then until then.
+/// Whether a fault kept a node down for the whole interval.
 fn is_down(world: &World<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     let joined = |since_ns: u64| {
         world.deeds.iter().any(|deed| {
@@ -122,16 +122,16 @@ fn is_down(world: &World<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     })
 }
 
-/// For half of the settle time, and with nothing else going on, voters took a node for the leader that has no vote.
+/// Voters followed a non-voting leader for half the settle time, during quiescence.
 pub(super) fn leader(claim: &Claim<'_, '_>) -> Finding {
     let (world, until_ns) = (claim.world, claim.witness.end_ns);
     let Some(leader) = world.subject(&claim.witness.title) else {
-        return Finding::Refuted("its headline names no member".to_owned());
+        return Finding::Refuted("its title names no member".to_owned());
     };
     if !world.calm(until_ns) {
-        return Finding::Refuted("it was not quiet at its end".to_owned());
+        return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
     }
-    // The member that a voter's reading takes for the leader, and whether that one votes.
+    // The leader in a voter's view, and whether it is a voter.
     let follows = |view: &View| {
         let (raft, members) = (view.raft?, view.members()?);
         let number = raft.leader.or(raft.follows).filter(|number| *number != 0)?;
@@ -167,7 +167,7 @@ pub(super) fn leader(claim: &Claim<'_, '_>) -> Finding {
     )
 }
 
-/// Two readings of raft that contradict each other.
+/// Two Raft views contradict each other.
 pub(super) fn pair(claim: &Claim<'_, '_>) -> Finding {
     let named = |view: &&View| {
         view.source == Source::Raft
@@ -209,7 +209,7 @@ pub(super) fn pair(claim: &Claim<'_, '_>) -> Finding {
         .any(|one| views.iter().any(|other| contradicts(one, other)));
     Finding::of(
         proved,
-        "no two readings of those nodes contradict each other so",
+        "no two views of those nodes show that contradiction",
     )
 }
 
@@ -227,7 +227,7 @@ fn differing(one: &View, other: &View) -> usize {
         .count()
 }
 
-/// One reading that gives two entries the same.
+/// Two members of one view share an identifying attribute.
 pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
     let doubled = |view: &View| {
         let members = view.members().unwrap_or_default();
@@ -247,10 +247,10 @@ pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
         claim.within(view.start_ns, view.end_ns)
             && claim.witness.nodes.iter().any(|node| **node == *view.node)
     });
-    Finding::of(views.any(doubled), "no reading there lists anybody twice")
+    Finding::of(views.any(doubled), "no view of those nodes has such a duplicate")
 }
 
-/// Something ended when the witness begins, nothing else was done until it ends, and places still differ then.
+/// The sources did not converge in the undisturbed interval after a change or fault.
 pub(super) fn never(claim: &Claim<'_, '_>) -> Finding {
     let (world, witness) = (claim.world, claim.witness);
     let (from_ns, until_ns) = (witness.start_ns, witness.end_ns);
@@ -264,16 +264,16 @@ pub(super) fn never(claim: &Claim<'_, '_>) -> Finding {
         ends = faults.iter().map(|(_, end)| *end).collect();
     }
     if !ends.contains(&from_ns) {
-        return Finding::Refuted("what it names did not end when it begins".to_owned());
+        return Finding::Refuted("it does not start at the end of its change or fault".to_owned());
     }
     let mut all = deeds.map(|deed| (deed.began(), deed.ended())).chain(faults);
     if all.any(|(start, end)| start < until_ns && end > from_ns) {
-        return Finding::Refuted("something else was done meanwhile".to_owned());
+        return Finding::Refuted("another change or fault overlaps it".to_owned());
     }
     if until_ns < from_ns.saturating_add(world.settle_ns()) {
         return Finding::Refuted("the settle time was not over".to_owned());
     }
-    // Each place as it was read last.
+    // The last view of each source.
     let last = |of| {
         let mut readings = world.readings(of).iter().copied();
         let last = readings.rfind(|view| from_ns <= view.start_ns && view.end_ns <= until_ns);
@@ -284,5 +284,5 @@ pub(super) fn never(claim: &Claim<'_, '_>) -> Finding {
     let lists: BTreeSet<BTreeSet<String>> = said().map(|members| world.names(members)).collect();
     let waits = |member: &Member| member.state == Some(MemberState::Pending);
     let pending = said().any(|members| members.iter().any(waits));
-    Finding::of(lists.len() > 1 || pending, "all places agreed at its end")
+    Finding::of(lists.len() > 1 || pending, "all sources agreed at its end")
 }

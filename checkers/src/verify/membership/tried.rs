@@ -1,4 +1,4 @@
-//! What was tried, and how it ended.
+//! Verifies claims about operations and their outcomes.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use super::{
     world::{Deed, Standing, World, is_stopped, stops},
 };
 
-/// Ends that are no word of the product's: nobody was asked, or nobody answered.
+/// Error kinds that are not a refusal by the system: the request was not sent or not answered.
 const UNASKED: [&str; 9] = [
     "killed",
     "no-member",
@@ -40,7 +40,7 @@ fn refuted(why: &str) -> Finding {
     Finding::Refuted(why.to_owned())
 }
 
-/// All that it names joined, with one token.
+/// All of the witness's joins succeeded with the same token.
 pub(super) fn token(claim: &Claim<'_, '_>) -> Finding {
     let named = claim.operations();
     let token = |join: &&Operation| {
@@ -62,7 +62,7 @@ pub(super) fn token(claim: &Claim<'_, '_>) -> Finding {
     Finding::of(proved, "they did not all join with one token")
 }
 
-/// Joins, removes and lists have no order: first those of each member by itself, then all.
+/// Joins, removes and lists are not linearizable. Tries each member alone, then all together.
 pub(super) fn order(claim: &Claim<'_, '_>) -> Finding {
     let ends = claim
         .operations()
@@ -110,7 +110,7 @@ pub(super) fn order(claim: &Claim<'_, '_>) -> Finding {
     }
 }
 
-/// Changes of one member and what lists say of it, as writes and reads of a truth.
+/// Projects the history onto one member, as a boolean register.
 fn on_one(world: &World<'_>, begun: &[&Operation], until: u64, member: &Value) -> Vec<Operation> {
     let deed = |one: &Operation| {
         let deed = world
@@ -148,7 +148,7 @@ fn on_all(world: &World<'_>, begun: &[&Operation], until: u64) -> Vec<Operation>
     begun.iter().filter_map(one).filter(counts).collect()
 }
 
-/// In the words of an object; who had not ended by then may or may not have had an effect.
+/// Rewrites an operation for a model. An `ok` that completed after `until` becomes indeterminate.
 fn as_act(of: &Operation, f: &str, value: Value, until: u64) -> Operation {
     let ended = of.completed_index.is_some_and(|end| end <= until);
     Operation {
@@ -164,7 +164,7 @@ fn as_act(of: &Operation, f: &str, value: Value, until: u64) -> Operation {
     }
 }
 
-/// What failed did nothing, and a list without an answer says nothing.
+/// Excludes failed operations and indeterminate reads.
 fn counts(act: &Operation) -> bool {
     let reads = [LIST, "read"].contains(&&*act.f);
     is_ok(act) || act.outcome == Outcome::Info && !reads
@@ -180,7 +180,7 @@ fn as_acts(operations: &[Operation]) -> Vec<Act<'_>> {
     operations.iter().map(act).collect()
 }
 
-/// Who was removed could still read or write.
+/// A removed node could still read or write.
 pub(super) fn inside(claim: &Claim<'_, '_>) -> Finding {
     let Some(probe) = claim.operations().first().copied() else {
         return refuted(NOBODY);
@@ -190,7 +190,7 @@ pub(super) fn inside(claim: &Claim<'_, '_>) -> Finding {
         && is_ok(probe)
         && probe.output["in"] == json!(true)
         && member_of(probe).is_some_and(out);
-    Finding::of(proved, "no removed node was found inside by it")
+    Finding::of(proved, "it does not show a removed node with access")
 }
 
 /// When everything was healed.
@@ -206,7 +206,7 @@ fn healed_ns(world: &World<'_>) -> Option<u64> {
         .or(healed.max())
 }
 
-/// A member that runs took no write, though it was tried for long enough.
+/// A running member accepted no write within the recovery timeout.
 pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
     let world = claim.world;
     let node = claim.operations().first().and_then(|one| one.node.clone());
@@ -222,7 +222,7 @@ pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
             && is_stopped(view)
     });
     if !is_in(from_ns) || !is_in(world.horizon_ns) || !world.meant(&node) || stopped {
-        return Finding::Refuted(format!("{node} was not to take writes"));
+        return Finding::Refuted(format!("{node} was not expected to accept writes"));
     }
     let attempts: Vec<&Operation> = world
         .input
@@ -242,11 +242,11 @@ pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
     let proved = long && !attempts.iter().any(|one| is_ok(one));
     Finding::of(
         proved,
-        "a write succeeded there, or it was not tried for so long",
+        "a write succeeded there, or attempts stopped before the timeout",
     )
 }
 
-/// Every attempt of a change of one kind on a canary or a member in doubt failed, the last one under no fault.
+/// Every attempt at a canary or repair change failed, the last one with no active fault.
 pub(super) fn refused(claim: &Claim<'_, '_>) -> Finding {
     let Some(deed) = claim.deed() else {
         return refuted(NOBODY);
@@ -266,10 +266,10 @@ pub(super) fn refused(claim: &Claim<'_, '_>) -> Finding {
         && !superseded
         && !tried_later
         && !world.struck(deed.began(), until_ns);
-    Finding::of(proved, "such a change succeeded, or a fault was in force")
+    Finding::of(proved, "such a change succeeded, or a fault was active")
 }
 
-/// A member that some places hold and some do not: it was not found, or not let in as it was.
+/// A partly present member could not be removed, or could not rejoin without a wipe.
 pub(super) fn way_out(claim: &Claim<'_, '_>) -> Finding {
     let world = claim.world;
     let named = claim.operations();
@@ -303,12 +303,12 @@ pub(super) fn way_out(claim: &Claim<'_, '_>) -> Finding {
     let proved = !tried.is_empty() && tried.iter().all(proves);
     Finding::of(
         proved,
-        "what it names was not refused so, or places held all or nothing of the member",
+        "its operations were not refused that way, or the member was fully present or absent",
     )
 }
 
-/// Before an operation, as places were read last: whether database or truststore held the member, and whether some place did not
-/// hold it, or as pending.
+/// From the last views before a change: whether a database or truststore listed the member, and whether some
+/// source lacked it or had it pending.
 fn held(world: &World<'_>, deed: &Deed<'_>) -> (bool, bool) {
     let until_ns = deed.began();
     let done = world.deeds.iter().filter(|one| {
@@ -402,18 +402,18 @@ pub(super) fn not_restored(claim: &Claim<'_, '_>) -> Finding {
             && long
             && !wrote
     });
-    Finding::of(proved, "a write succeeded, or two were not down so")
+    Finding::of(proved, "a write succeeded, or two members were not down as claimed")
 }
 
-/// It ran into its deadline, and no fault was in force, nor had been for the settle time.
+/// An operation timed out although no fault had been active since one settle time before it.
 pub(super) fn hung(claim: &Claim<'_, '_>) -> Finding {
     let Some(one) = claim.operations().first().copied() else {
         return refuted(NOBODY);
     };
     let Some(end_ns) = one.completed_ns else {
-        return refuted("nobody saw its end");
+        return refuted("it has no completion");
     };
     let from_ns = one.invoked_ns.saturating_sub(claim.world.settle_ns());
     let proved = error(one) == "timeout" && !claim.world.struck(from_ns, end_ns);
-    Finding::of(proved, "it did not time out, or a fault was in force")
+    Finding::of(proved, "it did not time out, or a fault was active")
 }

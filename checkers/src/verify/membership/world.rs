@@ -1,4 +1,4 @@
-//! Who is who, who is a member, and what places said, as plainly as it can be said.
+//! The verifier's simple model of a run: member identities, expected membership, and the sources' views.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +12,10 @@ use harness_core::{
 use serde_json::Value;
 
 const NS_PER_MS: u64 = 1_000_000;
-/// What holds if nothing else is said, milliseconds.
+/// Defaults for runs without these options.
 const SETTLE_MS: u64 = 30_000;
 const RECOVERY_MS: u64 = 60_000;
-/// Faults under which the system's process goes on, or is started again at once, whatever the ledger says.
+/// Faults that do not keep the process down, even if the ledger marks them so.
 const RUNNING: [&str; 3] = ["partition", "restart", "leader-transfer"];
 
 /// A join or a remove.
@@ -47,7 +47,7 @@ impl Deed<'_> {
     }
 }
 
-/// Whether somebody is a member.
+/// Whether the history implies that a node is a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     In,
@@ -55,24 +55,24 @@ pub(super) enum Standing {
     Open,
 }
 
-/// Where something is read: source, label and node.
+/// A source on one node: source, label and node.
 pub(super) type Place<'a> = (Source, Option<&'a str>, &'a str);
 
-/// Places with what they list.
+/// Sources with the members they list.
 pub(super) type Said<'a> = Vec<(Place<'a>, &'a [Member])>;
 
 pub(super) struct World<'a> {
     pub input: CheckInput<'a>,
     pub deeds: Vec<Deed<'a>>,
     pub sources: Vec<Source>,
-    /// What each place was read to say, by when the readings began.
+    /// The views of each source, sorted by start time.
     readings: BTreeMap<Place<'a>, Vec<&'a View>>,
-    /// The end of what was seen.
+    /// The time of the last view or completion.
     pub horizon_ns: u64,
-    /// Who was a member at time 0; none if nobody knows.
+    /// The initial members, if known.
     first: Option<BTreeSet<String>>,
     known: BTreeSet<&'a str>,
-    /// Nodes by where they live; of two that live in one place the later.
+    /// Node names by host. If two nodes share a host, the later wins.
     housed: BTreeMap<&'a str, &'a str>,
     prints: BTreeMap<&'a str, String>,
 }
@@ -170,7 +170,7 @@ impl<'a> World<'a> {
         Source::ALL.into_iter().filter(has).collect()
     }
 
-    /// Members that database or raft gave first, before anybody changed anything.
+    /// The members in the earliest database or Raft view before any change.
     fn seen_first(&self) -> Option<BTreeSet<String>> {
         let changed = self.deeds.iter().map(Deed::began).min().unwrap_or(u64::MAX);
         let says = |view: &&View| {
@@ -184,7 +184,7 @@ impl<'a> World<'a> {
         Some(self.names(first.members()?))
     }
 
-    /// The name of somebody by name or address.
+    /// Resolves a member to a node by name or address.
     fn called(&self, member: &Member) -> Option<String> {
         let name = member
             .name
@@ -197,7 +197,7 @@ impl<'a> World<'a> {
         name.or_else(lives).map(str::to_owned)
     }
 
-    /// Who it is.
+    /// The member's node name, or a description that starts with "foreign".
     pub fn who(&self, member: &Member) -> String {
         let print = member.fingerprint.as_deref();
         let by_print = || self.prints.get(print?).cloned();
@@ -227,7 +227,7 @@ impl<'a> World<'a> {
         members.iter().any(|member| self.who(member) == name)
     }
 
-    /// The one of whom a headline begins to tell; long names are cut there.
+    /// The member whose name, possibly truncated, starts a witness's title.
     pub fn subject(&self, title: &str) -> Option<String> {
         let strangers = self.input.views.iter().filter_map(View::members).flatten();
         let strangers = strangers.map(|member| self.who(member));
@@ -241,7 +241,7 @@ impl<'a> World<'a> {
         all.into_iter().chain(strangers).find(begins)
     }
 
-    /// Whether somebody is a member then: whatever may have taken effect last says the same.
+    /// The expected membership at a time. It is certain if all changes that may be the last one agree.
     pub fn standing(&self, name: &str, at_ns: u64) -> Standing {
         let of = |deed: &&Deed<'a>| deed.member == name && deed.began() <= at_ns;
         let past: Vec<&Deed<'a>> = self.deeds.iter().filter(of).collect();
@@ -258,7 +258,7 @@ impl<'a> World<'a> {
         }
         let open = past.iter().filter(|deed| {
             let open = deed.operation.outcome == Outcome::Info || deed.ended() > at_ns;
-            // One that succeeded later found the member where the earlier one would have put it, or overtook it.
+            // A later successful change supersedes an indeterminate one.
             let overtaken = done.iter().any(|later| deed.before(later));
             open && deed.operation.outcome != Outcome::Fail && !overtaken
         });
@@ -270,7 +270,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// Whether somebody was a member from then until then, without doubt.
+    /// Whether a node was certainly a member for the whole interval.
     pub fn stayed(&self, name: &str, from_ns: u64, until_ns: u64) -> bool {
         let touched = |deed: &Deed<'_>| {
             deed.member == name && deed.began() <= until_ns && deed.ended() > from_ns
@@ -278,7 +278,7 @@ impl<'a> World<'a> {
         self.standing(name, from_ns) == Standing::In && !self.deeds.iter().any(touched)
     }
 
-    /// Whether a fault may have been in force at a moment of that time.
+    /// Whether a fault may have been active in the interval.
     pub fn struck(&self, from_ns: u64, until_ns: u64) -> bool {
         let mut forces = self.input.faults.iter().filter_map(force);
         forces.any(|(start, end)| start <= until_ns && end >= from_ns)
@@ -294,7 +294,7 @@ impl<'a> World<'a> {
         all.all(|(start, end)| start >= at_ns && end > 0 || end.saturating_add(settle_ns) <= at_ns)
     }
 
-    /// All places of sources that the system has, as they are and not as they were.
+    /// The system's sources that have views of current, not historical, state.
     pub fn places(&self) -> BTreeSet<Place<'a>> {
         let now = |readings: &[&View]| readings.iter().any(|view| !view.is_history());
         let ours = self
@@ -304,17 +304,17 @@ impl<'a> World<'a> {
         ours.map(|(of, _)| *of).collect()
     }
 
-    /// Who was a member at time 0, as far as anybody knows.
+    /// The initial members; empty if unknown.
     pub fn first(&self) -> Vec<&str> {
         self.first.iter().flatten().map(String::as_str).collect()
     }
 
-    /// Readings of a place, by when they began.
+    /// The views of a source, sorted by start time.
     pub fn readings(&self, of: Place<'a>) -> &[&'a View] {
         self.readings.get(&of).map_or(&[], Vec::as_slice)
     }
 
-    /// What a place said at a moment: what was being read then, or what the readings around it say alike.
+    /// A source's members at a time: from the view that spans it, or from the two around it if they agree.
     pub fn said(&self, of: Place<'a>, at_ns: u64) -> Option<&'a [Member]> {
         let readings = self.readings(of);
         let before = readings.iter().rfind(|view| view.start_ns <= at_ns)?;
@@ -331,12 +331,12 @@ impl<'a> World<'a> {
         (sorted(members) == sorted(after.members()?)).then_some(members)
     }
 
-    /// What all places said that count then.
+    /// The members listed by each relevant source at a time.
     pub fn all_said(&self, at_ns: u64) -> Said<'a> {
         self.counted(at_ns, |of| self.said(of, at_ns))
     }
 
-    /// Of what places are taken to say, what counts: that of members that run, but not of the raft of a spare, which is sent no log.
+    /// Keeps the sources on running members, except the Raft state of spares, which receive no log.
     pub fn counted(
         &self,
         at_ns: u64,
@@ -362,7 +362,7 @@ impl<'a> World<'a> {
         live.iter().copied().filter(counts).collect()
     }
 
-    /// Whether all who say that they vote have a node for a spare.
+    /// Whether all voters list the node as a spare.
     fn spare(&self, said: &[(Place<'a>, &'a [Member])], node: &str) -> bool {
         let raft = said.iter().filter(|(of, _)| of.0 == Source::Raft);
         let voters = raft.filter(|(of, members)| self.role(members, of.2) == Some(Role::Voter));
@@ -377,7 +377,7 @@ impl<'a> World<'a> {
         entries.find_map(|member| member.role)
     }
 
-    /// Whether a node is meant to run, and was not found stopped when it was looked at last.
+    /// Whether a node is meant to run and its latest views did not find it stopped.
     fn runs(&self, node: &str, at_ns: u64) -> bool {
         let stopped = |of: Place<'a>| {
             let readings = self.readings(of);
@@ -407,7 +407,7 @@ pub(super) fn stops(fault: &FaultRecord) -> bool {
     fault.keeps_node_down && !RUNNING.contains(&fault.kind.as_str())
 }
 
-/// When a fault may have been in force; none if nobody was told.
+/// The interval in which a fault may have been active; `None` if it was never requested or observed.
 pub(super) fn force(fault: &FaultRecord) -> Option<(u64, u64)> {
     if fault.asked_ns.is_none() && fault.observed_ns.is_none() {
         return None;

@@ -1,7 +1,7 @@
-//! Transactions on lists that cannot all be right, in whatever order they appended what nobody read.
+//! Verifies list witnesses that hold for every order of the unread appends, by trying all orders.
 //!
-//! Every such order is tried. In each there must be a circle of dependencies (Adya 1999) among the transactions of the witness: for
-//! `no-view-order` with one anti-dependency at most, for `no-snapshot-order` without two that follow one another.
+//! Each order must give a dependency cycle (Adya 1999) among the witness's transactions: with at most one
+//! anti-dependency for `no-view-order`, and without two adjacent ones for `no-snapshot-order`.
 
 use harness_core::verdict::Witness;
 use serde_json::Value;
@@ -11,13 +11,13 @@ use super::{
     order::TRANSACTIONS_LIMIT,
 };
 
-/// Orders that are tried before it is given up.
+/// The maximum number of orders to try.
 const ORDERS_LIMIT: usize = 20_000;
 
-/// By number: whether the one must come before the other.
+/// An adjacency matrix over the witness's transactions.
 type Before = Vec<Vec<bool>>;
 
-/// Whether each order has a circle; `Ok(false)` if there are too many transactions or orders.
+/// Whether each order has a cycle; `Ok(false)` if there are too many transactions or orders.
 pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     let mut txns: Vec<&Txn> = Vec::new();
     for index in &witness.operations {
@@ -35,7 +35,7 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     let mut keys: Vec<&Value> = txns.iter().flat_map(|txn| txn.keys()).collect();
     keys.sort_by_key(|key| key.to_string());
     keys.dedup();
-    // Who appended to each key what nobody read, in all orders.
+    // By key: all permutations of its unread appends.
     let mut orders: Vec<Vec<Vec<usize>>> = Vec::new();
     let mut count = 1_usize;
     for key in &keys {
@@ -58,7 +58,7 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
         let unread: Vec<(&Value, &Vec<usize>)> =
             (0..keys.len()).map(|key| (keys[key], order(key))).collect();
         if !is_circular(facts, &txns, &unread, &witness.kind) {
-            return Err("some order of what nobody read explains all of them".to_owned());
+            return Err("some order of the unread appends explains all of them".to_owned());
         }
         let Some(next) = (0..keys.len()).find(|key| chosen[*key] + 1 < orders[*key].len()) else {
             return Ok(true);
@@ -94,7 +94,7 @@ fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], k
             base[a][b] |=
                 kind.ends_with("-realtime") && ended || kind.ends_with("-process") && same;
             for (key, order) in unread {
-                // Where a transaction's last append stands: in what was read, or behind it.
+                // The position of a transaction's last append; unread appends come last.
                 let read = facts.longest(key);
                 let place = |at: usize| {
                     let last = txns[at].writes(key).next_back()?;
@@ -124,7 +124,7 @@ fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], k
     if kind.starts_with("no-view-order") {
         return (0..size).any(|a| leads[a][a] || (0..size).any(|b| missed[a][b] && leads[b][a]));
     }
-    // An anti-dependency, if any, and then something else.
+    // A step is an optional rw edge followed by a non-rw edge.
     let mut steps = base.clone();
     for a in 0..size {
         for b in (0..size).filter(|b| missed[a][*b]) {
@@ -137,7 +137,7 @@ fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], k
     (0..size).any(|a| leads[a][a])
 }
 
-/// What leads to what over any number of steps.
+/// The transitive closure.
 fn closed(mut before: Before) -> Before {
     let size = before.len();
     for middle in 0..size {

@@ -1,22 +1,22 @@
-//! Circles of dependencies, by Adya's definitions.
+//! Verifies dependency cycles by Adya's definitions.
 
 use harness_core::verdict::Witness;
 use serde_json::Value;
 
 use super::facts::{self, Facts, Shape, Txn};
 
-/// Of which kinds an edge can be.
+/// The dependencies that hold between two transactions.
 #[derive(Clone, Copy, Default)]
 struct Kinds {
-    /// Writes alone, and the order that the kind of circle counts.
+    /// A ww edge, or an edge of the cycle's process or real-time order.
     ww: bool,
-    /// As well: read from.
+    /// As `ww`, or a wr edge.
     base: bool,
-    /// Read and missed.
+    /// An anti-dependency.
     rw: bool,
 }
 
-/// Which order counts besides the data's.
+/// The order used in addition to data dependencies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
     Plain,
@@ -24,7 +24,7 @@ enum Order {
     Realtime,
 }
 
-/// Whether the witness's edges make such a circle; `Ok(false)` if it shows none.
+/// Checks that the edges form the claimed cycle. `Ok(false)` if the witness has no edges.
 pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     let (kind, order) = match witness.kind.as_str() {
         kind if kind.ends_with("-process") => (kind.trim_end_matches("-process"), Order::Process),
@@ -67,11 +67,11 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
                 && kinds.iter().any(|kinds| kinds.rw)
         }
         "G2-item" => kinds.iter().any(|kinds| kinds.rw),
-        other => return Err(format!("{other} is no kind of circle")),
+        other => return Err(format!("{other} is not a kind of cycle")),
     };
     match fits {
         true => Ok(true),
-        false => Err(format!("the circle is none of kind {}", witness.kind)),
+        false => Err(format!("the cycle is not of kind {}", witness.kind)),
     }
 }
 
@@ -89,7 +89,7 @@ fn between(facts: &Facts, from: &Txn, to: &Txn, kind: &str, order: Order) -> Kin
     for key in from.keys() {
         let (ww, wr, rw) = match facts.shape {
             Shape::Lists => lists(facts, from, to, key),
-            // Orders of versions that are inferred from the order count from G-single on.
+            // G0 and G1c must not use inferred version orders.
             Shape::Registers => {
                 let inferred = if kind.starts_with("G0") || kind.starts_with("G1") {
                     Order::Plain
@@ -106,7 +106,7 @@ fn between(facts: &Facts, from: &Txn, to: &Txn, kind: &str, order: Order) -> Kin
     kinds
 }
 
-/// Write-, read- and anti-dependency by the longest list that was read; what is not in it was appended after.
+/// The (ww, wr, rw) dependencies on a list. The longest read gives the order; unread appends come last.
 fn lists(facts: &Facts, from: &Txn, to: &Txn, key: &Value) -> (bool, bool, bool) {
     let longest = facts.longest(key);
     let place = |value: &Value| {
@@ -137,7 +137,7 @@ fn lists(facts: &Facts, from: &Txn, to: &Txn, key: &Value) -> (bool, bool, bool)
     (ww, wr, rw)
 }
 
-/// The same for registers, whose order of versions is known where somebody read the one and wrote the other, or by process and real time.
+/// The (ww, wr, rw) dependencies on a register. Versions are ordered by read-modify-write and by `order`.
 fn registers(facts: &Facts, from: &Txn, to: &Txn, key: &Value, order: Order) -> (bool, bool, bool) {
     let last = |txn: &Txn| txn.writes(key).next_back().cloned();
     let (before, after) = (last(from), last(to));

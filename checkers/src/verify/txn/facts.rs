@@ -1,4 +1,4 @@
-//! What transactions did, as the history says it: lists of steps, and nothing inferred.
+//! The transactions of a history as plain lists of micro-operations.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,7 +9,6 @@ use harness_core::{
 };
 use serde_json::Value;
 
-/// What steps work on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     Lists,
@@ -24,7 +23,6 @@ pub(super) struct Step {
     pub value: Value,
 }
 
-/// A transaction.
 #[derive(Clone, Debug)]
 pub(super) struct Txn {
     pub index: u64,
@@ -37,7 +35,7 @@ pub(super) struct Txn {
 }
 
 impl Txn {
-    /// What it wrote to a key, in order.
+    /// The values it wrote to a key, in order.
     pub fn writes<'t>(&'t self, key: &'t Value) -> impl DoubleEndedIterator<Item = &'t Value> + 't {
         let of_key = self
             .steps
@@ -46,7 +44,7 @@ impl Txn {
         of_key.map(|step| &step.value)
     }
 
-    /// What it read of a key before it wrote there.
+    /// The values it read from a key before its first write there.
     pub fn reads_first<'t>(&'t self, key: &'t Value) -> impl Iterator<Item = &'t Value> + 't {
         let mut of_key = self.steps.iter().filter(move |step| step.key == *key);
         std::iter::from_fn(move || of_key.next().filter(|step| !step.write)).map(|step| &step.value)
@@ -68,7 +66,7 @@ impl Txn {
 pub(super) struct Facts {
     pub shape: Shape,
     pub txns: Vec<Txn>,
-    /// What registers held at first, if that is not null: by the text of their key.
+    /// Non-null initial register values, by the key's JSON text.
     initial: HashMap<String, Value>,
 }
 
@@ -105,8 +103,8 @@ impl Facts {
         }
     }
 
-    /// Finds out what registers held at first: what is said, for all or by key; else null if somebody read that, else the first value read
-    /// that nobody wrote.
+    /// Determines each initial value: the configured one, else null if null was read, else the first value
+    /// that was read but never written.
     pub fn find_initial(&mut self, said: Option<&Value>) {
         let mut written: HashSet<(String, String)> = HashSet::new();
         for step in self.txns.iter().flat_map(|txn| &txn.steps) {
@@ -140,7 +138,6 @@ impl Facts {
         self.initial = found;
     }
 
-    /// Whether this is what a key held at first.
     pub fn is_initial(&self, key: &Value, value: &Value) -> bool {
         match self.initial.is_empty() {
             true => value.is_null(),
@@ -153,7 +150,7 @@ impl Facts {
         self.txns
             .iter()
             .find(|txn| txn.index == index)
-            .ok_or_else(|| format!("operation {index} is no transaction"))
+            .ok_or_else(|| format!("operation {index} is not a transaction"))
     }
 
     /// Transactions that wrote a value to a key.
@@ -162,7 +159,7 @@ impl Facts {
         self.txns.iter().filter(wrote).collect()
     }
 
-    /// Whether it is known to have taken effect: it ended `ok`, or somebody saw its work.
+    /// Whether it is known to have taken effect: it ended `ok`, or one of its writes was read.
     pub fn took_effect(&self, txn: &Txn) -> bool {
         let seen = |step: &Step| {
             self.reads().any(|(_, read)| {
@@ -205,7 +202,7 @@ pub(super) fn elements(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a witness shows edges; they must make a circle then.
+/// Whether a witness has edges. Fails if they do not form a cycle.
 pub(super) fn is_closed(witness: &Witness) -> Result<bool, String> {
     let next = witness.edges.iter().cycle().skip(1);
     match witness
@@ -214,7 +211,7 @@ pub(super) fn is_closed(witness: &Witness) -> Result<bool, String> {
         .zip(next)
         .find(|(edge, next)| edge.to != next.from)
     {
-        Some((edge, _)) => Err(format!("no edge goes on from operation {}", edge.to)),
+        Some((edge, _)) => Err(format!("no edge leaves operation {}", edge.to)),
         None => Ok(!witness.edges.is_empty()),
     }
 }

@@ -1,13 +1,11 @@
-//! Witnesses of transactions, by definitions alone.
+//! Verifies transaction witnesses directly from the definitions.
 //!
-//! Laws:
-//! - it takes a history and what a witness claims, and shares no code with those who search: neither their columns, nor their orders of
-//!   versions, nor their graphs;
-//! - it believes nothing: kinds of edges are found anew, words are not read;
-//! - a claim that it has no definition for is not tried, never confirmed.
+//! - It shares no columns, version orders or graphs with the checkers.
+//! - It derives each edge's kind again and ignores the witness's text.
+//! - A claim without a definition is never confirmed.
 //!
-//! For a circle it is enough that each edge is one *in the closure*: if T2 wrote some later version than T1, then there is a path of
-//! write-dependencies from T1 to T2, and the circle can be made longer by it without another kind of edge.
+//! An edge may be in the transitive closure: if T2 wrote any later version than T1, a path of ww edges leads
+//! from T1 to T2, and inserting it does not change the class of the cycle.
 
 mod appends;
 mod circle;
@@ -23,10 +21,10 @@ use serde_json::Value;
 use super::Finding;
 use facts::{Facts, Shape};
 
-/// Transactions among which the way from one to another is looked for step by step: that takes time by their square.
+/// The largest history for visibility checks, which take quadratic time.
 const WEAK_LIMIT_TRANSACTIONS: usize = 2_000;
 
-/// The definitions that a witness is held against.
+/// The definitions that a witness is checked against.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Definitions {
     Adya,
@@ -69,7 +67,7 @@ fn witnesses(
     let weak = definitions == Definitions::BiswasEnea;
     let mut facts = Facts::new(input.history, shape);
     if shape == Shape::Registers {
-        // Runs of the harness begin with nothing.
+        // In runs of the harness, registers start as null.
         let nothing = (input.meta.started_wall_ns > 0).then_some(&Value::Null);
         facts.find_initial(options.get("initial").or(nothing));
     }
@@ -96,7 +94,7 @@ fn witnesses(
             };
             match told {
                 Ok(false) => {
-                    return Finding::NotTried(format!("{} of too many", witness.kind));
+                    return Finding::NotTried(format!("{} with too many transactions or orders", witness.kind));
                 }
                 told => told,
             }

@@ -1,7 +1,7 @@
-//! Transactions of which no order explains what they read, by trying all orders.
+//! Verifies by brute force that a set of register transactions has no valid order.
 //!
-//! A history that has an order has one for any part of it, with those reads whose writer is in the part. So it is enough that the
-//! transactions of the witness have none. Values are registers'.
+//! An order of the history also orders any subset, ignoring reads from writers outside it. It is therefore
+//! enough to search the witness's transactions.
 
 use std::collections::HashSet;
 
@@ -10,18 +10,18 @@ use serde_json::Value;
 
 use super::facts::{Facts, Txn};
 
-/// Transactions that are tried in all orders.
+/// The largest witness to search.
 pub(super) const TRANSACTIONS_LIMIT: usize = 20;
-/// States that are looked at before it is given up.
+/// The maximum number of states to visit.
 const STATES_LIMIT: usize = 2_000_000;
 
-/// Whether the witness is of this kind: what to try then.
+/// Whether the witness claims that no order exists.
 pub(super) fn is_order(witness: &Witness) -> bool {
     let kinds = ["no-serial-order", "no-snapshot-order", "no-view-order"];
     kinds.iter().any(|kind| witness.kind.starts_with(kind))
 }
 
-/// Whether no order is found; `Ok(false)` if there are too many.
+/// `Ok(true)` if no order exists, `Ok(false)` if a limit is reached.
 pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     let mut txns = Vec::new();
     for index in &witness.operations {
@@ -63,7 +63,7 @@ fn numbers<'f>(txns: &[&'f Txn]) -> Vec<&'f Value> {
     keys
 }
 
-/// By key: who wrote last, among the transactions tried.
+/// By key: its last writer.
 type State = Vec<Option<usize>>;
 
 struct Tried<'f> {
@@ -77,7 +77,7 @@ struct Tried<'f> {
 }
 
 impl Tried<'_> {
-    /// Whether an order goes on from here to the end; None if there are too many states. Phases: 0 not begun, 1 begun, 2 ended.
+    /// Whether the order can be completed; `None` at the state limit. Phases: 0 waiting, 1 running, 2 ended.
     fn goes_on(&mut self, phases: &[u8], state: &State) -> Option<bool> {
         if phases.iter().all(|phase| *phase == 2) {
             return Some(true);

@@ -1,9 +1,10 @@
-//! Who saw a part of what must be seen together, by the definitions (Cerone, Bernardi and Gotsman, CONCUR 2015; for registers Biswas and Enea, OOPSLA 2019).
+//! Verifies fractured reads and causality violations (Cerone, Bernardi and Gotsman, CONCUR 2015; for
+//! registers, Biswas and Enea, OOPSLA 2019).
 //!
-//! The circle of a witness begins anywhere. On lists one of its edges leads from who read a list to who appended an element that the list does not hold; the others, from
-//! who appended an element to who read a list that holds it, or from what a process did to what it did later. An order of versions is not needed.
-//! On registers either one edge leads from who read what was there at first to who wrote it and was known, and the others are of what was seen; or each edge is one of
-//! the order of commits.
+//! The cycle may start at any edge. On lists, exactly one edge leads from a reader to an append that it
+//! missed, and the others are wr or session edges; no version order is needed. On registers, either one edge
+//! leads from a read of the initial value to a visible writer and the others are visibility edges, or all
+//! edges belong to the commit order.
 
 use harness_core::verdict::Witness;
 use serde_json::Value;
@@ -13,7 +14,7 @@ use super::{
     weak::{Level, demanded, knew, leads},
 };
 
-/// Whether the witness is of this kind.
+/// Whether the witness claims a visibility anomaly.
 pub(super) fn is_sight(witness: &Witness) -> bool {
     witness.kind.starts_with("fractured-read") || witness.kind.starts_with("causality-violation")
 }
@@ -52,7 +53,7 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     let short = witness.edges.len() == 2 || !witness.kind.starts_with("fractured-read");
     match missed == 1 && short {
         true => Ok(true),
-        false => Err(format!("the circle is none of kind {}", witness.kind)),
+        false => Err(format!("the cycle is not of kind {}", witness.kind)),
     }
 }
 
@@ -89,7 +90,7 @@ fn registers(facts: &Facts, witness: &Witness, sessions: bool) -> Result<bool, S
     }
     match commits > 0 && late == 0 || commits == 0 && late == 1 {
         true => Ok(true),
-        false => Err(format!("the circle is none of kind {}", witness.kind)),
+        false => Err(format!("the cycle is not of kind {}", witness.kind)),
     }
 }
 
@@ -99,7 +100,7 @@ fn saw(reader: &Txn, writer: &Txn) -> bool {
         && reads(reader).any(|(key, list)| writer.writes(key).any(|value| list.contains(value)))
 }
 
-/// Whether it does not hold all of them.
+/// Whether a list that `reader` read lacks an element that `writer` appended to it.
 fn misses(reader: &Txn, writer: &Txn) -> bool {
     reader.index != writer.index
         && reads(reader).any(|(key, list)| writer.writes(key).any(|value| !list.contains(value)))

@@ -1,4 +1,4 @@
-//! Anomalies of one or two transactions.
+//! Verifies non-cycle anomalies.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::facts::{Facts, Shape, Step, Txn, elements};
 
 type Told = Result<bool, String>;
 
-/// None if the kind is none of these.
+/// `None` if the witness is of another kind.
 pub(super) fn verify(facts: &Facts, witness: &Witness) -> Option<Told> {
     let first = match facts.txn(*witness.operations.first()?) {
         Ok(first) => first,
@@ -110,10 +110,10 @@ fn shown<'a>(facts: &Facts, read: &'a Step) -> Vec<&'a Value> {
     }
 }
 
-/// Plays a transaction for itself, each key beginning with what it read there first.
+/// Replays a transaction alone, starting each key from its first read.
 fn contradicts_itself(facts: &Facts, txn: &Txn) -> bool {
     txn.keys().into_iter().any(|key| {
-        // What is there, as far as it is known: of a list all of it, or its end.
+        // `known` is the key's whole value if `whole`, else a suffix of the list.
         let mut whole = false;
         let mut known: Option<Vec<&Value>> = None;
         for step in txn.steps.iter().filter(|step| step.key == *key) {
@@ -163,6 +163,6 @@ fn cyclic(facts: &Facts, witness: &Witness) -> Told {
     };
     match first.keys().into_iter().any(circle) {
         true => Ok(true),
-        false => Err("no key's versions replace each other in that circle".to_owned()),
+        false => Err("no key's versions replace each other in that cycle".to_owned()),
     }
 }

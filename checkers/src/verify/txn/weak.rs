@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::facts::{self, Facts, Txn};
 
-/// Whether the witness shows what it claims; `Ok(false)` if it shows no circle.
+/// Whether the witness shows what it claims; `Ok(false)` if it shows no cycle.
 pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bool, String> {
     let txns = witness
         .operations
@@ -65,7 +65,7 @@ pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bo
                 )
         }),
         "causality-cycle" | "commit-order-cycle" => return circle(facts, model, witness),
-        other => return Err(format!("{other} is no kind that weak isolation has")),
+        other => return Err(format!("{other} is not an anomaly of weak isolation")),
     };
     match holds {
         true => Ok(true),
@@ -98,7 +98,7 @@ fn circle(facts: &Facts, model: &str, witness: &Witness) -> Result<bool, String>
     Ok(true)
 }
 
-/// A level, and whether what a process did first counts.
+/// An isolation level, with or without session order.
 #[derive(Clone, Copy)]
 pub(super) struct Level<'m> {
     pub model: &'m str,
@@ -123,7 +123,7 @@ pub(super) fn demanded(facts: &Facts, level: Level<'_>, from: &Txn, to: &Txn) ->
     })
 }
 
-/// Whether a reader knew of a transaction at one of its steps, as the level sees it.
+/// Whether `of` is visible to `reader` at the given step, under this level.
 pub(super) fn knew(facts: &Facts, level: Level<'_>, reader: &Txn, place: usize, of: &Txn) -> bool {
     let reads_from = |until: usize| {
         reader.steps[..until]
