@@ -1,4 +1,5 @@
-//! Measures a checker on a generated history: `measure WORKLOAD OPERATIONS PROCESSES KEYS [VALUES [INFO [PLANT]]]`.
+//! Measures a checker on a generated history:
+//! `measure WORKLOAD OPERATIONS PROCESSES KEYS [VALUES [INFO [PLANT]]]`.
 
 use std::time::Instant;
 

@@ -1,13 +1,14 @@
-//! After healing, does every live node serve again, and how soon?
+//! Checks that every live node serves again soon after healing.
 //!
-//! When the phase `recover` begins the last fault is healed. From then on the workload tries a write through each live
-//! node by itself, again and again until it is `ok`: operations `f = "availability"` with `node` set. A node has
-//! recovered with its first `ok` that began in that phase; it must come within the timeout.
+//! The phase `recover` starts once the last fault is healed. The workload then retries a write through each
+//! live node until it is `ok` (`f = "availability"`, with `node` set). A node has recovered with its first
+//! `ok` that was invoked in that phase, which must complete within the timeout.
 //!
-//! `meta.workload_options`: `recovery_timeout_ms` (default 60,000), `live_nodes` (names; default: the nodes that were tried).
+//! `meta.workload_options`: `recovery_timeout_ms` (default 60,000), `live_nodes` (names; default: the nodes
+//! that were tried).
 //!
-//! A node that was not tried up to the timeout, because somebody interrupted the run, makes `unknown`: it might have
-//! recovered a moment later. So does one that the harness itself did not reach, or that somebody else started anew without its system.
+//! The verdict is `unknown` if attempts on a node stopped before the timeout (it might have recovered a
+//! moment later), if the harness could not reach the node, or if it was rebooted from outside the harness.
 
 use std::collections::BTreeMap;
 
@@ -36,22 +37,22 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![selftest::runs::availability()],
 };
 
-/// Kind of the operations that try a node.
+/// The `f` of the write attempts.
 pub const F: &str = "availability";
-/// How soon a node must serve if nothing else is said, milliseconds.
+/// Default of the option `recovery_timeout_ms`.
 pub const RECOVERY_TIMEOUT_MS: u64 = 60_000;
 /// Attempts that a witness shows.
 const ATTEMPTS_SHOWN: usize = 5;
 
-/// What the checker is told besides the history. What is not given is taken from `meta.workload_options`.
+/// Missing options are taken from `meta.workload_options`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// How soon every node must serve, milliseconds.
     pub recovery_timeout_ms: Option<u64>,
-    /// The nodes that must.
+    /// The nodes that must recover.
     pub live_nodes: Option<Vec<String>>,
-    /// What readers must know of this system where a node did not come back; said there and nowhere else.
+    /// System-specific background, added to the witness of a node that did not recover.
     pub explanation: Option<String>,
 }
 
@@ -67,17 +68,16 @@ impl Availability {
     }
 }
 
-/// What the attempts at one node show.
 enum State {
-    /// It served so many nanoseconds after healing.
+    /// Nanoseconds from healing to the first success.
     Recovered(u64),
-    /// It did not, and attempts went on to the timeout.
+    /// No success, although attempts continued up to the timeout.
     Never,
     /// It served, but later than the timeout.
     Late(u64),
     /// Attempts ended before the timeout, or there was none.
     Cut,
-    /// It did not serve, and nobody can say whether it would have: why.
+    /// No timely success, but the node cannot be judged, for the given reason.
     Unreached(String),
 }
 
@@ -91,7 +91,7 @@ impl Checker for Availability {
             return CheckResult::new(
                 self.name(),
                 Verdict::NotApplicable,
-                "the run never came to the phase recover",
+                "the run never reached the phase recover",
             );
         };
         let stored = &input.meta.workload_options;
@@ -152,8 +152,7 @@ fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> State {
         Some(after) => return State::Late(after),
         None => {}
     }
-    // The last attempt must have been begun or ended at the timeout or later to prove the whole stretch; an attempt
-    // whose end was not recorded proves nothing.
+    // Only an attempt with a recorded completion at or after the timeout covers the whole interval.
     let tried_until = attempts
         .iter()
         .filter_map(|attempt| attempt.completed_ns)
@@ -216,7 +215,7 @@ impl Availability {
         } else if let Some(why) = unreached {
             (
                 Verdict::Unknown,
-                format!("{why}, so nobody knows whether it accepts writes"),
+                format!("{why}, so it is unknown whether it accepts writes"),
             )
         } else if !cut.is_empty() {
             (
@@ -249,14 +248,14 @@ impl Availability {
                         "cut-off",
                         Severity::Error,
                         format!(
-                            "{node}: {} and none succeeded, but they ended too early to say more",
+                            "{node}: {} and none succeeded, but they stopped before the timeout",
                             words::plural(attempts.len(), "attempt", "attempts")
                         ),
                     ));
                     continue;
                 }
                 State::Unreached(why) => {
-                    let text = format!("{why}, so nobody knows whether it accepts writes");
+                    let text = format!("{why}, so it is unknown whether it accepts writes");
                     let note = words::note("no-answer", Severity::Error, text);
                     result.notes.push(note);
                     continue;

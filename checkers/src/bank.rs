@@ -1,16 +1,16 @@
 //! A bank: transfers move money, and every read of all accounts shows the same total.
 //!
-//! A read shows `{"0": 10, "1": 90}`: balance by account. Under snapshot isolation or better each read is of one
-//! instant, and transfers keep the total, so:
+//! A read shows `{"0": 10, "1": 90}`: balance by account. Under snapshot isolation or better each read is of
+//! one instant, and transfers keep the total, so:
 //! - **wrong-total**: the balances do not add up to the total;
 //! - **negative**: a balance is below zero, unless that is allowed;
 //! - **missing-account**, **unexpected-account**: the accounts are not those that the bank was opened with;
 //! - **null-balance**: an account without a balance.
 //!
-//! A read of null is no answer. One that shows anything else but balances in whole numbers cannot be judged, and makes the verdict unknown.
+//! A read of null is skipped. Any other read that is not a map of integer balances makes the verdict unknown.
 //!
-//! Options come from `meta.workload_options`: `{"total":100,"accounts":[0,1],"allow_negative":false}`, or are given. Without
-//! a total the first read's counts as right, and a note says so. After Jepsen's bank test.
+//! Options come from `meta.workload_options`: `{"total":100,"accounts":[0,1],"allow_negative":false}`, or are
+//! given. Without a total, that of the first read is used and a note reports it. Based on Jepsen's bank test.
 
 use std::collections::BTreeMap;
 
@@ -43,18 +43,17 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses of one kind.
 const WITNESSES_PER_KIND: usize = 3;
-/// Points of the totals' course that figures keep: one each time the total changes.
+/// Maximum entries in the figure `totals_over_time`, which has one per change of the total.
 const TOTALS_LIMIT: usize = 200;
 /// Accounts that a story lists.
 const ACCOUNTS_SHOWN: usize = 8;
 
-/// What the checker is told besides the history. What is not given is taken from `meta.workload_options`.
+/// Missing options are taken from `meta.workload_options`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// What all balances add up to.
+    /// The expected sum of all balances.
     pub total: Option<i64>,
     /// The accounts, as numbers or names.
     pub accounts: Option<Vec<Value>>,
@@ -80,7 +79,6 @@ struct Rules {
     allow_negative: bool,
 }
 
-/// One thing that is wrong with a read.
 struct Fault<'a> {
     kind: &'static str,
     read: &'a Operation,
@@ -180,7 +178,7 @@ impl Checker for Bank {
             result.notes.push(words::note(
                 "total-inferred",
                 Severity::Warning,
-                format!("the total was not given: the first read's, {total}, counts as right"),
+                format!("the total was not given: assuming that of the first read, {total}"),
             ));
         }
         tell(&mut result, faults, operations);
@@ -226,7 +224,7 @@ impl Bank {
     }
 }
 
-/// Checks accounts and signs; the total, or None if this is no map of balances.
+/// Checks accounts and signs. Returns the total, or `None` if the read is not a map of balances.
 fn judge_read<'a>(read: &'a Operation, rules: &Rules, faults: &mut Vec<Fault<'a>>) -> Option<i128> {
     let output = read.output.read();
     let map = output.as_object()?;
@@ -312,7 +310,7 @@ const KINDS: [(&str, &str); 5] = [
     ("wrong-total", "Money appeared or vanished."),
     ("negative", "A balance fell below zero."),
     ("missing-account", "An account is missing."),
-    ("unexpected-account", "An account came from nowhere."),
+    ("unexpected-account", "An unknown account appeared."),
     ("null-balance", "An account has no balance."),
 ];
 
@@ -389,7 +387,7 @@ fn tell(result: &mut CheckResult, mut faults: Vec<Fault<'_>>, operations: &[Oper
     }
 }
 
-/// The read, the last good-looking one before it, and the transfers open between them.
+/// The witness shows the read and the last transfers that may be concurrent with it.
 fn witness(fault: &Fault<'_>, title: &str, operations: &[Operation]) -> Witness {
     /// Transfers that a witness shows beside the read.
     const TRANSFERS_SHOWN: usize = 6;

@@ -1,4 +1,4 @@
-//! Causal reverse: a read has a later write, and lacks one that had ended before that one began.
+//! Causal reverse: a read sees a write but misses one that completed before that write was invoked.
 //!
 //! ```text
 //! write 1 ├─ ok ─┤
@@ -6,9 +6,9 @@
 //! read            ├────── → 2 ──────┤     ← 2 is there, 1 is not
 //! ```
 //!
-//! Serializable systems may do that, strictly serializable ones may not. `write` v adds a value of its own, `read`
-//! gives the list of all values. A value that is written twice makes the verdict unknown. After Jepsen's causal-reverse.
-//! Writes of `[key, v]` with reads `[key, null]` of `[key, list]` are many such objects, each judged by itself.
+//! Serializability allows this; strict serializability does not. `write` adds a unique value and `read`
+//! returns all values. A value written twice makes the verdict unknown. Histories of `[key, value]` pairs
+//! are checked per key (see `keyed`). Based on Jepsen's causal-reverse.
 
 use std::collections::HashMap;
 
@@ -45,9 +45,8 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses that are told.
 const WITNESSES: usize = 3;
-/// What a write takes, roughly, in bytes.
+/// Estimated memory per write.
 const WRITE_BYTES: usize = 96;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -94,7 +93,7 @@ impl CausalReverse {
                 format!("{limit} while collecting writes"),
             );
         }
-        // Acknowledged writes in the order of their ends.
+        // Acknowledged writes in completion order.
         let mut ended: Vec<(u64, &Value, &Operation)> = writes
             .iter()
             .filter(|(_, write)| write.outcome == Outcome::Ok)
@@ -114,7 +113,7 @@ impl CausalReverse {
                 continue;
             }
             let Some(found) = read.output.as_array() else {
-                // Null shows nothing, and so no later write.
+                // A null read contains no write, so it cannot be a violation.
                 odd.extend((!read.output.is_null()).then_some(read));
                 continue;
             };

@@ -1,11 +1,11 @@
-//! Did the run go to its end, and was every node there?
+//! Checks that the run finished and that data was collected from every node.
 //!
-//! The other checkers judge what was recorded. This one says what was not, and is `unknown` if there is any of it:
-//! - the run was cut off (the harness was killed, or its disk took no more), so the rest of the plan did not run;
-//! - a node did not answer the harness any more, or was started anew by somebody else;
-//! - how processes ended, core dumps or logs of a node were not read.
+//! The other checkers judge what was recorded. This one returns `unknown` if the record has a gap:
+//! - the run was cut off (the harness was killed or its disk was full);
+//! - a node stopped answering, or was rebooted from outside the harness;
+//! - a node's exit statuses, core dumps or logs were not collected.
 //!
-//! A node that answered again, with all of it read, is a warning.
+//! A temporary outage of a node whose data was collected is only a warning.
 
 use harness_core::{
     meta::{Meta, NodeData, Outage, Phase},
@@ -28,9 +28,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![selftest::runs::gaps()],
 };
 
-/// The phase before there is a history.
+/// Cluster formation, which precedes the history.
 const FORM: &str = "form";
-/// The phase that is as long as was asked for.
+/// The phase that the time limit applies to.
 const LOAD: &str = "load";
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,7 +44,7 @@ impl Checker for Completeness {
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
         let meta = input.meta;
         let Some(last) = meta.phases.last() else {
-            let summary = "how far the run came is not recorded";
+            let summary = "the phases of the run are not recorded";
             return CheckResult::new(NAME, Verdict::NotApplicable, summary);
         };
         let mut gaps: Vec<Note> = cut_off(input, last).into_iter().collect();
@@ -129,7 +129,7 @@ fn limit_ns(meta: &Meta) -> u64 {
     limit_ns
 }
 
-/// Nodes that did not answer any more, and those that somebody else started anew.
+/// Notes for nodes that stopped answering or were rebooted from outside the harness.
 fn out_of_reach(meta: &Meta) -> Vec<Note> {
     let mut gaps = Vec::new();
     for node in &meta.nodes {
@@ -140,12 +140,12 @@ fn out_of_reach(meta: &Meta) -> Vec<Note> {
             gaps.push(gap("restarted", reach::words(&node.name, outage)));
         }
     }
-    // Those that are gone matter most.
+    // Unreachable nodes first.
     gaps.sort_by_key(|gap| gap.kind != "no-answer");
     gaps
 }
 
-/// What was not read of nodes of which nothing else is said.
+/// Notes for uncollected data. Skips nodes that are already reported as unreachable.
 fn unread(input: &CheckInput<'_>) -> Vec<Note> {
     let lacking = [NodeData::Exits, NodeData::CoreDumps, NodeData::Logs]
         .map(|what| (what.words(), reach::unread(input, what)));
@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    /// A run of the first release on three nodes, whose processes were ended when it was over.
+    /// A three-node run as the first release stored it. The harness killed the processes at the end.
     fn run() -> Meta {
         let exit = ProcessExit {
             pid: 7,
@@ -255,7 +255,7 @@ mod tests {
             let (verdict, summary) = judge(checker, &meta, &all);
             assert_eq!(verdict, Verdict::Valid, "{summary}");
         }
-        // A node that was not read left no trace but that there is nothing of it.
+        // In such a run, missing data is the only sign that a node was not read.
         let mut unread = meta.clone();
         unread.nodes[1].exits.clear();
         for checker in [&Completeness as &dyn Checker, &Crashes::default(), &Logs] {
@@ -263,7 +263,7 @@ mod tests {
             assert_eq!(verdict, Verdict::Unknown, "{summary}");
             assert!(summary.contains("n2"), "{summary}");
         }
-        // One that stood by and was never started has nothing to read.
+        // A spare node that was never started has no data to collect.
         unread.workload_options = json!({"initial_members": ["n1", "n3"]});
         let (verdict, summary) = judge(&Completeness, &unread, &["n1", "n3"]);
         assert_eq!(verdict, Verdict::Valid, "{summary}");
@@ -292,7 +292,7 @@ mod tests {
         }
     }
 
-    /// One node that is gone is no excuse for others; two may have taken the majority with them.
+    /// One unreachable node does not explain why others are unavailable. Two may have cost the quorum.
     #[test]
     fn nodes_that_are_gone_explain_others_only_without_a_majority() {
         let gone = Outage {

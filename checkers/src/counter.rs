@@ -1,16 +1,17 @@
-//! A counter: each read lies between the least and the most that the adds around it allow.
+//! Checks that each read of a counter lies within the bounds that the adds allow.
 //!
 //! ```text
 //! add 1 ├─ ok ─┤   add 5 ├──────── info ─────────
 //! read                 ├─── → 1 … 6 ───┤   add 2 ├─ ok ─┤
 //! ```
 //!
-//! Surely counted are acknowledged adds that ended before the read began; possibly counted are those that began before
-//! the read ended and did not fail. The least is what is surely counted and all that may lower it, the most what is
-//! surely counted and all that may raise it. After Jepsen's counter, which takes no negative adds; these are taken here.
-//! A history in which nobody tried to read is valid, with a warning (Jepsen's verdict too); one whose reads all failed is
-//! unknown, and so is one with an add or a read of something that is no whole number. The check is necessary for linearizability, not sufficient: it looks at one read at a time. Adds of `[key, n]`
-//! with reads `[key, null]` of `[key, n]` are many counters, each judged by itself.
+//! An add *must* count if it was acknowledged before the read was invoked. It *may* count if it was invoked
+//! before the read completed and did not fail. The lower bound sums the former and the negative ones among
+//! the latter; the upper bound takes the positive ones instead. Based on Jepsen's counter, extended to
+//! negative adds. Reads are checked one at a time, which is necessary but not sufficient for linearizability.
+//!
+//! A history with adds but no attempt to read is valid, as in Jepsen, with a warning. The verdict is unknown
+//! if all reads failed or a value is not an integer. `[key, n]` pairs are checked per key (see `keyed`).
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -45,13 +46,11 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses that are told.
 const WITNESSES: usize = 3;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
-/// What may be in the counter at a moment.
 #[derive(Clone, Copy, Default)]
 struct Bounds {
     low: i128,
@@ -59,15 +58,15 @@ struct Bounds {
 }
 
 enum Step<'a> {
-    /// An add begins: it may count from now on.
+    /// An add is invoked: it may count from here on.
     May(i64),
-    /// It ends: it counts for those who begin after this.
+    /// An add is acknowledged: it must count in all reads invoked later.
     Surely(i64),
     ReadBegins(usize),
     ReadEnds(usize, &'a Operation, i64),
 }
 
-/// By how much an operation changes the counter, if it says so in a whole number. The outer None: it is none that changes it.
+/// The change to the counter. `None`: not an update. `Some(None)`: the amount is not an integer.
 fn amount(operation: &Operation) -> Option<Option<i64>> {
     let given = operation.input.read();
     let by = match &*given {
@@ -128,7 +127,7 @@ impl Counter {
                         continue;
                     }
                     let why = format!(
-                        "operation {} changes the counter by {}, which is no whole number: any sum may be right",
+                        "operation {} changes the counter by {}, which is not a whole number: any sum may be right",
                         operation.index,
                         words::show(&operation.input)
                     );
@@ -168,7 +167,7 @@ impl Counter {
         } else if reads == 0 && adds > 0 && !asked {
             (
                 Verdict::Valid,
-                "nobody tried to read: any adds are right".to_owned(),
+                "no read was attempted, so the adds were not checked".to_owned(),
             )
         } else if reads == 0 {
             (Verdict::Unknown, "no read succeeded".to_owned())
@@ -194,7 +193,7 @@ impl Counter {
             if result.witnesses.len() < WITNESSES {
                 result.witnesses.push(words::witness(
                     "out-of-bounds",
-                    "A counter shows what was not counted.",
+                    "A read of the counter is out of bounds.",
                     story,
                     &[read],
                     &[read.index],
@@ -205,7 +204,7 @@ impl Counter {
             result.notes.push(words::note(
                 "no-read",
                 Severity::Warning,
-                "nobody tried to read, so no wrong sum could be seen",
+                "no read was attempted, so a wrong sum could not be detected",
             ));
         }
         if silent > 0 {
@@ -240,7 +239,7 @@ impl Counter {
 
 /// Reads out of bounds, and the largest distance between bounds.
 fn walk(steps: Vec<(u64, Step<'_>)>, reads: usize) -> (Vec<(&Operation, i64, Bounds)>, i128) {
-    // Surely counted by sign, and possibly.
+    // Sums of the negative (`low`) and positive (`high`) adds that must count, and of those that may.
     let (mut sure, mut possible) = (Bounds::default(), Bounds::default());
     let mut at_begin = vec![Bounds::default(); reads];
     let (mut faults, mut largest) = (Vec::new(), 0);
@@ -286,9 +285,8 @@ fn planted_bugs() -> Family {
     )
 }
 
-/// Reads at the end.
 const LAST_READS: usize = 2;
-/// An add so large that nothing else makes up for it.
+/// Large enough that the small adds cannot mask a bug.
 const LARGE: i64 = 1_000;
 
 /// Bugs: 0 an add is forgotten, 1 an add counts twice.
@@ -303,7 +301,7 @@ impl SimulatedObject for SimulatedCounter {
             return Some(Request::reliable("read", Value::Null));
         }
         let small = rng.random_range(-3..=5);
-        // Large ones are always answered: a lost one would make bounds wide.
+        // Large adds always complete: an indeterminate one would widen the bounds.
         if rng.random_range(0..4) == 0 {
             return Some(Request::reliable("add", json!(LARGE)));
         }

@@ -1,17 +1,14 @@
-//! Did a process of the system die by itself?
+//! Checks that no process of the system crashed.
 //!
-//! What proves a crash, strongest first:
-//! - a process that we did not end was ended by a signal of its own making (SIGSEGV, SIGABRT, …): **invalid**. The exit
-//!   status proves it, core dump or not;
-//! - it exited with another code than 0, or by any other signal: **invalid**, because nobody asked it to (an OOM kill is the
-//!   machine's doing: the note says that SIGKILL without a fault may be one);
-//! - it exited with code 0, and nobody asked: a **warning**. A daemon that leaves politely is no crash; availability and
-//!   the data checkers judge what it costs;
-//! - a core dump was found: **invalid**, even of a process whose exit we expected, since a SIGKILL or SIGTERM leaves none.
+//! - An unexpected exit by a crash signal (SIGSEGV, SIGABRT, …) is **invalid**, with or without a core dump.
+//! - An unexpected exit with a non-zero code or by any other signal is **invalid**. For SIGKILL, the note
+//!   names the OOM killer as a possible cause.
+//! - An unexpected exit with code 0 is a **warning**. `availability` and the data checkers judge its effects.
+//! - A core dump is **invalid** even if the exit was expected, since SIGKILL and SIGTERM leave none.
 //!
-//! Core dumps go where the machine's `core_pattern` says, which is never ours to set. Helpers of the system that are not
-//! our children show up only there. So where cores would be lost, and nothing else was found, the verdict is `unknown` with
-//! the reason: not seeing a core then proves nothing. So it is where a node was not read when the run was over.
+//! The harness never changes the machine's `core_pattern`, and a core dump is the only trace of a crashed
+//! helper process. So if no crash is found, the verdict is still `unknown` where core dumps would have been
+//! lost or a node's data was not collected.
 
 use std::collections::BTreeMap;
 
@@ -40,11 +37,10 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![selftest::runs::crashes()],
 };
 
-/// What the checker is told besides the run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// What readers must know of this system where a process died of SIGSEGV; said there and nowhere else.
+    /// System-specific background, added to the witness of a SIGSEGV.
     pub explanation_for_sigsegv: Option<String>,
 }
 
@@ -60,7 +56,6 @@ impl Crashes {
     }
 }
 
-/// What speaks of a crash.
 struct Found {
     node: String,
     kind: &'static str,
@@ -70,20 +65,20 @@ struct Found {
 }
 
 const SIGSEGV: i32 = 11;
-/// The kind of what lies on a node.
+/// Witness kind for a core file found on a node.
 const CORE_DUMP: &str = "core-dump";
 
-/// Signals that a program brings upon itself, on Linux.
+/// Linux signals that a program's own error raises.
 const OWN_SIGNALS: [(i32, &str, &str); 7] = [
-    (SIGSEGV, "SIGSEGV", "it touched memory that is not its own"),
-    (6, "SIGABRT", "it gave up: a failed assertion, or abort()"),
+    (SIGSEGV, "SIGSEGV", "an invalid memory access"),
+    (6, "SIGABRT", "a failed assertion, or abort()"),
     (
         7,
         "SIGBUS",
-        "it touched memory whose file is gone or shorter",
+        "it accessed a mapped file that is truncated or unavailable",
     ),
     (4, "SIGILL", "it ran into an illegal instruction"),
-    (8, "SIGFPE", "it divided by zero or the like"),
+    (8, "SIGFPE", "an arithmetic error such as division by zero"),
     (5, "SIGTRAP", "it ran into a trap"),
     (31, "SIGSYS", "it made a forbidden system call"),
 ];
@@ -105,7 +100,7 @@ fn signal_name(signal: i32) -> String {
     }
 }
 
-/// A crash, as kind and sentence; None for an exit that is none.
+/// Returns the witness kind and a description, or `None` if the exit is not a crash.
 fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
     let dumped = if exit.core { ", and dumped core" } else { "" };
     let own = exit
@@ -138,14 +133,14 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
         (Some(9), _) => Some((
             "killed",
             format!(
-                "Process {} on {node} was killed by SIGKILL, and no fault did it; the kernel's out-of-memory killer may have.",
+                "Process {} on {node} was killed by SIGKILL, but no fault sent it; the kernel's out-of-memory killer may have.",
                 exit.pid
             ),
         )),
         (Some(signal), _) => Some((
             "exit",
             format!(
-                "Process {} on {node} ended by {}, and no fault did it.",
+                "Process {} on {node} ended by {}, but no fault sent it.",
                 exit.pid,
                 signal_name(signal)
             ),
@@ -161,7 +156,7 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
         (None, None) => Some((
             "exit",
             format!(
-                "Process {} on {node} is gone, and nobody knows how it ended.",
+                "Process {} on {node} is gone, and its exit status is unknown.",
                 exit.pid
             ),
         )),
@@ -194,7 +189,7 @@ impl Checker for Crashes {
                         "left",
                         Severity::Warning,
                         format!(
-                            "process {} on {} exited by itself with code 0, and nobody had asked",
+                            "process {} on {} exited unexpectedly with code 0",
                             exit.pid, node.name
                         ),
                     ));
@@ -202,7 +197,7 @@ impl Checker for Crashes {
             }
             for path in &node.core_dumps {
                 let text = format!(
-                    "A core dump lies on {}: {}.",
+                    "A core dump was found on {}: {}.",
                     node.name,
                     words::excerpt(path.as_bytes())
                 );
@@ -224,7 +219,7 @@ impl Checker for Crashes {
         let unread: BTreeMap<&str, String> = lacking.into_iter().flatten().collect();
         for (node, why) in &unread {
             let text = format!(
-                "how processes ended on {node} was not read: {}",
+                "the exit status of processes on {node} was not read: {}",
                 words::excerpt(why.as_bytes())
             );
             result.notes.push(words::note("not-read", severity, text));
@@ -238,7 +233,7 @@ impl Checker for Crashes {
             let why = match (node.cores_visible, node.cores_reason.as_str()) {
                 (_, reason) if !reason.is_empty() => words::excerpt(reason.as_bytes()),
                 (Some(_), _) => "no reason was recorded".to_owned(),
-                (None, _) => "nobody looked".to_owned(),
+                (None, _) => "this was not checked".to_owned(),
             };
             result.notes.push(words::note(
                 "cores-lost",
@@ -263,7 +258,7 @@ impl Checker for Crashes {
             (
                 Verdict::Unknown,
                 format!(
-                    "how processes ended was not read on {} of {}: {}",
+                    "the exit status of processes was not read on {} of {}: {}",
                     names.len(),
                     words::plural(meta.nodes.len(), "node", "nodes"),
                     names.join(", ")
@@ -274,7 +269,7 @@ impl Checker for Crashes {
             (
                 Verdict::Unknown,
                 format!(
-                    "no process died unasked, but core dumps would have been lost on {}",
+                    "no process died unexpectedly, but core dumps would have been lost on {}",
                     names.join(", ")
                 ),
             )
@@ -282,7 +277,7 @@ impl Checker for Crashes {
             (
                 Verdict::Valid,
                 format!(
-                    "no process died unasked on {}, no core dumps",
+                    "no process died unexpectedly on {}, no core dumps",
                     words::plural(meta.nodes.len(), "node", "nodes")
                 ),
             )

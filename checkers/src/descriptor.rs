@@ -1,4 +1,5 @@
-//! The one value that describes a checker. The registry, `--verify`, the selftest and the help are derived from it.
+//! The one value that describes a checker. The registry, `--verify`, the selftest and the help are derived
+//! from it.
 
 use harness_core::verdict::Checker;
 use serde::{
@@ -15,7 +16,7 @@ pub(crate) type MakeResult = Result<Box<dyn Checker>, String>;
 pub struct CheckerInfo {
     /// As in `--checker` and in verdict files.
     pub name: &'static str,
-    /// What it checks, in one line of the help.
+    /// One-line description for the help.
     pub about: &'static str,
     pub aliases: fn() -> Vec<Alias>,
     /// The keys of `--options`.
@@ -25,7 +26,8 @@ pub struct CheckerInfo {
     /// Takes `name` or that of an [`Alias::Variant`], and the options: an object or null.
     pub(crate) make: fn(&'static str, &Value) -> MakeResult,
     pub(crate) verifier: Verifier,
-    /// Simulated histories with the bugs that it must find. Empty if the families of another checker cover it.
+    /// Simulated histories with the bugs that it must find. Empty if the families of another checker cover
+    /// it.
     pub(crate) planted: fn() -> Vec<Family>,
 }
 

@@ -1,16 +1,15 @@
-//! Values that carry a key: many objects in one history, each judged by itself, as in Jepsen's `independent`.
+//! Checks a history of many objects key by key, like Jepsen's `independent`.
 //!
 //! ```text
 //! add [0 1]   add [1 5]   read [0 nil] → [0 #{1}]      two sets, 0 and 1
 //! ```
 //!
-//! Laws:
-//! - keys are told by their look, and only where the other reading makes no sense: everything is `[key, value]`, the key
-//!   is a word or a number, whoever asks asks `[key, null]` and is answered `[key, answer]` of the same key, and answers
-//!   are of the shape that the object's are. One value that looks otherwise, and all is taken as it stands. So a queue of pairs stays
-//!   a queue of pairs: who takes from it does not say what it will get;
-//! - what was taken for a key is said in a note of kind `keyed`;
-//! - verdicts of keys merge as those of checkers do: one that is unknown keeps the whole from being valid.
+//! - Keys are detected from the shape of the values, and only if that is unambiguous: every value is
+//!   `[key, value]` with a scalar key, and every read is invoked with `[key, null]` and returns the same key
+//!   with a result of the right shape. Otherwise the history is one object. So a queue of pairs is not split,
+//!   because its dequeues are invoked without a key.
+//! - A note of kind `keyed` reports the split.
+//! - Verdicts of keys merge like those of checkers: one unknown key prevents `valid`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -22,14 +21,13 @@ use serde_json::{Value, json};
 
 use crate::words;
 
-/// What stands behind a key.
+/// The expected type of the value in `[key, value]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     Anything,
-    /// Null.
     Nothing,
     Integer,
-    /// A whole number, or null for one.
+    /// An integer, or null, which means 1.
     Amount,
     /// A list or a set.
     Collection,
@@ -47,12 +45,12 @@ impl Shape {
     }
 }
 
-/// What an operation does with its value.
+/// How an operation uses its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// It hands the object something of this shape.
+    /// Its argument has this shape.
     Gives(Shape),
-    /// It is answered by something of this shape, or by null.
+    /// Its result has this shape or is null.
     Asks(Shape),
     /// It does not concern the object, and has any value.
     Other,
@@ -68,7 +66,7 @@ fn split(value: &Value) -> Option<(&Value, &Value)> {
     }
 }
 
-/// Whether values carry keys. None: some operation's does not.
+/// `None` if the operation's values do not have the keyed shape for its role.
 fn looks(operation: &Operation, role: Role) -> Option<()> {
     if role == Role::Other {
         return Some(());
@@ -88,7 +86,7 @@ fn looks(operation: &Operation, role: Role) -> Option<()> {
     fits.then_some(())
 }
 
-/// Whether values carry keys, by their look. Some operation must show it: one that asks, where the object has such.
+/// Whether all values carry keys. At least one operation must be unambiguous, with input `[key, null]`.
 pub(crate) fn told<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
     role: impl Fn(&str) -> Role,
@@ -105,13 +103,12 @@ pub(crate) fn told<'a>(
     shown
 }
 
-/// The note that says so.
 pub(crate) fn note(keys: usize) -> Note {
     words::note(
         "keyed",
         Severity::Info,
         format!(
-            "every value looks like [key, value]: {} judged each by itself",
+            "every value looks like [key, value]: {} judged separately",
             words::plural(keys, "key was", "keys were")
         ),
     )
@@ -146,7 +143,7 @@ fn by_key(operations: &[Operation], role: impl Fn(&str) -> Role) -> Vec<(&Value,
     all
 }
 
-/// Judges the history key by key if values carry keys by their look, else as it stands.
+/// Runs `one` per key if the values carry keys, otherwise on the whole history.
 pub(crate) fn judge(
     input: &CheckInput<'_>,
     budget: &dyn Budget,
@@ -170,7 +167,6 @@ pub(crate) fn judge(
     merge(results)
 }
 
-/// One result of those of all keys.
 fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
     let verdict = Verdict::merge(results.iter().map(|(_, result)| result.verdict));
     let keys = results.len();
@@ -215,7 +211,7 @@ fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
     words::finish(merged)
 }
 
-/// Counts add up, of anything else the larger one stands; what one key does not know, nobody does.
+/// Sums counts and takes the maximum of other figures. Returns null unless both values are numbers.
 fn together(name: &str, one: &Value, other: &Value) -> Value {
     if let (Some(one), Some(other)) = (one.as_u64(), other.as_u64()) {
         return match name.ends_with("_count") {

@@ -1,14 +1,13 @@
-//! Judges histories: one file a checker.
+//! Checkers for histories and runs, one module each.
 //!
-//! Laws (core's [`verdict`](harness_core::verdict) says them in full):
-//! - a checker takes values and returns a value; it never sees a clock, a file or a network, so that any stored run
-//!   can be judged again with the same verdict;
-//! - what it could not look at makes `unknown`, never `valid`;
-//! - an `invalid` comes with a witness that names operations of the history and tells the story in plain words;
-//! - the same input gives the same result, to the byte.
+//! The contract (in full in core's [`verdict`](harness_core::verdict)):
+//! - a checker uses no clock, file or network, so a stored run can be judged again with the same verdict;
+//! - input that it could not examine gives `unknown`, never `valid`;
+//! - `invalid` comes with a witness that names operations of the history and explains the violation;
+//! - the same input gives a byte-identical result.
 //!
-//! Each checker has one [descriptor] in [`CHECKERS`]. [`registry`] finds them by name, [`verify`] checks their witnesses
-//! independently, [`selftest`] tries them on planted bugs, and [`generate`] makes histories.
+//! Each checker has one [descriptor] in [`CHECKERS`]. [`registry`] finds them by name, [`verify`] checks
+//! their witnesses independently, [`selftest`] tries them on planted bugs, and [`generate`] makes histories.
 
 pub mod availability;
 pub mod bank;

@@ -1,18 +1,18 @@
-//! A lock: nobody else has it while somebody surely has it.
+//! Checks that a lock has at most one owner at a time.
 //!
 //! ```text
 //! p1  acquire ├─ ok ─┤ ═══════ surely has it ═══════ ├─ release ─┤
 //! p2                      acquire ├─ ok ─┤ ═══ …                    ← two owners
 //! ```
 //!
-//! A process surely has the lock from the end of its acknowledged `acquire` to the beginning of its next `release` that
-//! did not fail; if it never releases, to the end. Two such times of different processes must not overlap. An
-//! acknowledged `release` by a process that cannot have had the lock is a fault too: it was acknowledged more releases than it may have got
-//! acquisitions. Operations whose outcome is not known prove nothing: a release that timed out may be tried again. Nor does a second
-//! acquisition by who has the lock already, which some locks allow. Values may be keys of locks; without one there is a single lock.
+//! A process certainly holds the lock from the completion of an `ok` `acquire` until it next invokes a
+//! `release` or `acquire` that does not fail, or else to the end. Such intervals must not overlap. A process
+//! must also not have more `ok` releases than possible acquisitions. Indeterminate operations prove nothing
+//! (a release that timed out may be retried), and reentrant acquisition is allowed. An operation's value
+//! identifies the lock; without values there is a single lock.
 //!
-//! This is mutual exclusion, and can be told in two operations. That the whole history is linearizable is asked by
-//! `linearizable` with the model `mutex` or `owned-mutex`.
+//! This is only mutual exclusion, which has small witnesses. For linearizability, use `linearizable` with
+//! the model `mutex` or `owned-mutex`.
 
 use std::collections::HashMap;
 
@@ -45,15 +45,14 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses that are told.
 const WITNESSES: usize = 3;
-/// What a hold takes, roughly, in bytes.
+/// Estimated memory per hold.
 const HOLD_BYTES: usize = 64;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lock;
 
-/// A time in which a process surely had the lock.
+/// An interval in which a process certainly held the lock.
 struct Hold<'a> {
     acquire: &'a Operation,
     release: Option<&'a Operation>,
@@ -70,7 +69,7 @@ impl Checker for Lock {
         let operations = &input.history.operations;
         let mut holds: HashMap<&Value, Vec<Hold<'_>>> = HashMap::new();
         let mut held: HashMap<(&Value, Process), usize> = HashMap::new();
-        // Acquisitions that may have counted and were not surely given back.
+        // Acquisitions that may have succeeded, minus acknowledged releases.
         let mut may_have: HashMap<(&Value, Process), usize> = HashMap::new();
         let mut not_held: Vec<&Operation> = Vec::new();
         let mut acquired = 0_usize;
@@ -80,7 +79,7 @@ impl Checker for Lock {
             if operation.outcome == Outcome::Fail || !(acquires || releases) {
                 continue;
             }
-            // Whatever this process does next about the lock ends what it surely has.
+            // The process's next operation on the lock ends its certain hold.
             if let Some(at) = held.remove(&key)
                 && let Some(of_lock) = holds.get_mut(&*operation.input)
             {
@@ -123,13 +122,13 @@ impl Checker for Lock {
             (
                 Verdict::Invalid,
                 format!(
-                    "{} of {shown} while another had it, {} by who had it not",
+                    "{} of {shown} while another process held the lock, {} by a non-owner",
                     words::count(overlaps.len() as u64),
                     words::plural(not_held.len(), "release", "releases")
                 ),
             )
         } else if acquired == 0 {
-            (Verdict::Unknown, "nobody got the lock".to_owned())
+            (Verdict::Unknown, "no process acquired the lock".to_owned())
         } else {
             (Verdict::Valid, format!("{shown}, one owner at a time"))
         };
@@ -165,7 +164,7 @@ impl Checker for Lock {
             tell(
                 &mut result,
                 "two-owners",
-                "Two had the lock at once.",
+                "Two processes held the lock at once.",
                 story,
                 &involved,
                 other,
@@ -174,7 +173,7 @@ impl Checker for Lock {
         for release in not_held {
             let clock = Clock::spanning([release.invoked_ns, end_ns(release)]);
             let story = format!(
-                "Process {}{} released the lock at {} and was told that it had, but it had not got it.",
+                "Process {}{} released the lock at {} successfully, although it did not hold it.",
                 release.process,
                 words::on_node(release),
                 clock.at(end_ns(release))
@@ -182,7 +181,7 @@ impl Checker for Lock {
             tell(
                 &mut result,
                 "not-owner",
-                "Who had not the lock could release it.",
+                "A process released a lock that it did not hold.",
                 story,
                 &[release],
                 release,
@@ -198,7 +197,7 @@ impl Checker for Lock {
     }
 }
 
-/// Pairs of holds of one lock that overlap: each with the one that reached farthest before it.
+/// Overlapping holds of one lock. Each hold is paired with the earlier hold that ends last.
 fn overlaps<'a, 'b>(
     holds: &'b mut HashMap<&Value, Vec<Hold<'a>>>,
 ) -> Vec<(&'b Hold<'a>, &'b Hold<'a>)> {
@@ -257,7 +256,7 @@ fn planted_bugs() -> Family {
 #[derive(Default)]
 struct SimulatedLock {
     owner: Option<usize>,
-    /// Whether each process believes to have it, and has not begun to release it.
+    /// Per process: it believes that it holds the lock and has not invoked a release.
     has: Vec<bool>,
     /// Both owners, once the bug is planted: they keep the lock for ever.
     robbed: Option<[usize; 2]>,

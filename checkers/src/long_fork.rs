@@ -1,4 +1,4 @@
-//! Long fork: two readers who see two writes in opposite orders.
+//! Long fork: two reads observe two writes in opposite orders.
 //!
 //! ```text
 //! write x   write y          each key is written once
@@ -6,12 +6,12 @@
 //! read x → not yet, y → written     ← no order of the two writes explains both
 //! ```
 //!
-//! Parallel snapshot isolation allows it, snapshot isolation does not. Reads of the same keys are vectors of what was
-//! there; without a fork they are ordered by "has seen at least as much". Reads are `[["r", key, value], …]`, writes
-//! `[["w", key, value]]`; a key that is written twice, or read with two values, makes the verdict unknown. After
-//! Jepsen's long-fork workload; there all reads of a group have all its keys, here any two reads are compared by the keys
-//! that they share. Reads of the same keys are a chain, which takes a sort. Of groups that overlap it is asked for each two keys
-//! whether somebody saw the one without the other, and somebody the other without the one; groups without keys in common are not.
+//! Parallel snapshot isolation allows it, snapshot isolation does not. Reads are `[["r", key, value], …]`,
+//! writes `[["w", key, value]]`. A key written twice, or read with two values, makes the verdict unknown.
+//!
+//! Reads of the same keys form a group. Without a fork, the sets of writes that they saw are totally ordered
+//! by inclusion, which a sort checks. Unlike Jepsen's long-fork, this also compares overlapping groups: for
+//! each pair of shared keys, it looks for one read that saw only the first and one that saw only the second.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -44,11 +44,10 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses that are told.
 const WITNESSES: usize = 3;
-/// What a micro-operation takes, roughly, in bytes.
+/// Estimated memory per micro-operation.
 const MICRO_BYTES: usize = 48;
-/// What two keys that reads of several groups share take, roughly, in bytes.
+/// Estimated memory per pair of keys shared between groups.
 const PAIR_BYTES: usize = 128;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,9 +65,9 @@ struct Looked<'a> {
     groups: Groups<'a>,
     reads: usize,
     micros: usize,
-    /// Operations that are no lists of reads and writes.
+    /// Operations whose value is not a list of reads and writes.
     odd: Vec<&'a Operation>,
-    /// Why the history is not of this kind.
+    /// Why this is not a long-fork history.
     unfit: Option<String>,
 }
 
@@ -160,12 +159,12 @@ fn within<'a>(keys: &[String], group: &mut [Snapshot<'a>], forks: &mut Vec<Fork<
     }
 }
 
-/// Reads of the same keys, by these, as JSON texts.
+/// Reads, grouped by their keys in JSON form.
 type Groups<'a> = BTreeMap<Vec<String>, Vec<Snapshot<'a>>>;
-/// By two keys: who saw the first without the second, and in which group. The first one of a group, of two groups at most.
+/// For each pair of keys, reads that saw only the first, with their group: one per group, at most two.
 type Seen<'g, 'a> = HashMap<(&'g str, &'g str), Vec<(usize, &'a Operation)>>;
 
-/// What reads of groups that overlap saw. Groups are sorted within.
+/// Indexes the reads of overlapping groups. Each group must be sorted.
 fn seen_by_two<'g, 'a>(
     groups: &'g Groups<'a>,
     budget: &dyn Budget,
@@ -187,7 +186,7 @@ fn seen_by_two<'g, 'a>(
         }
         let mut before: Option<&Snapshot<'_>> = None;
         for snapshot in group {
-            // In a chain equal ones stand together.
+            // Equal snapshots are adjacent after sorting.
             if before.is_some_and(|before| before.seen == snapshot.seen) {
                 continue;
             }
@@ -210,7 +209,7 @@ fn seen_by_two<'g, 'a>(
     Ok(seen)
 }
 
-/// Forks among reads of different keys, by what they share.
+/// Finds forks between groups, on their shared keys.
 fn across<'a>(
     groups: &Groups<'a>,
     forks: &mut Vec<Fork<'a>>,
@@ -221,7 +220,7 @@ fn across<'a>(
     for ((missed, had), readers) in &seen {
         let others = seen.get(&(*had, *missed)).map_or(&[][..], Vec::as_slice);
         for (group, one) in readers {
-            // Within a group forks were found before.
+            // `within` finds the forks inside a group.
             let other = others.iter().find(|(of, _)| of != group);
             let Some((_, other)) = other.filter(|(_, other)| one.index < other.index) else {
                 continue;
@@ -231,7 +230,7 @@ fn across<'a>(
                 missed: (*missed).to_owned(),
                 had: (*had).to_owned(),
             };
-            // Of several such keys the first ones, so that the same history gives the same words.
+            // Keep the smallest pair of keys, so that the output is deterministic.
             match told.get(&[one.index, other.index]) {
                 Some(known) if (&known.missed, &known.had) <= (&fork.missed, &fork.had) => {}
                 _ => {
@@ -290,7 +289,7 @@ impl Checker for LongFork {
         } else {
             (
                 Verdict::Valid,
-                format!("{shown} in an order that explains all"),
+                format!("{shown} consistent with one order of the writes"),
             )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
@@ -351,7 +350,7 @@ fn planted_bugs() -> Family {
     )
 }
 
-/// Keys that are read together. Bug: 0 a reader sees a key as it was, and a younger one as it is.
+/// Keys that are read together. Bug 0: a read sees a newer write but not an older one.
 #[derive(Default)]
 struct SimulatedKeys {
     /// Keys written, in order.
@@ -404,7 +403,7 @@ impl SimulatedObject for SimulatedKeys {
         Ok(self.read(request.input[0][1].as_u64().unwrap_or(0), None))
     }
 
-    /// A group of its own, written and read in turn: the second reader's answer is where the bug shows.
+    /// Alternately writes and reads a fresh group. The bug shows in the second read.
     fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
         let group = self.next.div_ceil(GROUP) * GROUP + GROUP;
         let read = json!([["r", group, null], ["r", group + 1, null]]);

@@ -1,4 +1,4 @@
-//! Work by several threads, on ranges of histories of millions of operations or on many small things. What comes out does not depend on how many.
+//! Data-parallel helpers. Their results do not depend on the number of threads.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use std::{
 /// Pieces of work smaller than this are not worth a thread.
 const WORTH_A_THREAD: u32 = 16_384;
 
-/// What `work` makes of pieces of the range, in their order.
+/// Applies `work` to chunks of the range and returns the results in order.
 pub(crate) fn pieces<T: Send>(
     threads: usize,
     range: Range<u32>,
@@ -47,7 +47,7 @@ pub(crate) fn pieces<T: Send>(
     })
 }
 
-/// What both make, by two threads if there are two.
+/// Runs both closures, in parallel if `threads` allows.
 pub(crate) fn both<A: Send, B>(
     threads: usize,
     beside: impl FnOnce() -> A + Send,
@@ -66,7 +66,7 @@ pub(crate) fn both<A: Send, B>(
     })
 }
 
-/// Has `work` write all of a slice, piece by piece; it is told where its piece begins.
+/// Calls `work` with the offset and the contents of each chunk of the slice.
 pub(crate) fn fill<T: Send>(
     threads: usize,
     slice: &mut [T],
@@ -85,7 +85,7 @@ pub(crate) fn fill<T: Send>(
     });
 }
 
-/// What `work` makes of each number below `count`, by all processors. `after` is given each result in order, as soon as all before it are there.
+/// Maps `0..count` with `work` on all CPUs. Calls `after` with each result in order, as early as possible.
 pub(crate) fn each<T: Send>(
     count: usize,
     work: impl Fn(usize) -> T + Sync,

@@ -1,8 +1,7 @@
-//! What of a run's nodes was out of the harness's reach, or not read when the run was over. Nothing can be said of that, so the checkers
-//! that look at nodes ask here first.
+//! Finds nodes that were unreachable or whose data was not collected, which checkers cannot judge.
 //!
-//! Runs of the first release do not record it. There a node that lived to the end, and of which nothing was kept though others have
-//! it, was not read.
+//! Runs of the first release do not record this. There, a node counts as not collected if it ran to the end
+//! and lacks data that other nodes have.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +11,7 @@ use harness_core::{
     verdict::CheckInput,
 };
 
-/// Voters of the systems under test, which bear the loss of one.
+/// The systems under test keep three voters and tolerate the loss of one.
 const VOTERS: usize = 3;
 /// The phase in which nodes are read.
 const COLLECT: &str = "collect";
@@ -27,13 +26,13 @@ pub(crate) fn seconds(time_ns: u64) -> String {
     }
 }
 
-/// Whether nodes were read at all: not if the run ended before.
+/// False if the run ended before the phase `collect` finished.
 pub(crate) fn was_collected(meta: &Meta) -> bool {
     let collect = meta.phase(COLLECT);
     meta.phases.is_empty() || collect.is_some_and(|phase| phase.end_ns.is_some())
 }
 
-/// Nodes of which this was not read, each with the reason.
+/// The nodes from which `what` was not collected, each with the reason.
 pub(crate) fn unread<'a>(input: &CheckInput<'a>, what: NodeData) -> Vec<(&'a str, String)> {
     let meta = input.meta;
     if meta.simulated {
@@ -56,10 +55,10 @@ pub(crate) fn unread<'a>(input: &CheckInput<'a>, what: NodeData) -> Vec<(&'a str
             return None;
         }
         if !was_collected(meta) {
-            return Some("the run ended before".to_owned());
+            return Some("the run ended before collection".to_owned());
         }
         let is_missing = others_have && lived.contains(node.name.as_str());
-        is_missing.then(|| "nothing of it was kept, though there is of other nodes".to_owned())
+        is_missing.then(|| "the run has this data only for other nodes".to_owned())
     };
     let nodes = meta.nodes.iter();
     nodes
@@ -67,7 +66,7 @@ pub(crate) fn unread<'a>(input: &CheckInput<'a>, what: NodeData) -> Vec<(&'a str
         .collect()
 }
 
-/// Whether the harness ended the system's processes when the run was over, so that every node that ran one has an end of it.
+/// Whether the harness stopped the system at the end, so that every node that ran it has an exit record.
 fn was_ended(meta: &Meta) -> bool {
     let Some(collect) = meta.phase(COLLECT) else {
         return false;
@@ -80,7 +79,7 @@ fn was_ended(meta: &Meta) -> bool {
     })
 }
 
-/// Nodes on which the system certainly ran when the load was over: members from the first on that nobody removed.
+/// Nodes that certainly ran the system when the load ended: initial members that no remove targeted.
 fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
     let options = &input.meta.workload_options;
     let named = ["live_nodes", "initial_members"].map(|name| options[name].as_array());
@@ -96,8 +95,8 @@ fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
     nodes
 }
 
-/// Why nobody can say whether a node served from then on: it was out of reach, or had been started anew without its system, or so many
-/// others were that there may have been no majority.
+/// Why the node's availability after `from_ns` cannot be judged: it was unreachable or was rebooted without
+/// its system, or so many others were that quorum may have been lost.
 pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> Option<String> {
     let nodes = &input.meta.nodes;
     let gone = |node: &NodeMeta| {
@@ -117,7 +116,7 @@ pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> 
     if others.len() > bearable {
         return Some(format!("{}: there may be no majority", others.join(", ")));
     }
-    // A run that ended before anybody could read it says nothing about its connection.
+    // Missing data implies a lost connection only if the run got as far as collecting.
     let unread = unread(input, NodeData::Exits);
     let is_unread = was_collected(input.meta) && unread.iter().any(|(name, _)| *name == node);
     is_unread.then(|| format!("{node} could not be read when the run was over"))
@@ -129,7 +128,7 @@ pub(crate) fn words(node: &str, outage: &Outage) -> String {
     match outage.until_ns {
         None => format!("{node} has not answered since {from}"),
         Some(until_ns) if outage.restarted => format!(
-            "{node} was started anew between {from} and {}, and not by the harness",
+            "{node} was restarted between {from} and {}, and not by the harness",
             seconds(until_ns)
         ),
         Some(until_ns) => format!("{node} did not answer from {from} to {}", seconds(until_ns)),

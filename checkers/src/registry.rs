@@ -65,9 +65,9 @@ pub fn checker(name: &str, options: &Value) -> Result<Box<dyn Checker>, Registry
             Err("it has none".to_owned())
         }
         Value::Object(_) | Value::Null => (info.make)(name, options),
-        // serde would take a list for the fields in order.
+        // serde would accept a list as the fields in order.
         _ => Err(format!(
-            "{options} is no object; write them as {{\"name\":value}}"
+            "{options} is not an object; write them as {{\"name\":value}}"
         )),
     };
     made.map_err(|detail| RegistryError::Options {

@@ -1,8 +1,9 @@
-//! What was done, and how it went: by kind of operation.
+//! Counts outcomes by kind of operation.
 //!
-//! A run in which no transfer ever succeeded proves nothing about transfers, however valid the rest is. So a kind
-//! without a single `ok` makes this checker `unknown`, and with it the run; figures hold counts, error kinds and
-//! latency quantiles for the report. Left out is `retry-unwiped`: it asks whether the cluster refuses, and `membership-progress` judges that.
+//! A run in which no transfer ever succeeded proves nothing about transfers, however valid the rest is. So a
+//! kind without a single `ok` makes this checker `unknown`, and with it the run; figures hold counts, error
+//! kinds and latency quantiles for the report. `retry-unwiped` is exempt: `membership-progress` judges its
+//! refusals.
 
 use std::collections::BTreeMap;
 
@@ -140,7 +141,7 @@ impl Checker for Stats {
                 "never-ok",
                 Severity::Error,
                 format!(
-                    "no {f} succeeded: {} failed, of {} the outcome is not known",
+                    "no {f} succeeded: {} failed, {} indeterminate",
                     counts.fail, counts.info
                 ),
             ));

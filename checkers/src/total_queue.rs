@@ -1,15 +1,16 @@
-//! A queue, whatever its order: what goes in comes out, once, and nothing else does.
+//! Checks that a queue delivers each enqueued element exactly once, in any order, and nothing else.
 //!
-//! `enqueue` v, `dequeue` (null, or a failure of kind `empty`: there was nothing), `drain` (a list). For each value:
-//! - **lost**: acknowledged more often than dequeues could have taken it;
-//! - **duplicated**: it came out more often than anybody tried to put it in (option `at_least_once` allows that);
-//! - **unexpected**: it came out, and nobody had begun to put it in.
+//! The operations are `enqueue`, `dequeue` (null or a failure of kind `empty` means an empty queue) and
+//! `drain` (returns a list). A value is:
+//! - **lost** if it was acknowledged more often than it can have been dequeued;
+//! - **duplicated** if it has more dequeues than possible enqueues, unless `at_least_once` is set;
+//! - **unexpected** if it was dequeued before any enqueue of it that did not fail.
 //!
-//! A loss can be told only if the queue was emptied: a dequeue or drain that found nothing more, and began after the
-//! last acknowledged enqueue had ended. Else what is missing makes `unknown`. A dequeue whose answer nobody saw may have
-//! taken one element, a drain any number; as many missing ones are excused. A drain that succeeded and gives no list does not say what it took:
-//! then nothing is proven lost, and nothing valid, unless it gives null and nothing is missing. After Jepsen's total-queue, which lets
-//! duplicates pass. Enqueues of `[key, v]` with dequeues `[key, null]` of `[key, v]` are many queues, each judged by itself.
+//! Detecting a loss needs a drain or an empty dequeue that was invoked after the last acknowledged enqueue.
+//! Without one the verdict is `unknown`. An indeterminate dequeue explains one missing element, an
+//! indeterminate drain any number. An `ok` drain without a list proves no loss and gives `unknown`, unless it
+//! returns null and nothing is missing. Histories of `[key, value]` pairs are checked per key (see `keyed`).
+//! Based on Jepsen's total-queue, which allows duplicates.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -35,7 +36,7 @@ use crate::{
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "total-queue",
-    about: "what is enqueued is dequeued once, in any order",
+    about: "each enqueued element is dequeued once, in any order",
     aliases: Vec::new,
     options: option_names::<Options>,
     models: Vec::new,
@@ -49,12 +50,10 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// Error kind of a dequeue that found nothing.
 pub const EMPTY: &str = "empty";
-/// Witnesses of one kind.
 const WITNESSES_PER_KIND: usize = 3;
-/// What a value takes in the table, roughly, in bytes.
+/// Estimated memory per value.
 const ENTRY_BYTES: usize = 160;
 
-/// What the checker is told besides the history.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -74,7 +73,7 @@ impl TotalQueue {
     }
 }
 
-/// What became of a value.
+/// The operations on one value.
 #[derive(Default)]
 struct Fate<'a> {
     acknowledged: Vec<&'a Operation>,
@@ -91,11 +90,11 @@ struct Looked<'a> {
     /// By JSON text.
     values: BTreeMap<String, Fate<'a>>,
     last_acknowledged: Option<u64>,
-    /// The latest invocation of something that found the queue empty.
+    /// Index of the last invocation that found the queue empty.
     last_empty: Option<u64>,
-    /// Elements that may have been taken unseen; None: any number.
+    /// How many elements may have been dequeued without a record. `None`: any number.
     unseen: Option<usize>,
-    /// Drains that succeeded and do not say what they took.
+    /// Successful drains that returned no list.
     unsaid: Vec<&'a Operation>,
     dequeues: usize,
 }
@@ -252,7 +251,7 @@ impl TotalQueue {
         } else if acknowledged == 0 {
             (Verdict::Unknown, "no enqueue was acknowledged".to_owned())
         } else if !drained {
-            (Verdict::Unknown, "nobody found the queue empty after the last acknowledged enqueue: a loss could not be seen".to_owned())
+            (Verdict::Unknown, "no operation found the queue empty after the last acknowledged enqueue: a loss could not be seen".to_owned())
         } else {
             (
                 Verdict::Valid,
@@ -271,7 +270,7 @@ impl TotalQueue {
         let mut unsaid = looked.unsaid.iter();
         let unsaid = unsaid.find(|drain| !drain.output.is_null() || !missing.is_empty());
         if let Some(first) = unsaid {
-            let expected = "a list of what it took";
+            let expected = "a list of elements";
             words::unreadable(&mut result, looked.unsaid.len(), first, expected);
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
@@ -279,21 +278,21 @@ impl TotalQueue {
         for (value, fate, early) in unexpected.iter().take(WITNESSES_PER_KIND) {
             let why = match fate.failed {
                 _ if fate.first_try.is_some() => {
-                    "somebody began to put it in only later".to_owned()
+                    "its enqueue was invoked only later".to_owned()
                 }
                 Some(failed) => format!(
-                    "process {} had tried to put it in, and was told that it failed",
+                    "process {} had tried to enqueue it, and that enqueue failed",
                     failed.process
                 ),
-                None => "nobody ever tried to put it in".to_owned(),
+                None => "no process ever tried to enqueue it".to_owned(),
             };
             tell(
                 &mut result,
                 "unexpected",
-                "An element came from nowhere.",
+                "An element was dequeued that had not been enqueued.",
                 fate.failed.as_slice(),
                 early,
-                &format!("took {value}, but {why}"),
+                &format!("dequeued {value}, but {why}"),
             );
         }
         for (value, fate) in duplicated.iter().take(WITNESSES_PER_KIND) {
@@ -302,11 +301,11 @@ impl TotalQueue {
                 tell(
                     &mut result,
                     "duplicated",
-                    "An element came out too often.",
+                    "An element was dequeued too often.",
                     before,
                     last,
                     &format!(
-                        "took {value}, which so came out {times} times, and was put in {} at most",
+                        "dequeued {value}, which was dequeued {times} times in all but enqueued at most {}",
                         words::plural(fate.tried, "time", "times")
                     ),
                 );
@@ -318,11 +317,11 @@ impl TotalQueue {
                     tell(
                         &mut result,
                         "lost",
-                        "An element never came out.",
+                        "An element was never dequeued.",
                         &[],
                         put,
                         &format!(
-                            "put {value} in; the queue was found empty later, and nobody took it"
+                            "enqueued {value}; the queue was later found empty, but no process dequeued it"
                         ),
                     );
                 }
@@ -394,8 +393,8 @@ fn planted_bugs() -> Family {
     Family::of_operations("queue", judges, bugs, object::histories::<SimulatedQueue>())
 }
 
-/// Bugs: 0 an element is forgotten, 1 one is delivered twice, 2 one comes from nowhere, 3 the youngest overtakes the rest, 4 the queue is
-/// drained, and the answer omits the elements.
+/// Bugs: 0 an element is lost, 1 one is delivered twice, 2 one is invented, 3 the newest overtakes the rest,
+/// 4 a drain does not return its elements.
 #[derive(Default)]
 struct SimulatedQueue {
     held: VecDeque<u64>,
@@ -403,7 +402,7 @@ struct SimulatedQueue {
     emptied: bool,
 }
 
-/// Elements that must be there for one to overtake: the enqueues of the first and the last then cannot overlap.
+/// Minimum queue length for bug 3, so that the enqueues of the first and last element do not overlap.
 const OVERTAKES_FROM: usize = 8;
 
 impl SimulatedObject for SimulatedQueue {

@@ -1,7 +1,7 @@
-//! Identifiers that a system hands out are all different.
+//! Checks that a system never hands out the same identifier twice.
 //!
-//! `generate` answers with an identifier, of any shape. Two acknowledged ones that are equal prove a fault; those whose
-//! answer nobody saw say nothing, nor does null, which is no identifier. After Jepsen's unique-ids.
+//! `generate` returns an identifier of any type. Two equal acknowledged ones are a violation. Indeterminate
+//! operations and null results are ignored. Based on Jepsen's unique-ids.
 
 use std::collections::HashMap;
 
@@ -34,9 +34,8 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Witnesses that are told.
 const WITNESSES: usize = 3;
-/// What an identifier takes in the table, roughly, in bytes.
+/// Estimated memory per identifier.
 const ENTRY_BYTES: usize = 64;
 
 #[derive(Clone, Copy, Debug, Default)]

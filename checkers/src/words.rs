@@ -1,4 +1,4 @@
-//! Turns times, values and text of the system under test into words for people.
+//! Formats times, values and log text, and builds notes and witnesses.
 
 use harness_core::{
     history::{History, Operation, Outcome},
@@ -11,14 +11,14 @@ pub(crate) const VALUE_LIMIT_CHARS: usize = 60;
 /// The longest excerpt of a log line, in characters.
 pub(crate) const EXCERPT_LIMIT_CHARS: usize = 240;
 
-/// Shows times in seconds with as many digits as it takes to tell them apart.
+/// Formats times in seconds, with enough decimals to distinguish them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     decimals: usize,
 }
 
 impl Clock {
-    /// Digits for a story between these times.
+    /// Chooses the precision from the span of these times.
     pub(crate) fn spanning(times: impl IntoIterator<Item = u64>) -> Self {
         let (mut low, mut high) = (u64::MAX, 0);
         for time in times {
@@ -48,7 +48,7 @@ pub(crate) fn show(value: &Value) -> String {
     cut(&value.to_string(), VALUE_LIMIT_CHARS)
 }
 
-/// Cuts text to a number of characters, and says so by an ellipsis.
+/// Truncates text to `limit` characters, ending in an ellipsis if it was longer.
 pub(crate) fn cut(text: &str, limit: usize) -> String {
     if text.chars().nth(limit).is_none() {
         return text.to_owned();
@@ -58,7 +58,7 @@ pub(crate) fn cut(text: &str, limit: usize) -> String {
     short
 }
 
-/// A log line made harmless: control characters escaped, bytes that are no UTF-8 replaced, cut to a limit.
+/// Sanitizes a log line: escapes control characters, replaces invalid UTF-8, and truncates it.
 pub(crate) fn excerpt(line: &[u8]) -> String {
     let head = &line[..line.len().min(EXCERPT_LIMIT_CHARS * 4)];
     let mut text = String::new();
@@ -106,7 +106,7 @@ pub(crate) fn on_node(operation: &Operation) -> String {
         .map_or_else(String::new, |node| format!(" on {node}"))
 }
 
-/// When it ended for us: its completion, or its invocation if none was recorded.
+/// The completion time, or the invocation time if no completion was recorded.
 pub(crate) fn end_ns(operation: &Operation) -> u64 {
     operation.completed_ns.unwrap_or(operation.invoked_ns)
 }
@@ -134,7 +134,7 @@ pub(crate) fn note(kind: &str, severity: Severity, text: impl Into<String>) -> N
     }
 }
 
-/// Notes what became of the operations of a history in which a checker found nothing to judge.
+/// Adds a note with the counts of outcomes, for a history in which the checker found nothing to judge.
 pub(crate) fn nothing_judged(result: &mut CheckResult, history: &History) {
     let outcomes = history.operations.iter().map(|operation| operation.outcome);
     let told = outcomes_told(outcomes, history.event_count);
@@ -145,7 +145,7 @@ pub(crate) fn nothing_judged(result: &mut CheckResult, history: &History) {
 /// The kind of the note that says why nothing was judged.
 pub(crate) const NOTHING_JUDGED: &str = "nothing-judged";
 
-/// What became of operations, which are all that clients did in so many events.
+/// Summarizes the outcomes of client operations. `events` counts all events, including the nemesis's.
 pub(crate) fn outcomes_told(outcomes: impl Iterator<Item = Outcome>, events: u64) -> String {
     let (mut ok, mut fail, mut info) = (0, 0, 0);
     for outcome in outcomes {
@@ -159,7 +159,7 @@ pub(crate) fn outcomes_told(outcomes: impl Iterator<Item = Outcome>, events: u64
         (0, 0) => "the history is empty".to_owned(),
         (0, events) => format!("none of {} events is a client's", count(events)),
         (all, _) => format!(
-            "of {} {} succeeded, {} failed, and of {} the outcome is not known",
+            "of {} {} succeeded, {} failed, and {} had an unknown outcome",
             plural(all, "operation", "operations"),
             count(ok),
             count(fail),
@@ -168,7 +168,7 @@ pub(crate) fn outcomes_told(outcomes: impl Iterator<Item = Outcome>, events: u64
     }
 }
 
-/// Says that operations have values of a shape that the checker cannot read. What they show was not judged, so a valid result becomes unknown.
+/// Reports operations with malformed values. They were not judged, so a valid result becomes unknown.
 pub(crate) fn unreadable(
     result: &mut CheckResult,
     number: usize,
@@ -193,9 +193,9 @@ pub(crate) fn unreadable(
     result.notes.push(note("unreadable", Severity::Error, told));
 }
 
-/// The whole number of a value; some writers of JSON make floating numbers of all.
+/// The value as an integer. Accepts `2.0`, since some JSON writers emit only floats.
 pub(crate) fn whole(value: &Value) -> Option<i64> {
-    /// Floating numbers below this are exact.
+    /// 2^53: integers below this are exact in an `f64`.
     const LIMIT: f64 = 9_007_199_254_740_992.0;
     value.as_i64().or_else(|| {
         let number = value.as_f64()?;
@@ -222,7 +222,7 @@ pub(crate) fn finish(mut result: CheckResult) -> CheckResult {
     result
 }
 
-/// A witness made of operations: nodes and times are theirs.
+/// Builds a witness whose nodes and time span are those of the operations.
 pub(crate) fn witness(
     kind: &str,
     title: &str,

@@ -1,4 +1,4 @@
-//! Our verdicts against those that come with other people's histories (`HARNESS_CORPORA`).
+//! Compares verdicts with those of other tools on their test histories (`HARNESS_CORPORA`).
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -163,7 +163,7 @@ fn elle_cli() {
             continue;
         };
         let path = corpora.join("elle-cli").join(file);
-        // elle-cli was told to allow negative balances where the file is valid with them.
+        // elle-cli's verdict for this file assumes that negative balances are allowed.
         let (name, options) = match kind {
             "cas-register" => (
                 "linearizable",

@@ -1,4 +1,4 @@
-//! Registers that do not begin with null: what nobody wrote and was read was there at first, once for each key, and the verdict says so.
+//! Non-null initial values: one unwritten value per key is assumed to be initial, and the result reports it.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -18,7 +18,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// From bytes and from a history, of a file by itself; witnesses are confirmed.
+/// Checks a standalone file both as bytes and as a parsed history, and verifies the witnesses.
 fn check(name: &str, options: &Value, text: &str) -> CheckResult {
     let source = HistoryBytes {
         bytes: text.as_bytes(),
@@ -47,7 +47,7 @@ fn of_run(name: &str, options: &Value, text: &str, meta: &Meta) -> CheckResult {
     result
 }
 
-/// Transactions, at once or one after the other: what each was told.
+/// An EDN history of concurrent or sequential transactions with these results.
 fn transactions(at_once: bool, all: &[&str]) -> String {
     let line = |process: usize, kind: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :txn, :value {value}}}\n")
@@ -113,8 +113,8 @@ fn a_history_that_begins_with_zero_is_judged_as_one_that_begins_with_nothing() {
                         .collect()
                 };
                 assert_eq!(kinds(&assumed), kinds(&same), "{context}");
-                assert!(assumed.summary.contains("taken to begin with"), "{context}");
-                assert!(!same.summary.contains("taken to begin with"), "{context}");
+                assert!(assumed.summary.contains("assumed to start with"), "{context}");
+                assert!(!same.summary.contains("assumed to start with"), "{context}");
                 counted[usize::from(same.verdict == Verdict::Invalid)] += 1;
             }
         }
@@ -149,7 +149,7 @@ fn what_was_said_is_not_assumed() {
             assert_eq!(told, assumes, "{context}");
         }
     }
-    // A run of the harness begins with nothing.
+    // In a run of the harness, registers start as null.
     let meta = Meta {
         started_wall_ns: 1,
         ..Meta::default()
@@ -172,12 +172,12 @@ fn one_value_of_a_key_was_there_at_first_and_no_second_one() {
         let result = check(name, &json!({"model": "read-committed"}), &text);
         assert_eq!(result.verdict, Verdict::Invalid, "{name}");
         assert_eq!(result.figures["anomalies"], json!({"unwritten-read": 2}));
-        let told = "key 1 is taken to begin with 7, which nobody wrote";
+        let told = "key 1 is assumed to start with 7, which was never written";
         assert!(result.summary.ends_with(told), "{}", result.summary);
     }
 }
 
-/// Also if it was written later.
+/// This holds even if the value that was read is written later.
 #[test]
 fn a_register_that_was_read_before_its_first_write_is_taken_to_begin_with_null() {
     let mut text = String::new();
@@ -190,12 +190,12 @@ fn a_register_that_was_read_before_its_first_write_is_taken_to_begin_with_null()
     for (initial, expected) in [(json!(null), Verdict::Invalid), (json!(0), Verdict::Valid)] {
         let result = check("linearizable", &json!({ "initial": initial }), &text);
         assert_eq!(result.verdict, expected, "{initial}: {}", result.summary);
-        let hinted = result.summary.contains("the option initial says");
+        let hinted = result.summary.contains("the option initial sets");
         assert_eq!(hinted, initial.is_null(), "{}", result.summary);
     }
 }
 
-/// With a time for each key that grows with the number of keys this takes minutes.
+/// Takes minutes if the checker is quadratic in the number of keys.
 #[test]
 fn many_registers_begin_as_said_by_key() {
     const KEYS: usize = 20_000;
@@ -235,7 +235,7 @@ fn registers_by_key_begin_as_said_by_key() {
         let options = json!({"model": "register", "initial": initial});
         let result = check("linearizable", &options, &text);
         assert_eq!(result.verdict, expected, "{initial}: {}", result.summary);
-        let hinted = result.summary.contains("the option initial says");
+        let hinted = result.summary.contains("the option initial sets");
         assert_eq!(hinted, initial.is_null(), "{}", result.summary);
     }
 }

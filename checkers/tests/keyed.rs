@@ -1,4 +1,4 @@
-//! Values that carry keys: objects apart, and what only looks like a key.
+//! Keyed histories are checked per key, and plain pairs are not mistaken for keyed values.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -17,7 +17,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// One operation after the other, all acknowledged: `[f, asked, answered]`.
+/// A sequential history of `ok` operations, each given as `[f, input, output]`.
 fn serial(operations: &Value) -> History {
     let mut events = Vec::new();
     for operation in operations.as_array().unwrap() {
@@ -101,7 +101,7 @@ fn objects_of_one_history_are_judged_apart() {
     let table = [
         ("set-full", with(json!([zero, one])), Valid),
         ("set-full", with(json!([zero, gone])), Invalid),
-        // Nobody looked at the second set again.
+        // The second set is never read.
         ("set-full", with(json!([zero])), Unknown),
         ("causal-reverse", reverse(7), Invalid),
         ("causal-reverse", reverse(8), Valid),
@@ -154,7 +154,7 @@ fn locks_of_two_keys_may_have_two_owners() {
 fn pairs_that_are_values_stay_values() {
     let queue = json!({"model": "queue"});
     let table = [
-        // Who takes a pair does not say which.
+        // The dequeue is invoked without a key.
         (
             "fifo-queue",
             json!({}),

@@ -1,4 +1,4 @@
-//! Every checker of data: where nothing was judged the verdict is unknown, with the reason, and so it is where an answer cannot be read.
+//! Every data checker returns unknown, with a reason, if it judged nothing or a result is malformed.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -13,7 +13,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-/// Checkers, their options, and an operation that each judges: kind, what is asked and what is answered.
+/// Each checker with options and operations that it accepts, as `[f, input, output]`.
 fn table() -> Vec<(&'static str, Value, Vec<[&'static str; 3]>)> {
     let txn = ["txn", "[[:r 1 nil]]", "[[:r 1 nil]]"];
     let model = |model: &str| json!({ "model": model });
@@ -69,7 +69,7 @@ fn table() -> Vec<(&'static str, Value, Vec<[&'static str; 3]>)> {
     table
 }
 
-/// Both from the bytes, where the checker has such a way, and from the history.
+/// Checks the parsed history and, if the checker supports it, the raw bytes.
 fn check(name: &str, options: &Value, text: &str) -> CheckResult {
     let history = format::read(text.as_bytes(), Format::Edn).unwrap();
     let checker = registry::checker(name, options).unwrap();
@@ -122,7 +122,7 @@ fn nothing_judged_is_unknown_and_says_why() {
                 Verdict::Unknown,
             ),
             (
-                "all open",
+                "all indeterminate",
                 events("#", "info", &operations),
                 Verdict::Unknown,
             ),
@@ -143,7 +143,7 @@ fn nothing_judged_is_unknown_and_says_why() {
     }
 }
 
-/// What an operation shows and the checker cannot read may be anything: that is no proof, and nothing valid either.
+/// A malformed result could mean anything, so it supports neither valid nor invalid.
 #[test]
 fn answers_that_cannot_be_read_are_unknown() {
     let set = ["add", "1", "1"];

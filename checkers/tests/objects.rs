@@ -1,4 +1,4 @@
-//! Queues, stacks and sets decided without a search, against the search, on random small histories.
+//! Compares the fast paths for queues, stacks and sets with the search, on small random histories.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -19,7 +19,7 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-/// An object that works, used by four processes; answers are changed now and then.
+/// A history of four processes on a correct object, with some results falsified.
 fn history(seed: u64, model: &str) -> History {
     let (put, take) = match model {
         "queue" => ("enqueue", "dequeue"),
@@ -59,7 +59,7 @@ fn history(seed: u64, model: &str) -> History {
                 open[at] = Some((f, input.clone(), output));
                 (EventType::Invoke, f, input)
             }
-            // It takes effect some time between.
+            // The operation takes effect between invocation and completion.
             Some((f, input, None)) if rng.random() => {
                 let output = effect(f, &input, &mut held);
                 open[at] = Some((f, input, Some(output)));
@@ -67,7 +67,7 @@ fn history(seed: u64, model: &str) -> History {
             }
             Some((f, input, output)) => {
                 let reads = f == take;
-                // Pending takes are the search's, so a take always ends.
+                // The fast path declines indeterminate dequeues and pops, so they always complete.
                 let lost = !(takes && reads) && rng.random::<f64>() < 0.1;
                 let (event_type, mut value) = match output {
                     None if !reads => (EventType::Fail, input),
@@ -103,7 +103,7 @@ fn history(seed: u64, model: &str) -> History {
             names[at] += 4;
         }
     }
-    // Takes that are still open are closed with what they would have got.
+    // Complete the pending dequeues and pops with their correct results.
     for (at, open) in open.into_iter().enumerate() {
         let Some((f, input, output)) = open.filter(|(f, ..)| takes && *f == take) else {
             continue;
@@ -149,7 +149,7 @@ fn queues_stacks_and_sets_are_judged_as_by_the_search() {
                 "{model} seed {seed}: {:?}",
                 fast.witnesses
             );
-            // The operation that cannot be placed is the same one: both find the shortest prefix.
+            // Both find the shortest failing prefix, so they report the same culprit.
             assert_eq!(
                 fast.witnesses
                     .first()

@@ -1,4 +1,4 @@
-//! The linearizability checker against brute force, on small random histories; generated ones against their promise.
+//! Compares the linearizability checker with brute force, and checks the verdicts of generated histories.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

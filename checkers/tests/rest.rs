@@ -1,4 +1,4 @@
-//! Counters, identifiers, queues, locks, long forks, causal reverses: what each is shown, and what it must say.
+//! Expected verdicts for counters, identifiers, queues, locks, long forks and causal reversals.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -56,7 +56,7 @@ fn history(lines: &str) -> History {
     pair(events).unwrap()
 }
 
-/// Operations one after another, all of process 0: `type f input output`.
+/// Sequential operations, each by its own process: `type f input output`.
 fn serial(lines: &[(&str, &str, Value, Value)]) -> String {
     let mut text = String::new();
     for (process, (kind, f, input, output)) in lines.iter().enumerate() {
@@ -140,36 +140,36 @@ fn counter() {
                 &["out-of-bounds"],
             ),
             (
-                "an add without an answer may count",
+                "an indeterminate add may count",
                 serial(&[("info", "add", json!(5), json!(5)), read(5), read(0)]),
                 Verdict::Valid,
                 &[],
             ),
             (
-                "the least of what is open",
+                "at the lower bound",
                 format!("{around} -3"),
                 Verdict::Valid,
                 &[],
             ),
             (
-                "less than the least",
+                "below the lower bound",
                 format!("{around} -4"),
                 Verdict::Invalid,
                 &["out-of-bounds"],
             ),
             (
-                "the most of what is open",
+                "at the upper bound",
                 format!("{around} 3"),
                 Verdict::Valid,
                 &[],
             ),
             (
-                "more than the most",
+                "above the upper bound",
                 format!("{around} 4"),
                 Verdict::Invalid,
                 &["out-of-bounds"],
             ),
-            ("nobody reads", serial(&[add(1)]), Verdict::Valid, &[]),
+            ("no read attempted", serial(&[add(1)]), Verdict::Valid, &[]),
             (
                 "no read succeeds",
                 serial(&[add(1), ("fail", "read", Value::Null, Value::Null)]),
@@ -199,7 +199,7 @@ fn unique_ids() {
                 &["duplicated"],
             ),
             (
-                "unseen ones say nothing",
+                "indeterminate results are ignored",
                 serial(&[id(json!(1)), ("info", "generate", Value::Null, json!(1))]),
                 Verdict::Valid,
                 &[],
@@ -253,7 +253,7 @@ fn total_queue() {
                 &[],
             ),
             (
-                "may have been taken unseen",
+                "an indeterminate dequeue explains a missing element",
                 serial(&[
                     put(1),
                     ("info", "dequeue", Value::Null, Value::Null),
@@ -263,7 +263,7 @@ fn total_queue() {
                 &[],
             ),
             (
-                "only one may",
+                "an indeterminate dequeue explains only one",
                 serial(&[
                     put(1),
                     put(2),
@@ -376,12 +376,12 @@ fn lock() {
             ("an acquire without an answer", format!("1 invoke acquire null\n1 info acquire null\n{two}"), Verdict::Valid, &[]),
             ("released by another", format!("{one}2 invoke release null\n2 ok release null"), Verdict::Invalid, &["not-owner"]),
             ("two locks", "1 invoke acquire \"a\"\n1 ok acquire \"a\"\n2 invoke acquire \"b\"\n2 ok acquire \"b\"".to_owned(), Verdict::Valid, &[]),
-            ("nobody", "1 invoke acquire null\n1 fail acquire null".to_owned(), Verdict::Unknown, &[]),
+            ("never acquired", "1 invoke acquire null\n1 fail acquire null".to_owned(), Verdict::Unknown, &[]),
         ],
     );
 }
 
-/// Reads of some of four keys that are written once each, in no order that anybody keeps to for certain.
+/// Reads of subsets of four keys, each written once. A read may contradict the write order on one key.
 fn overlapping_reads(rng: &mut impl Rng) -> Vec<Vec<(u64, bool)>> {
     let mut order = [0_u64, 1, 2, 3];
     for at in 0..4_usize {
@@ -550,7 +550,7 @@ fn causal_reverse() {
                 &[],
             ),
             (
-                "the first may not have been",
+                "the first is indeterminate",
                 serial(&[
                     ("info", "write", json!(1), json!(1)),
                     write(2),
@@ -648,7 +648,7 @@ fn no_checker_takes_an_option_that_it_does_not_have() {
         let refused = refused.err().map(|error| error.to_string());
         assert!(
             refused.is_some_and(|said| said.contains(name)),
-            "{name} takes an option that nobody has"
+            "{name} accepts an unknown option"
         );
     }
 }

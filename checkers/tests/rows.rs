@@ -1,5 +1,4 @@
-//! Histories judged from bytes against the same histories judged as trees of values: verdict, summary and witnesses must
-//! be the same.
+//! The fast path over raw bytes must give the same verdict, summary and witnesses as the parsed history.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -48,7 +47,7 @@ fn from_bytes(
         .map(|(result, _)| result)
 }
 
-/// Both ways; whether the bytes were taken, and the verdict.
+/// Compares both paths. Returns whether the fast path accepted the input, and the verdict.
 fn both(what: &str, bytes: &[u8], format: Format, options: &Value) -> (bool, Verdict) {
     let history = format::read(bytes, format).unwrap();
     let checker = registry::checker("linearizable", options).unwrap();
@@ -86,7 +85,7 @@ fn generated_histories_in_all_formats() {
             Some(false),
         ),
         (Workload::CasRegister, "cas-register", None, Some(true)),
-        // It depends on how much of the history is about the key that is told.
+        // Whether the fast path applies depends on the failing key's share of the history.
         (
             Workload::CasRegister,
             "cas-register",
@@ -127,7 +126,7 @@ fn generated_histories_in_all_formats() {
     }
 }
 
-/// Small histories of two keys: each write has a value of its own, reads guess, and so do compare-and-sets.
+/// Small histories on two keys. Reads and compare-and-sets use random values.
 fn small(seed: u64, unique: bool, text: bool, cas: bool) -> Vec<Event> {
     let mut rng = Seed(seed).stream("small").draw(0);
     let mut events: Vec<Event> = Vec::new();

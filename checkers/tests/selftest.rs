@@ -1,4 +1,4 @@
-//! The list of checkers, and the selftest over a few seeds: every checker finds what it must and nothing else. `harness selftest` takes a thousand.
+//! Tests the list of checkers, and runs the selftest on a few seeds. `harness selftest` uses a thousand.
 
 use std::collections::BTreeSet;
 

@@ -90,7 +90,7 @@ fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
                 );
                 confirmed += 1;
             }
-            // The same claim of other operations of that kind: those are innocent.
+            // Blame other, correct operations of the same kind.
             for other in &history.operations {
                 let mut lie = result.clone();
                 lie.witnesses.truncate(1);

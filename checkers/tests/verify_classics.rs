@@ -1,5 +1,5 @@
-//! The independent verifier and the checkers of counters, identifiers, locks, long forks and causal reversals, on random histories:
-//! each witness is confirmed, and the same claim of operations that break nothing is refuted.
+//! Tests the verifiers of counters, identifiers, locks, long forks and causal reversals on random histories.
+//! Real witnesses are confirmed, and witnesses that blame correct operations are refuted.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -20,15 +20,15 @@ use harness_core::{
 use rand::Rng;
 use serde_json::{Value, json};
 
-/// Where a checker stops telling: then others may be guilty too.
+/// The checkers' witness limit. Once it is reached, unreported operations may be violations too.
 const WITNESSES: usize = 3;
 const HISTORIES: u64 = 400;
 const PROCESSES: u64 = 4;
 const OPERATIONS: usize = 14;
-/// Of a lock, where nearly all that is drawn at random is wrong.
+/// Lock histories are shorter, because longer random ones are almost always invalid.
 const OPERATIONS_OF_LOCK: usize = 5;
 
-/// What a process asks, and what it is told.
+/// A random operation: `f`, input and output.
 fn asked(checker: &str, number: u64, random: &mut impl Rng) -> (&'static str, Value, Value) {
     let key = random.random_range(0..2);
     match checker {
@@ -130,7 +130,7 @@ fn witnesses_are_confirmed_and_lies_refuted() {
             let Some(witness) = result.witnesses.first() else {
                 continue;
             };
-            // The same said of one operation alone that no witness names.
+            // Blame a single operation that no witness names.
             for other in &history.operations {
                 if result.witnesses.len() == WITNESSES
                     || result

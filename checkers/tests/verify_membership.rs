@@ -1,5 +1,5 @@
-//! The independent verifier on membership: what is claimed of a broken run is confirmed there, and refuted of the run before it was broken;
-//! and so is the claim with its time or its operations taken away.
+//! A membership witness is confirmed on the mutated run. It is refuted on the original run, or if its times
+//! and operations are removed.
 
 use harness_checkers::{
     membership::Membership,
@@ -13,7 +13,7 @@ use serde_json::Value;
 /// Runs in which each mutation is tried.
 const RUNS: usize = if cfg!(debug_assertions) { 3 } else { 30 };
 
-/// Runs with that thing broken, each with the one that it was.
+/// Pairs of an original run and its mutated copy.
 fn broken(mutation: &Mutation) -> impl Iterator<Item = (Run, Run)> {
     let both = |seed| {
         let whole = run(seed, mutation.layout, mutation.profile);
@@ -91,7 +91,7 @@ fn a_claim_needs_its_time_or_its_operations() {
                     (witness.start_ns, witness.end_ns) = (0, 0);
                     witness.operations.clear();
                     witness.culprits.clear();
-                    // Faults are found by the nodes that they struck.
+                    // This kind identifies its faults by their target nodes.
                     witness.nodes.retain(|_| witness.kind != "not-restored");
                 }
                 let said = findings(&broken, &result);

@@ -1,8 +1,8 @@
-//! The verifier knows each model of `linearizable` as well as the search does: all kinds of operations, all spellings.
+//! The verifier agrees with the search on every model of `linearizable` and every operation name.
 //!
-//! Random small histories with answers from small domains. Where the search finds no order, its witness is confirmed;
-//! where it finds one, the claim that there is none is refuted. And two objects in one history, with keys, are judged and
-//! verified as each by itself.
+//! Random small histories with answers from small domains. Where the search finds no order, its witness is
+//! confirmed; where it finds one, a false witness is refuted. Keyed histories are judged and verified per
+//! key.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -77,7 +77,7 @@ fn one_of<'a, T>(rng: &mut impl Rng, all: &'a [T]) -> &'a T {
     &all[rng.random_range(0..all.len())]
 }
 
-/// What is asked and what is answered; the two are the same unless it asks for something.
+/// A random input and output. They differ only for operations that return a value.
 fn ask(rng: &mut impl Rng, model: &str, f: &str) -> (Value, Value) {
     let small = json!([null, 0, 1]);
     let texts = json!([null, "", "a", "ab", "1", 1, "a1"]);
@@ -156,7 +156,7 @@ fn history(seed: u64, model: &str, kinds: &[&str]) -> History {
     pair(events).unwrap()
 }
 
-/// The claim that all of it together has no order: by whoever ended last.
+/// A witness that claims that the whole history is not linearizable, blaming the last `ok` operation.
 fn lie(history: &History) -> Option<Witness> {
     let all = &history.operations;
     let last = all
@@ -219,7 +219,7 @@ fn all_kinds_of_all_models_are_verified_as_the_search_judges_them() {
                         history.operations
                     );
                 }
-                // A read of null says nothing every fifth time.
+                // Every fifth seed sets `null_matches_any`, which can leave nothing to judge.
                 other => assert!(
                     !any_succeeded(&history) || seed % 5 == 0,
                     "{model} seed {seed}: {other:?}: {}",
@@ -234,7 +234,7 @@ fn all_kinds_of_all_models_are_verified_as_the_search_judges_them() {
     }
 }
 
-/// Both histories at once, one of the key "a", the other of 7.
+/// Interleaves two histories under the keys "a" and 7.
 fn both_keys(one: History, other: History) -> History {
     let mut both = History::default();
     for (key, history, place) in [(json!("a"), one, 0), (json!(7), other, 1)] {
@@ -273,7 +273,7 @@ fn two_objects_are_judged_and_verified_as_each_by_itself() {
             let shows = [&one, &other]
                 .iter()
                 .any(|part| part.operations.iter().any(asks));
-            // Registers were told before, and several registers are one object.
+            // Registers have their own key detection, and a multi-register is one object.
             let told = !model.ends_with("register") && model != "key-value" && shows;
             let judged = any_succeeded(&one) || any_succeeded(&other);
             if !told || !judged || one.operations.is_empty() || other.operations.is_empty() {
@@ -342,7 +342,7 @@ fn what_is_read_of_a_set_or_list_is_a_list_or_nothing() {
                 "{model} {answer}: {}",
                 result.summary
             );
-            // No order of malformed answers is claimed, nor is there one to be denied.
+            // With malformed results, the verifier neither confirms nor refutes.
             result.witnesses = lie(&history).into_iter().collect();
             let input = CheckInput::of_history(&history, &meta);
             let found = verify(&options, &input, &result);

@@ -1,5 +1,5 @@
-//! The independent verifier on what is said of nodes, processes and objects whose answers depend on who asks: what is so is confirmed, and
-//! each part of a claim that is not so is refuted.
+//! Tests the verifiers of availability, crashes, logs, owned mutexes and multi-registers. True witnesses are
+//! confirmed, and any false detail is refuted.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -106,7 +106,7 @@ fn a_node_that_did_not_come_back_did_not() {
     assert_eq!(result.witnesses.len(), 2);
     let confirmed = vec![Finding::Confirmed; 2];
     assert_eq!(findings(&real, &meta, &Value::Null, &result), confirmed);
-    // The same said of a run in which one thing is otherwise.
+    // Verify the same witness against runs that differ in one detail.
     let refuted = |of: &[(&'static str, &[(u64, bool)])], change: fn(&mut Meta)| {
         let (history, mut meta) = attempts(of);
         change(&mut meta);
@@ -124,7 +124,7 @@ fn a_node_that_did_not_come_back_did_not() {
     refuted(&[("n1", never)], |meta| {
         meta.workload_options["recovery_timeout_ms"] = json!(5000)
     });
-    // What the checker was told counts before what is stored.
+    // The checker's options override the stored ones.
     let patient = json!({"recovery_timeout_ms": 5000});
     let said = findings(&real, &meta, &patient, &result);
     assert!(matches!(said[0], Finding::Refuted(_)), "{said:?}");
@@ -173,7 +173,7 @@ fn who_died_by_himself_did() {
         let result = told(&none, &meta, "crashes", &Value::Null);
         let said = findings(&none, &meta, &Value::Null, &result);
         assert_eq!(said, vec![Finding::Confirmed; 2], "{exit:?}");
-        // The same said of who left politely, of another process, another time, another node, and of other files.
+        // The witnesses do not fit a clean exit, or another process, time, node or core file.
         let lies = [
             ended(politely.clone(), &[]),
             ended(
@@ -197,7 +197,7 @@ fn who_died_by_himself_did() {
             let refuted = said.iter().all(|one| matches!(one, Finding::Refuted(_)));
             assert!(refuted, "{exit:?} {said:?}");
         }
-        // And as another kind of death.
+        // A wrong witness kind is refuted.
         for kind in ["crash", "killed", "exit"] {
             let mut other = result.clone();
             if other.witnesses[0].kind != kind {
@@ -207,7 +207,7 @@ fn who_died_by_himself_did() {
             }
         }
     }
-    // Of who was stopped because somebody wanted it.
+    // An expected kill is not a crash.
     let wanted = ended(exit(Some(9), None, false, true), &[]);
     let killed = ended(exit(Some(9), None, false, false), &[]);
     let result = told(&none, &killed, "crashes", &Value::Null);

@@ -1,4 +1,4 @@
-//! The independent verifier on transactions: every witness of every history that we have is confirmed, and one that was tampered with is not.
+//! The verifier confirms the transaction witnesses of the corpora and refutes tampered ones.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -24,7 +24,7 @@ const TRANSACTIONS_LIMIT: usize = 700;
 
 #[derive(Default)]
 struct Table {
-    /// By kind: how many were confirmed, how many not tried, how many of the tampered ones were refused and how many were not.
+    /// Counts per kind: confirmed, not tried, tampered and refuted, tampered and not refuted.
     kinds: BTreeMap<String, [u32; 4]>,
 }
 
@@ -60,11 +60,11 @@ impl Table {
     }
 }
 
-/// Witnesses that claim something else.
+/// Returns falsified variants of the witness.
 fn tamper(history: &History, witness: &Witness) -> Vec<Witness> {
     let mut all = Vec::new();
     if witness.edges.len() > 1 {
-        // One edge less, and an edge that goes elsewhere.
+        // Drop one edge; reverse all edges.
         let mut open = witness.clone();
         open.edges.pop();
         all.push(open);
@@ -73,7 +73,7 @@ fn tamper(history: &History, witness: &Witness) -> Vec<Witness> {
             std::mem::swap(&mut edge.from, &mut edge.to);
         }
         reversed.edges.reverse();
-        // A circle of two is the same both ways.
+        // A cycle of two transactions is its own reverse.
         if witness.edges.len() > 2 {
             all.push(reversed);
         }
@@ -143,11 +143,11 @@ fn all_witnesses_of_the_corpora_hold() {
         passed += row[3];
     }
     assert!(held > 300, "{held}");
-    // Some that were moved still hold: another transaction can be wrong in the same way.
+    // A tampered witness can still hold if the other transaction has the same anomaly.
     assert!(refused > 9 * passed, "{refused} refused, {passed} passed");
 }
 
-/// A result of one transaction, with a witness of its making.
+/// Verifies a made-up witness against a history of `transactions` writes.
 fn claimed(checker: &str, kind: &str, operations: &[u64], transactions: u64) -> Vec<Finding> {
     let mut lines = String::new();
     for index in (0..transactions).map(|number| 2 * number) {

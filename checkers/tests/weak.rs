@@ -1,6 +1,6 @@
-//! Weak isolation against its definition: small histories are judged by trying every commit order, and AWDIT's by its verdicts.
+//! Compares `weak-isolation` with a brute-force search over commit orders, and with AWDIT's verdicts.
 //!
-//! The oracle shares no code with the checker: it works on JSON values, and says what Biswas and Enea (OOPSLA 2019) say.
+//! The oracle shares no code with the checker. It follows the definitions of Biswas and Enea (OOPSLA 2019).
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -24,7 +24,6 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-/// Histories that are tried.
 const CASES: u64 = 6_000;
 
 fn checker(model: &str) -> WeakIsolation {
@@ -36,7 +35,7 @@ fn checker(model: &str) -> WeakIsolation {
     WeakIsolation::new(&options).unwrap()
 }
 
-/// Both from the bytes and from the history, which must say the same.
+/// Checks both the raw bytes and the parsed history, and asserts that the results agree.
 fn check(bytes: &[u8], format: Format, model: &str) -> CheckResult {
     let checker = checker(model);
     let source = HistoryBytes {
@@ -90,7 +89,7 @@ fn as_awdit_says() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// `(writes, key, value)`; no value: what was there at first.
+/// `(is_write, key, value)`. `None` is the initial value.
 type Step = (bool, u64, Option<u64>);
 
 #[derive(Debug)]
@@ -99,7 +98,7 @@ struct Txn {
     steps: Vec<Step>,
 }
 
-/// Transactions as the definition sees them; the first one wrote what was there at first.
+/// The history's transactions, preceded by one that writes the initial values.
 fn transactions(history: &History) -> Vec<Txn> {
     let mut all = vec![Txn {
         session: u64::MAX,
@@ -120,14 +119,14 @@ fn transactions(history: &History) -> Vec<Txn> {
 
 struct Oracle {
     txns: Vec<Txn>,
-    /// By sessions and reads, directly.
+    /// The union of session order and write-read dependencies.
     visible: HashSet<(usize, usize)>,
-    /// Over any number of steps.
+    /// The transitive closure of `visible`.
     causes: HashSet<(usize, usize)>,
 }
 
 impl Oracle {
-    /// None if some read is wrong by itself.
+    /// `None` if a read is invalid under every commit order.
     fn new(txns: Vec<Txn>) -> Option<Self> {
         let mut visible = HashSet::new();
         for (to, txn) in txns.iter().enumerate() {
@@ -179,7 +178,7 @@ impl Oracle {
         })
     }
 
-    /// Whether some commit order has the level.
+    /// Whether some commit order satisfies the level.
     fn holds(&self, level: usize) -> bool {
         let mut demands: HashSet<(usize, usize)> = self.visible.clone();
         for (t3, txn) in self.txns.iter().enumerate() {
@@ -227,7 +226,7 @@ impl Oracle {
     }
 }
 
-/// Who wrote what a step read; none if nobody did.
+/// The transaction that wrote the value that `step` read.
 fn writer(txns: &[Txn], step: &Step) -> Option<usize> {
     txns.iter()
         .position(|txn| txn.steps.contains(&(true, step.1, step.2)))
@@ -303,7 +302,7 @@ fn small_histories_by_definition() {
     );
 }
 
-/// Neither way makes a history of nothing, or of what is torn.
+/// Both readers reject empty and truncated input.
 #[test]
 fn what_is_no_history_is_left_to_the_general_reader() {
     for (text, format) in [
@@ -339,7 +338,7 @@ fn witnesses_tell_the_story() {
     assert!(
         witness
             .story
-            .contains("T4 read key 0=1 from T0, though it knew of T2, which wrote key 0=2"),
+            .contains("T4 read key 0=1 from T0, though it depends on T2, which wrote key 0=2"),
         "{}",
         witness.story
     );
@@ -363,7 +362,7 @@ fn threads_come_to_the_same() {
     })
     .unwrap();
     assert!(text.len() > 4 * 1024 * 1024, "{}", text.len());
-    // A read of what came much later: a circle.
+    // Reading a much later write creates a cycle.
     let lines: Vec<&str> = std::str::from_utf8(&text).unwrap().lines().collect();
     let wrote = |line: &&str| line.starts_with("w(") && !line.ends_with(",-1)");
     let number = |line: &str, at: usize| {

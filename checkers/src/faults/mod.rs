@@ -1,9 +1,9 @@
-//! Did the faults that were asked for happen?
+//! Checks that the requested faults took effect.
 //!
-//! Each kind on the command line is required once: one fault of it that was seen to hold and was healed by us. If none
-//! did, the run did not test what it was to test, and is `unknown` with the reason; so is it where a lane did nothing because what
-//! it waited for never happened, whatever other lanes of its kind did. A fault that was never seen, or that
-//! a node undid by itself, earns no coverage; a heal that failed is said.
+//! Each requested kind needs at least one fault that was observed and then healed by the harness. Otherwise
+//! the run did not test what it should, and the verdict is `unknown`. So it is if a lane's trigger never
+//! fired, even if other lanes cover that kind. A fault that was not observed, or that a node healed by
+//! itself, earns no coverage. Failed heals are reported.
 
 mod planted;
 
@@ -29,7 +29,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults;
 
-/// Seen to hold, and undone by us.
+/// Whether the fault was observed, and healed by the harness.
 fn counts(fault: &FaultRecord) -> bool {
     fault.took_hold() && fault.healed_ns.is_some()
 }
@@ -41,9 +41,9 @@ fn reason(fault: &FaultRecord) -> &str {
         let problem = fault.problems.last();
         problem.map_or("it was never injected", String::as_str)
     } else if fault.observed_ns.is_none() {
-        "it was not seen to take hold"
+        "its effect was not observed"
     } else if fault.healed_ns.is_none() {
-        "it was not seen to be healed"
+        "its heal was not confirmed"
     } else {
         "it counts"
     }
@@ -83,7 +83,7 @@ impl Checker for Faults {
             CheckResult::new(
                 self.name(),
                 Verdict::NotApplicable,
-                "no fault was asked for",
+                "no fault was requested",
             )
         } else if let Some((kind, why)) = missing.first() {
             CheckResult::new(
@@ -93,7 +93,7 @@ impl Checker for Faults {
             )
         } else {
             let summary = format!(
-                "{counted} of {} took hold and were healed",
+                "{counted} of {} took effect and were healed",
                 words::plural(faults.len(), "fault", "faults")
             );
             CheckResult::new(self.name(), Verdict::Valid, summary)

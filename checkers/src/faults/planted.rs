@@ -11,9 +11,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::selftest::family::{Bug, Family, Judge, SimulatedRun};
 
-/// Faults that can be asked for.
 const KINDS: [&str; 6] = ["partition", "kill", "pause", "stop", "slow", "clock-skew"];
-/// From one fault to the next, and how long each takes, nanoseconds.
+/// Interval between faults.
 const EVERY_NS: u64 = 5_000_000_000;
 const TAKES_NS: u64 = 2_000_000_000;
 
@@ -59,7 +58,7 @@ fn lapse(fault: &mut FaultRecord) {
             evidence: Vec::new(),
         },
         Step::NotObserved {
-            reason: "it held no more when it was to be healed".to_owned(),
+            reason: "its effect ended before the heal".to_owned(),
         },
         Step::HealAsked,
         Step::Healed {
@@ -75,9 +74,8 @@ fn lapse(fault: &mut FaultRecord) {
     *fault = fold(&lines).remove(0);
 }
 
-/// Faults that were asked for, each kind of which was seen and healed at least once. Bugs: of one kind 0 none was injected, 1 none was
-/// seen, 2 none was healed, 3 nodes healed all by themselves; 4 what one waited for never happened; 5 all were seen, and held no more when
-/// they were to be healed.
+/// Runs in which each requested kind of fault was observed and healed at least once.
+/// Each bug affects one kind, and is numbered by its index in `names`.
 pub(super) fn family() -> Family {
     let names = [
         "not-injected",
@@ -129,7 +127,7 @@ pub(super) fn family() -> Family {
                     heal_asked_ns: None,
                     healed_ns: None,
                     nodes: Vec::new(),
-                    problems: vec![format!("{NEVER_FIRED}: nobody joined")],
+                    problems: vec![format!("{NEVER_FIRED}: no node joined")],
                     ..fault(faults.len() as u32 + 1, broken)
                 }),
                 None => {}

@@ -1,8 +1,8 @@
-//! Do the product's logs say that something broke?
+//! Searches the system's logs for evidence of bugs.
 //!
-//! Every line of every log is matched against a static [table](patterns); lines that only a broken program prints make
-//! `invalid`, lines that also appear without a bug are told as warnings. Logs come from the system under test: excerpts
-//! are escaped and cut. Without a log nothing can be said: unknown, as where the log of one node was not read.
+//! Every line is matched against a static [table](patterns). Lines that only a broken program prints give
+//! `invalid`; lines that also appear without a bug are warnings. Logs are untrusted, so excerpts are escaped
+//! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
 pub mod patterns;
 mod planted;
@@ -35,13 +35,13 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted::family()],
 };
 
-/// Lines between two questions to the budget.
+/// Lines between budget checks.
 const SPEND_EVERY_LINES: u64 = 100_000;
-/// The part of a line that is looked at, in bytes.
+/// Only this prefix of a line is matched.
 const LINE_LIMIT_BYTES: usize = 16 * 1024;
-/// Lines behind a found one that its witness shows: the rest of an assertion or the top of a stack.
+/// Context lines after a match, for the rest of an assertion or the top of a stack trace.
 const FOLLOWING_LINES: usize = 3;
-/// Places that a note lists.
+/// Maximum locations in a note.
 const PLACES_SHOWN: usize = 5;
 
 static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
@@ -51,7 +51,6 @@ static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Logs;
 
-/// All that one pattern found.
 #[derive(Default)]
 struct Found {
     count: u64,

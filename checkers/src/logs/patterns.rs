@@ -1,22 +1,20 @@
-//! What to look for in product logs, how bad it is, and why.
+//! The patterns to search for in the system's logs.
 //!
-//! An **error** is something that a correct program never prints, whatever the network and the machine do to it. A line that
-//! also appears when quorum is really lost, or when a follower simply catches up, is a **warning** or less: it is told,
-//! and changes no verdict. Sources: the C library's, Go's, Rust's and the sanitizers' messages; libraft and libdqlite as
-//! packaged in Debian.
+//! An **error** is something that a correct program never prints, whatever the network and the machine do to
+//! it. A line that also appears after a real loss of quorum, or when a follower catches up, is a **warning**:
+//! it is reported and changes no verdict. Sources: the C library's, Go's, Rust's and the sanitizers'
+//! messages; libraft and libdqlite as packaged in Debian.
 
 use harness_core::verdict::Severity;
 
 /// One pattern, matched against each line.
 #[derive(Clone, Copy, Debug)]
 pub struct Pattern {
-    /// A stable word for notes.
+    /// Stable identifier in notes and witnesses.
     pub kind: &'static str,
-    /// How bad it is.
     pub severity: Severity,
-    /// What it is called in a headline.
     pub title: &'static str,
-    /// Why it is as bad as that.
+    /// The reason for the severity.
     pub why: &'static str,
     /// A regular expression on bytes, without Unicode classes.
     pub regex: &'static str,
@@ -52,7 +50,7 @@ const fn warning(
     }
 }
 
-/// All patterns. Of several that match a line the first counts.
+/// If several patterns match a line, the first wins.
 pub const PATTERNS: &[Pattern] = &[
     error(
         "assertion",
@@ -74,20 +72,20 @@ pub const PATTERNS: &[Pattern] = &[
     ),
     error(
         "fatal-signal",
-        "A fatal signal struck.",
-        "a program that touches memory which is not its own is wrong, whatever made it do so",
+        "The program received a fatal signal.",
+        "no injected fault justifies an invalid memory access or an abort",
         r"(?-u)\bSIG(SEGV|BUS|ILL|FPE|ABRT): |\[signal SIG(SEGV|BUS|ILL|FPE|ABRT)|signal arrived during cgo execution|Segmentation fault|segfault at [0-9a-f]+ ip",
     ),
     error(
         "go-runtime",
-        "The Go runtime gave up.",
+        "The Go runtime aborted.",
         "the runtime stops only on errors of the program",
         r"(?-u)(^|\s)fatal error: (all goroutines are asleep|concurrent map|unexpected signal|stack overflow|sync: |runtime: |checkptr|found bad pointer|schedule: |bad )",
     ),
     error(
         "panic",
         "The program panicked.",
-        "a panic is a way out that nobody planned",
+        "a panic is an unhandled failure",
         r"(?-u)(^|\s)panic: |http: panic serving|thread '.{1,200}' panicked at ",
     ),
     error(
@@ -134,8 +132,8 @@ pub const PATTERNS: &[Pattern] = &[
     ),
     warning(
         "gave-up",
-        "The program gave up.",
-        "it said why and ended by itself; whether somebody had asked it to end, `crashes` judges",
+        "The program exited with an error.",
+        "the checker `crashes` judges whether the exit was expected",
         r"(?-u)^Error: ",
     ),
 ];

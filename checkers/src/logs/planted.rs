@@ -11,7 +11,7 @@ const NODES: usize = 3;
 /// Lines of a log.
 const LINES: std::ops::Range<usize> = 20..80;
 
-/// What healthy processes say, some of it under faults. `#` is a number.
+/// Log lines of healthy processes, some under faults. `#` stands for a number.
 const HEALTHY: [&str; 11] = [
     "Error: database is locked",
     "time=\"2026-01-05T07:#:04Z\" level=info msg=\"Started cluster heartbeat\" local=\"10.0.0.#:8443\"",
@@ -26,7 +26,7 @@ const HEALTHY: [&str; 11] = [
     "level=info msg=\"Assertions of joining members are asserted\" count=#",
 ];
 
-/// What broken ones say, and what the checker calls it.
+/// Bug name, expected witness kinds and the log line to insert.
 const BROKEN: [(&str, &[&str], &str); 9] = [
     (
         "assertion",

@@ -1,4 +1,5 @@
-//! A family of simulated histories: how they are made, which bugs can be planted, and which checkers must find each.
+//! A family of simulated histories: how they are made, which bugs can be planted, and which checkers must
+//! find each.
 
 use harness_core::{
     fault::FaultRecord,
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 
 use crate::words::NOTHING_JUDGED;
 
-/// Makes a run from a seed and an index into [`Family::bugs`]. `None`: the seed gave no chance to plant that bug.
+/// Makes a run from a seed and an index into [`Family::bugs`]. `None`: the seed gave no chance to plant that
+/// bug.
 pub(crate) type Simulate = Box<dyn Fn(u64, Option<usize>) -> Option<SimulatedRun> + Send + Sync>;
 type JudgeAll = fn(&CheckInput<'_>, &dyn Budget) -> Vec<CheckResult>;
 /// Kinds of witnesses that a judge may report for a bug, or of notes if the verdict must be unknown.
@@ -31,8 +33,8 @@ pub struct Family {
 }
 
 impl Family {
-    /// A family of client operations. `stats` judges it too, and it gets two more bugs that every judge must call unknown:
-    /// no operation succeeded, and there is none.
+    /// A family of client operations. `stats` judges it too, and it gets two more bugs that every judge must
+    /// call unknown: no operation succeeded, and there is none.
     pub(crate) fn of_operations(
         name: &'static str,
         mut judges: Vec<Judge>,

@@ -1,13 +1,13 @@
-//! Every checker against every bug: does it find what was planted, is it silent about what was not?
+//! Tests that each checker finds the planted bugs that it should, and reports nothing else.
 //!
-//! Simulated systems (labelled as that; no statement about any real one) make histories from a seed, with one bug switched
-//! on or none. Each family of histories is judged by all checkers that can read it. Expected is:
-//! - with a bug, the checkers that look for such a thing are `invalid`, all of their witnesses are of the kinds expected,
-//!   and the independent [verifier](crate::verify) refutes none; the others are `valid`. Whatever the verifier did not try is
-//!   counted and said. Where the bug leaves nothing to judge, they are `unknown`, for the reason expected;
-//! - without a bug all are `valid`, or not applicable.
+//! Simulated systems generate histories from a seed, with one bug or none. They are no evidence about real
+//! systems. Each family of histories is judged by all checkers that can read it.
+//! - With a bug, the checkers that must find it return `invalid` with witnesses of the expected kinds, none
+//!   of which the [verifier](crate::verify) refutes. Unverified witnesses are counted. If the bug leaves
+//!   nothing to judge, they return `unknown` for the expected reason. The other checkers return `valid`.
+//! - Without a bug, all return `valid` or not applicable.
 //!
-//! Checkers that nobody tries here are named by [`untried`].
+//! [`untried`] lists the checkers that no family covers.
 
 pub(crate) mod family;
 pub(crate) mod generated;
@@ -22,35 +22,35 @@ use serde::Serialize;
 use crate::{CHECKERS, parallel, registry, verify::Finding, words};
 use family::{Family, Judge, SimulatedRun};
 
-/// What one checker said of one bug, over all seeds.
+/// The results of one checker for one bug, over all seeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cell {
     /// The judge's name.
     pub checker: String,
     /// Whether it must find the bug.
     pub must_find: bool,
-    /// Histories of which it said what it must.
+    /// Histories with the expected result.
     pub right: u64,
-    /// Histories with the bug in them.
+    /// Histories judged.
     pub of: u64,
-    /// Of the right ones, those with a witness that the independent verifier did not try.
+    /// Histories with the expected result and a witness that the verifier did not try.
     pub unverified: u64,
-    /// The first that went wrong.
+    /// Describes the first unexpected result.
     pub first_wrong: Option<String>,
 }
 
-/// One bug of one family; or none.
+/// The results for one bug of a family, or for its clean histories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Line {
     pub family: String,
-    /// The bug; none: clean histories.
+    /// `None` for clean histories.
     pub bug: Option<String>,
     /// A cell for each checker of the family.
     pub cells: Vec<Cell>,
 }
 
 impl Line {
-    /// Whether everything was as it must be, and there was something to look at.
+    /// Whether every checker judged at least one history, and all results were as expected.
     #[must_use]
     pub fn is_right(&self) -> bool {
         self.cells
@@ -59,9 +59,9 @@ impl Line {
     }
 }
 
-/// How many seeds are tried for each history with a bug in it, at most: in some there is nothing for it to strike.
+/// Maximum seeds tried per buggy history. Some seeds offer no chance to plant the bug.
 const SEEDS_A_HISTORY: u64 = 40;
-/// Kinds of notes that say why a verdict is unknown. A bug that must be found by these leaves nothing to judge, and is no proof of anything.
+/// Note kinds that explain an unknown verdict. A bug that expects only these must give `unknown`.
 const REASONS: [&str; 9] = [
     words::NOTHING_JUDGED,
     "unreadable",
@@ -92,7 +92,7 @@ pub fn untried() -> Vec<&'static str> {
     untried.map(|info| info.name).collect()
 }
 
-/// Makes and judges everything: so many clean histories of each family, so many with each bug. `after` is told each line, in order.
+/// Judges `clean` histories per family and `with_bug` per bug. Calls `after` with each line, in order.
 pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&Line)) -> Vec<Line> {
     let families = families();
     let rows: Vec<(&Family, Option<usize>)> = families
@@ -177,7 +177,7 @@ fn expected(family: &Family, bug: Option<usize>, checker: &str) -> Option<&'stat
         .map(|(_, kinds)| *kinds)
 }
 
-/// Whether the verifier tried all witnesses, if the judge says what it must.
+/// Fails if the result is not as expected. Otherwise returns whether the verifier tried all witnesses.
 fn judged(
     judge: &Judge,
     made: &SimulatedRun,
@@ -185,7 +185,7 @@ fn judged(
     expected: Option<&[&str]>,
 ) -> Result<bool, String> {
     let Some(kinds) = expected else {
-        // An invariant of a place that the system does not have.
+        // An invariant is not applicable if the system lacks its source.
         return if matches!(result.verdict, Verdict::Valid | Verdict::NotApplicable) {
             Ok(true)
         } else {
@@ -218,13 +218,13 @@ fn judged(
         match finding {
             Finding::Confirmed => {}
             Finding::NotTried(_) => tried = false,
-            Finding::Refuted(why) => return Err(format!("the verifier says: {why}")),
+            Finding::Refuted(why) => return Err(format!("refuted by the verifier: {why}")),
         }
     }
     Ok(tried)
 }
 
-/// Whether a result tells of nothing else.
+/// Requires at least one witness, and only witnesses of these kinds.
 fn is_this(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
     if result.witnesses.is_empty() {
         return Err("found without a witness".to_owned());
@@ -241,7 +241,7 @@ fn is_this(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
     })
 }
 
-/// Whether what made a result unknown is this, and nothing else.
+/// Requires at least one error note, and only error notes of these kinds.
 fn is_for_this_reason(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
     let severe = |note: &&harness_core::verdict::Note| note.severity == Severity::Error;
     let mut reasons = result.notes.iter().filter(severe).peekable();

@@ -1,4 +1,4 @@
-//! Processes that use a simulated object: at each step one of them, drawn at random, goes on.
+//! Generates histories of concurrent processes on a simulated object. Each step advances a random process.
 
 use harness_core::{
     event::{Event, EventType, OpError, Process},
@@ -12,13 +12,12 @@ use serde_json::Value;
 
 use super::family::{Simulate, SimulatedRun};
 
-/// Processes at work at once.
 const PROCESSES: usize = 5;
-/// Operations of a history, beside the last ones.
+/// Operations per history, not counting the final requests.
 const OPERATIONS: usize = 120;
-/// Share of operations whose outcome nobody learns, where the object allows it.
+/// Fraction of unreliable requests that are indeterminate.
 const LOST_SHARE: f64 = 0.03;
-/// Share that fails.
+/// Fraction of unreliable requests that fail.
 const FAILED_SHARE: f64 = 0.03;
 
 pub(crate) struct Request {
@@ -62,7 +61,8 @@ pub(crate) trait SimulatedObject {
     /// `None`: this process has nothing to do now.
     fn next_request(&mut self, rng: &mut ChaCha8Rng, process: usize) -> Option<Request>;
 
-    /// Returns the answer, or the kind of error. `bug` fires only in the second half, for a request whose answer is recorded.
+    /// Returns the answer, or the kind of error. `bug` fires only in the second half, for a request whose
+    /// answer is recorded.
     fn apply(
         &mut self,
         rng: &mut ChaCha8Rng,
@@ -103,7 +103,7 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
     let mut open: Vec<Option<Open>> = (0..PROCESSES).map(|_| None).collect();
     let (mut asked, mut time_ns, mut idle) = (0, 0_u64, 0);
     let mut next_name = PROCESSES as u64;
-    // An object with nothing to ask for any more ends the history too.
+    // The history also ends when the object has no more requests.
     while (asked < OPERATIONS && idle < OPERATIONS) || open.iter().any(Option::is_some) {
         let at = rng.random_range(0..PROCESSES);
         time_ns += rng.random_range(1_000..40_000_u64);

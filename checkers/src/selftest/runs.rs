@@ -1,4 +1,4 @@
-//! Runs rather than histories: what nodes did after healing, how their processes ended, and what of a run is missing.
+//! Simulated runs for `availability`, `crashes` and `completeness`.
 
 use harness_core::{
     event::{Event, EventType, OpError, Process},
@@ -12,11 +12,10 @@ use serde_json::{Value, json};
 
 use super::family::{Bug, Family, Judge, SimulatedRun};
 
-/// Nodes of a run.
 const NODES: usize = 5;
-/// How soon each must serve, milliseconds.
+/// The recovery timeout.
 const TIMEOUT_MS: u64 = 2_000;
-/// From one attempt at a node to the next, and how long one takes, milliseconds.
+/// Interval between attempts on a node.
 const EVERY_MS: u64 = 100;
 const TAKES_MS: u64 = 20;
 /// When the last fault was healed, milliseconds.
@@ -34,11 +33,11 @@ enum Serves {
     Late,
 }
 
-/// Attempts at each node until it serves, one node's as said.
+/// Generates attempts on each node until it serves. The `broken` node serves late or never.
 fn attempts(rng: &mut ChaCha8Rng, broken: Option<(usize, Serves)>) -> Option<(History, Meta)> {
     let mut attempts = Vec::new();
     for node in 0..NODES {
-        // The attempt that serves begins later by less than a period, and takes its time.
+        // Leave time for one more interval and for the attempt itself.
         let soon = rng.random_range(0..TIMEOUT_MS - EVERY_MS - TAKES_MS);
         let serves_ms = match broken {
             Some((at, Serves::Never)) if at == node => None,
@@ -111,13 +110,13 @@ pub(crate) fn availability() -> Family {
     }
 }
 
-/// When nodes are read, milliseconds.
+/// Start of the phase `collect`.
 const COLLECTED_MS: u64 = HEALED_MS + 2 * TIMEOUT_MS;
-/// What is known of a node that was not read.
+/// The recorded reason for missing data.
 const LOST: &str = "simulated: it does not answer any more";
 
-/// Runs of which something is missing, though what there is looks well. Bugs: 0 a node died for good, 1 one was not read when the run was
-/// over, 2 somebody started one anew, 3 the harness was killed during the load.
+/// Incomplete runs whose recorded part looks valid. Bugs: 0 a node died permanently, 1 a node's data was not
+/// collected, 2 a node was rebooted from outside, 3 the harness was killed during the load.
 pub(crate) fn gaps() -> Family {
     Family {
         name: "completeness",
@@ -180,7 +179,7 @@ pub(crate) fn gaps() -> Family {
                 Some(bug @ (0 | 1)) => {
                     node.exits.clear();
                     logs.remove(at);
-                    // Runs of the first release say nothing of it.
+                    // Runs of the first release do not record `unread`.
                     if bug == 0 || rng.random_bool(0.5) {
                         let all = [NodeData::Exits, NodeData::CoreDumps, NodeData::Logs];
                         let why = LOST.to_owned();
@@ -212,7 +211,7 @@ pub(crate) fn gaps() -> Family {
     }
 }
 
-/// One that ended was a new start.
+/// An outage with an end is marked as a restart.
 fn outage(from_ns: u64, until_ns: Option<u64>) -> Outage {
     Outage {
         from_ns,
@@ -223,7 +222,7 @@ fn outage(from_ns: u64, until_ns: Option<u64>) -> Outage {
 
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
-/// Signals by which a program ends itself, on Linux.
+/// SIGILL, SIGABRT, SIGBUS and SIGSEGV.
 const OWN: [i32; 4] = [4, 6, 7, 11];
 
 fn exit(rng: &mut ChaCha8Rng, signal: Option<i32>, code: Option<i32>) -> ProcessExit {
@@ -237,7 +236,8 @@ fn exit(rng: &mut ChaCha8Rng, signal: Option<i32>, code: Option<i32>) -> Process
     }
 }
 
-/// Processes that are stopped by faults. Bugs: 0 one ends itself, 1 one exits, 2 somebody kills one, 3 a stopped one leaves a core dump, 4 one lies about.
+/// Runs in which faults stop processes. Bugs: 0 a crash signal, 1 a non-zero exit, 2 an unexpected SIGKILL,
+/// 3 a core dump while stopping, 4 a stray core file.
 pub(crate) fn crashes() -> Family {
     Family {
         name: "crashes",

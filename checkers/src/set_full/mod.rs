@@ -8,20 +8,20 @@
 //! read             │                      ├─ 5 is not in ─┤     ← lost: no later read has it
 //! ```
 //!
-//! - **stable**: the latest read (by invocation) that has it is later than the latest that has not;
-//! - **lost**: it was known before a read began that has it not, and no later read has it;
-//! - **never-read**: neither, for instance because its outcome is unknown and no read has it;
-//! - **stale**: stable, but some read that began after it was known has it not. A fault only if the set is to be
-//!   linearizable (option), else a warning with how long it took;
-//! - **duplicated**: one read has it twice. Really reported, and invalid;
-//! - **failed-but-present**: its add failed, and a read has it;
-//! - **unexpected**: a read has it, and nobody ever tried to add it (or only later).
+//! - **stable**: the last read (by invocation) that contains it is later than the last that lacks it;
+//! - **lost**: a read invoked after it was known lacks it, and no later read contains it;
+//! - **never-read**: neither, for example because no read was invoked after it was acknowledged;
+//! - **stale**: stable, but a read invoked after it was known lacks it. Invalid with the option
+//!   `linearizable`, otherwise a warning;
+//! - **duplicated**: one read contains it twice, which is invalid;
+//! - **failed-present**: its add failed, but a read contains it;
+//! - **unexpected**: a read contains it, but no add of it had been invoked.
 //!
-//! An add whose outcome is unknown may appear at any time or never. Without a read that began after the last
-//! acknowledged add was known, losses could not be seen: unknown. The same holds for a read that shows something else than a list; one of null
-//! is no answer. After the definitions of Jepsen's set-full.
+//! An indeterminate add may appear at any time or never. The verdict is unknown without a read invoked after
+//! the last acknowledged add, since losses could go undetected, or if a read is not a list. Null reads are
+//! skipped. Based on Jepsen's set-full.
 //!
-//! Adds of `[key, v]` with reads `[key, null]` of `[key, list]` are many sets, each judged by itself.
+//! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
 mod story;
 
@@ -62,20 +62,18 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// Elements that a note lists.
 const LISTED: usize = 10;
-/// Witnesses of one kind.
 const WITNESSES_PER_KIND: usize = 3;
-/// Elements between two looks at the budget.
+/// Elements between budget checks.
 const SPEND_EVERY: usize = 1 << 14;
 
-/// What the checker is told besides the history.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Whether a stale element is a fault.
+    /// Whether a stale element is invalid.
     pub linearizable: bool,
-    /// Kind of the operations that add.
+    /// The `f` of adds.
     pub add: String,
-    /// Kind of the operations that read.
+    /// The `f` of reads.
     pub read: String,
 }
 
@@ -103,16 +101,15 @@ impl SetFull {
 
 const NONE: u32 = u32::MAX;
 
-/// What is known of one element.
 struct Element<'a> {
     value: Atom,
-    /// Its adds; the last one that may have taken effect, or one that failed.
+    /// The last acknowledged add, else the last indeterminate one, else a failed one.
     add: Option<&'a Operation>,
     all_failed: bool,
     /// Index of its first add that may have taken effect.
     first_try: Option<u64>,
     acknowledged: bool,
-    /// Index of the event from which on it is known.
+    /// Index of the first event that proves that it is in the set.
     known: Option<u64>,
     first_present: u32,
     last_present: u32,
@@ -134,11 +131,11 @@ enum Fate {
 #[derive(Default)]
 struct Looked<'a> {
     elements: Vec<Element<'a>>,
-    /// Places of elements by their values.
+    /// Maps a value to its index in `elements`.
     places: QuickMap<u64, u32>,
     atoms: Atoms,
     reads: Vec<&'a Operation>,
-    /// Reads of something that is no list.
+    /// Reads whose result is not a list.
     odd: Vec<&'a Operation>,
     /// Reads of null.
     silent: usize,
@@ -346,19 +343,19 @@ impl SetFull {
                 "lost",
                 lost,
                 Severity::Error,
-                "acknowledged or read, and gone",
+                "acknowledged or read, then lost",
             ),
             (
                 "failed-present",
                 failed,
                 Severity::Error,
-                "there although the add failed",
+                "present although the add failed",
             ),
             (
                 "unexpected",
                 unexpected,
                 Severity::Error,
-                "there although nobody had added",
+                "present without a preceding add",
             ),
             (
                 "duplicated",
@@ -370,13 +367,13 @@ impl SetFull {
                 "stale",
                 stale,
                 stale_severity,
-                "missing from a read that began once known, and back later",
+                "missing from a read after being acknowledged or read, but present later",
             ),
             (
                 "never-read",
                 never,
                 Severity::Info,
-                "acknowledged, and no read could tell the fate",
+                "acknowledged, but not covered by a later read",
             ),
         ];
         for (kind, elements, severity, words) in table {
@@ -432,7 +429,6 @@ impl<'a> Looked<'a> {
         (self.elements.len() * size_of::<Element<'_>>() + places) as u64
     }
 
-    /// The value of an element, for people.
     fn show(&self, at: usize) -> String {
         words::show(&self.atoms.value(self.elements[at].value))
     }
@@ -499,7 +495,7 @@ impl<'a> Looked<'a> {
     }
 
     /// Finds for each element the latest read without it, and the latest one that began after it was known.
-    /// Backwards over the reads, an element is looked at until both are found or no earlier read can be stale.
+    /// Scans the reads backwards. An element is dropped once both are found or no earlier read can be stale.
     fn absences(&mut self) {
         let mut present = vec![NONE; self.elements.len()];
         let mut open: Vec<u32> = (0..self.elements.len() as u32).collect();
@@ -535,7 +531,7 @@ impl<'a> Looked<'a> {
 fn fate(element: &Element<'_>, reads: &[&Operation]) -> Fate {
     let present = element.last_present != NONE;
     if present {
-        // A read may only have what somebody had begun to add when it ended.
+        // A read may only contain elements whose add was invoked before the read completed.
         let end = reads[element.first_present as usize]
             .completed_index
             .unwrap_or(u64::MAX);
@@ -565,7 +561,7 @@ fn fate(element: &Element<'_>, reads: &[&Operation]) -> Fate {
     }
 }
 
-/// The longest time from being known to the end of a read without it, milliseconds.
+/// The longest time from the completion of an add to the invocation of a read that lacks its element.
 fn stale_latencies_ms(looked: &Looked<'_>, stale: &[usize]) -> f64 {
     let longest = stale
         .iter()

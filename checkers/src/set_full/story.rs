@@ -1,4 +1,4 @@
-//! What became of an element, told.
+//! Witnesses of `set-full`.
 
 use harness_core::{history::Operation, verdict::Witness};
 
@@ -87,7 +87,7 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
             let clock = Clock::spanning([seen.invoked_ns, end_ns(seen)]);
             let why = match add {
                 Some(add) if element.all_failed => format!(
-                    "process {} had tried to add it, and was told that it failed",
+                    "process {} had tried to add it, and that add failed",
                     add.process
                 ),
                 Some(add) => format!(
@@ -95,7 +95,7 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
                     add.process,
                     clock.at(add.invoked_ns)
                 ),
-                None => "nobody ever tried to add it".to_owned(),
+                None => "no process ever tried to add it".to_owned(),
             };
             let story = format!(
                 "Process {}{} read {value} at {}, but {why}.",
@@ -106,7 +106,7 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
             let title = if element.all_failed {
                 "A failed add took effect."
             } else {
-                "An element came from nowhere."
+                "An element was read that had not been added."
             };
             let mut operations: Vec<&Operation> = add.into_iter().collect();
             operations.push(seen);

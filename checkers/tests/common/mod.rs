@@ -1,4 +1,4 @@
-//! What several test files use.
+//! Helpers shared by the test files.
 
 #![allow(dead_code, reason = "each file uses a part")]
 

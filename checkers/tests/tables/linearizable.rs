@@ -42,7 +42,7 @@ fn stale_read_names_times_values_nodes_faults_and_explanation() {
     assert_eq!(
         witness.story,
         "Process 7 on n3 read x=3 at 3.50 s; process 4 had read x=5, and that read had ended at 2.50 s. \
-         Fault 2 was in force on n3 then: partition leader: n3 | n1 n2 n4 n5."
+         Fault 2 was active on n3 then: partition leader: n3 | n1 n2 n4 n5."
     );
     assert_eq!(witness.operations, [0, 4, 6]);
     assert_eq!(witness.culprits, [6]);

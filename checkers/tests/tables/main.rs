@@ -1,4 +1,4 @@
-//! One table a checker: what it is shown, and what it must say.
+//! For each checker, a table of inputs and expected verdicts.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -52,7 +52,7 @@ fn named(name: &str) -> Box<dyn Checker> {
     checker(name, &Value::Null).unwrap()
 }
 
-/// An invocation and its end.
+/// An invocation and its completion.
 type Pair = [(u64, &'static str, &'static str, Value); 2];
 
 fn kinds(result: &CheckResult) -> Vec<&str> {

@@ -13,7 +13,7 @@ fn stats_wants_an_ok_of_each_kind() {
     let result = judge(&*named("stats"), &shown, &Meta::default());
     assert_eq!(result.verdict, Verdict::Unknown);
     assert_eq!(result.summary, "no write ever succeeded");
-    // A retry that is asked for to see whether it is refused may be refused.
+    // `retry-unwiped` tests for a refusal, so it need not succeed.
     let probed = history(&[
         (1, "invoke", "read", json!(null)),
         (1, "ok", "read", json!(1)),
@@ -316,7 +316,7 @@ fn availability() {
             json!({"live_nodes": ["n1", "n4"]}),
             Verdict::Unknown,
         ),
-        ("nobody tried", vec![], json!({}), Verdict::Unknown),
+        ("no attempts", vec![], json!({}), Verdict::Unknown),
     ];
     for (what, attempts, workload_options, verdict) in table {
         let lines: Vec<_> = warm_up

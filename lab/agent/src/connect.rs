@@ -1,9 +1,9 @@
-//! Connections from the node: to TCP, unix and abstract sockets, with bytes both ways.
+//! Connects from the node to TCP, Unix and abstract sockets, and relays bytes in both directions.
 //!
-//! Laws:
+//! Invariants:
 //! - each direction closes on its own: an `Eof` shuts the socket's writing side, the socket's end is
 //!   sent as `Eof`, and the stream ends when both are closed;
-//! - a socket's error ends the stream with the kernel's number, also one that a partition causes;
+//! - a socket error, including one caused by a partition, ends the stream with its errno;
 //! - nothing is read from the socket without credit, so a peer that floods is stopped by its own window.
 
 use std::{
@@ -59,7 +59,7 @@ fn open(target: &Target, timeout: Duration) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// `connect_timeout` makes up a time-out error of its own, without a number.
+/// `connect_timeout` returns a timeout error without an errno. This converts it to `ETIMEDOUT`.
 fn as_kernel_error(error: io::Error) -> io::Error {
     if error.raw_os_error().is_none() && error.kind() == io::ErrorKind::TimedOut {
         return Errno::TIMEDOUT.into();
@@ -107,7 +107,7 @@ fn carry(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
             flags |= PollFlags::OUT;
         }
         let mut fds = vec![PollFd::from_borrowed_fd(stream.wake_fd(), PollFlags::IN)];
-        // Without a wish it is left out: its hang-up would be reported again and again.
+        // Omit the socket if no event is wanted: poll would keep reporting its hang-up.
         if !flags.is_empty() {
             fds.push(PollFd::new(socket, flags));
         }
@@ -119,7 +119,7 @@ fn carry(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes what the controller sent, as far as the socket takes it; gives whether anything moved.
+/// Writes as much of the controller's data as the socket accepts. Returns whether it made progress.
 fn write_once(
     stream: &Stream,
     socket: &OwnedFd,
@@ -148,7 +148,7 @@ fn write_once(
     }
 }
 
-/// Reads what the peer sent, as far as there is credit; gives whether anything moved.
+/// Reads from the peer, up to the available credit. Returns whether it made progress.
 fn read_once(
     stream: &Stream,
     socket: &OwnedFd,

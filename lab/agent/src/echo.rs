@@ -1,7 +1,7 @@
-//! `selftest-echo ADDRESS`: sends back what it is sent, for the conformance suite of the lab.
+//! `selftest-echo ADDRESS`: an echo server for the lab's conformance suite.
 //!
 //! A minimal node has no tool that listens, so the agent brings its own. The address is
-//! `tcp:IP:PORT`, `unix:PATH` or `abstract:NAME`; the first line printed says where it listens.
+//! `tcp:IP:PORT`, `unix:PATH` or `abstract:NAME`. The first line of output is the bound address.
 
 use std::{
     io::{self, Read, Write},
@@ -14,7 +14,6 @@ use std::{
     thread,
 };
 
-/// Bytes that are echoed in one go.
 const ECHO_BYTES: usize = 64 * 1024;
 
 /// Runs until it is killed.

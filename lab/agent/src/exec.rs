@@ -1,14 +1,13 @@
-//! Commands: run to their end, both outputs drained together, never left behind.
+//! Runs commands to completion, streams their output, and leaves no process behind.
 //!
-//! Laws:
-//! - a command has a process group of its own; when its process ends, whoever is left in the group
-//!   is killed, and when it runs out of time or is cancelled, so are descendants that left the group
-//!   (a process that made itself a session *and* lost its parent is out of reach: that is what `spawn` is for);
-//! - the exit is looked at before it is waited for, so that a group's number cannot be taken by others;
-//! - output beyond the limit is read, counted and dropped, so that the command is never stopped by it;
-//! - output within the limit is sent however slowly the controller takes it: time without credit is not time
-//!   without output; what has to be left in the end all the same is counted as dropped, never lost in silence;
-//! - one thread a command waits for everything at once: outputs, input, exit, time, cancellation.
+//! - Each command has its own process group, which is killed when the command exits. A timeout or
+//!   cancellation also kills descendants that left the group. Only a process that both started a session and
+//!   lost its parent escapes; use `spawn` for daemons.
+//! - The group is killed before its leader is reaped, so its id cannot have been reused.
+//! - Output beyond the limit is read, counted and dropped, so it never blocks the command.
+//! - Output within the limit is sent even to a slow controller: waiting for credit does not count as idle
+//!   time. Output that must be abandoned in the end is counted as dropped.
+//! - One thread per command polls output, input, exit, timeout and cancellation.
 
 use std::{
     io,
@@ -37,23 +36,22 @@ use crate::{
     stream::{Inbound, Stream},
 };
 
-/// Commands that run at the same time; more wait their turn, and the wait counts as their time.
+/// Further commands queue, and the wait counts against their timeout.
 const MAX_RUNNING: usize = 128;
-/// Time for killed processes to be gone; one that sits in the kernel (a frozen file system) is not.
+/// Timeout for killed processes to exit. One blocked in the kernel, as on a frozen file system, does not.
 const KILL_PATIENCE: Duration = Duration::from_secs(2);
-/// Time without a byte after which outputs that somebody outside the group holds open are left.
+/// Idle time after which pipes that a process outside the group holds open are abandoned.
 const DRAIN_PATIENCE: Duration = Duration::from_millis(300);
-/// Time after the end for outputs to be drained, however much still comes.
+/// Total time for draining the output after the command has exited.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
 
-/// Lets a bounded number of commands run at the same time.
+/// A semaphore that limits concurrent commands.
 pub struct Turns {
     free: Mutex<usize>,
     freed: Condvar,
 }
 
 impl Turns {
-    /// All turns free.
     pub fn new() -> Self {
         Self {
             free: Mutex::new(MAX_RUNNING),
@@ -111,7 +109,7 @@ fn elapsed_ns(begun: Instant) -> u64 {
     u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// One of the two outputs.
+/// Stdout or stderr.
 struct OutputPipe {
     pipe: Option<OwnedFd>,
     kind: Kind,
@@ -136,7 +134,7 @@ impl OutputPipe {
         self.pipe.as_ref().filter(|_| room).map(AsFd::as_fd)
     }
 
-    /// Whether it may hold something that only lacks credit.
+    /// Whether reading is blocked only by lack of credit.
     fn starves(&self, credit_bytes: usize) -> bool {
         self.pipe.is_some() && self.wanted(credit_bytes).is_none()
     }
@@ -144,12 +142,12 @@ impl OutputPipe {
     /// Counts what it still holds as dropped, and closes it.
     fn leave(&mut self) {
         if let Some(pipe) = self.pipe.take() {
-            // An error means that there is nothing to be told of.
+            // On error there is nothing to count.
             self.dropped_bytes += ioctl_fionread(&pipe).unwrap_or(0);
         }
     }
 
-    /// Reads once. Gives whether something came, an end counting as something.
+    /// Reads once. Returns true on data or EOF.
     fn read(&mut self, stream: &Stream, buffer: &mut [u8]) -> bool {
         let Some(pipe) = &self.pipe else {
             return false;
@@ -181,7 +179,7 @@ impl OutputPipe {
     }
 }
 
-/// What of a started command is waited for.
+/// The descriptors to poll for a running command.
 struct Watched {
     pidfd: OwnedFd,
     stdout: OutputPipe,
@@ -206,7 +204,6 @@ impl Watched {
     }
 }
 
-/// A command that was started.
 struct Running<'a> {
     stream: &'a Stream,
     child: Child,
@@ -259,7 +256,7 @@ impl<'a> Running<'a> {
                 left_over: 0,
             }),
             Err(error) => {
-                // What cannot be watched must not run.
+                // Do not leave a command running that cannot be monitored.
                 kill_tree(pid, KILL_PATIENCE);
                 let _ = child.wait();
                 Err(error)
@@ -280,7 +277,7 @@ impl<'a> Running<'a> {
                     duration_ns = elapsed_ns(begun);
                     drain_until = Instant::now() + DRAIN_PATIENCE;
                     drain_limit = Instant::now() + DRAIN_LIMIT;
-                    // The controller waits a little longer than its command may take, and no longer than that.
+                    // The controller waits only slightly longer than the command's timeout.
                     give_up = deadline.max(Instant::now()) + DRAIN_LIMIT;
                 }
             }
@@ -319,17 +316,17 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// Whether an output may hold something that only lacks credit.
+    /// Whether reading either pipe is blocked only by lack of credit.
     fn starves(&self) -> bool {
         let credit_bytes = self.stream.credit_bytes();
         self.stdout.starves(credit_bytes) || self.stderr.starves(credit_bytes)
     }
 
-    /// Sees whether the process has ended, is out of time or was cancelled; ends the rest then.
+    /// Checks for exit, timeout or cancellation, and then kills the remaining processes.
     fn look_for_end(&mut self, deadline: Instant) {
         let mut exited = [PollFd::new(&self.pidfd, PollFlags::IN)];
         if poll(&mut exited, Some(&node::timespec(Duration::ZERO))) == Ok(1) {
-            // The leader is a zombie until it is waited for: the group's number is still ours.
+            // The leader is not yet reaped, so the group id cannot have been reused.
             let _ = kill_process_group(self.pid, Signal::KILL);
             self.ending = Some(match self.child.wait() {
                 Ok(status) => match (status.code(), status.signal()) {
@@ -355,7 +352,7 @@ impl<'a> Running<'a> {
         self.ending = Some(ending);
     }
 
-    /// Hands what came for standard input to the command, as far as it takes it.
+    /// Writes pending input to the command's stdin without blocking.
     fn feed_input(&mut self) {
         loop {
             if self.input.is_empty() {
@@ -370,7 +367,7 @@ impl<'a> Running<'a> {
             }
             let written = match &self.stdin {
                 Some(stdin) => rustix::io::write(stdin, &self.input),
-                // It does not want it: everything is taken and thrown away.
+                // Stdin is closed: discard the input.
                 None => Ok(self.input.len()),
             };
             match written {
@@ -402,7 +399,7 @@ impl<'a> Running<'a> {
         if let Some(stdin) = self.stdin.as_ref().filter(|_| !self.input.is_empty()) {
             fds.push(PollFd::new(stdin, PollFlags::OUT));
         }
-        // An interruption looks like a wake-up for nothing.
+        // EINTR is treated as a spurious wake-up.
         let _ = poll(&mut fds, Some(&node::until(until)));
         self.stream.clear_wake();
     }

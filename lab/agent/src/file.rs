@@ -1,9 +1,8 @@
-//! Files: read in pieces, written whole.
+//! Reads files in chunks and writes them atomically.
 //!
-//! Laws:
-//! - a file is written under a temporary name in its own folder and renamed when all of it is there, so
-//!   nobody ever sees half of it; a cancelled or failed write leaves nothing;
-//! - only regular files are read, so that a read never waits for another process.
+//! - A file is written under a temporary name in the target directory and renamed when complete. A cancelled
+//!   or failed write leaves no file.
+//! - FIFOs, sockets and character devices are refused, so a read never waits for another process.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -20,7 +19,7 @@ use rustix::{fs::OFlags, io::Errno};
 
 use crate::stream::{Inbound, Stream};
 
-/// Permission bits that a written file may have; the file type's bits are not the caller's.
+/// The mode bits that a request may set, which exclude the file type.
 const MODE_MASK: u32 = 0o7777;
 
 /// Sends a file's bytes and ends the stream.
@@ -54,7 +53,7 @@ fn send(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) -> io:
     Ok(sent)
 }
 
-/// Opens without waiting for anybody: a pipe's open would wait for a writer.
+/// Opens with `O_NONBLOCK`, since opening a FIFO would wait for a writer.
 fn open_regular(path: &str) -> io::Result<File> {
     let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or(0);
     let file = OpenOptions::new()
@@ -81,7 +80,7 @@ fn wait_for_credit(stream: &Stream) -> io::Result<usize> {
     }
 }
 
-/// Takes a file's bytes and ends the stream.
+/// Receives a file's bytes and ends the stream.
 pub fn write(stream: &Stream, path: &str, mode: u32) {
     match receive(stream, Path::new(path), mode) {
         Ok(bytes) => stream.end(&End::File { bytes }),
@@ -94,7 +93,7 @@ fn receive(stream: &Stream, path: &Path, mode: u32) -> io::Result<u64> {
     let folder = path.parent().unwrap_or_else(|| Path::new("."));
     if !folder.as_os_str().is_empty() {
         fs::create_dir_all(folder).map_err(|error| match error.kind() {
-            // Something else of that name is in the way.
+            // A non-directory has that name.
             io::ErrorKind::AlreadyExists => Errno::NOTDIR.into(),
             _ => error,
         })?;
@@ -119,7 +118,7 @@ struct Partial(PathBuf);
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        // After the rename there is nothing of this name, and that is an error that says so.
+        // Fails harmlessly after the rename.
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -145,12 +144,12 @@ fn fill(stream: &Stream, temporary: &Path, mode: u32) -> io::Result<u64> {
             Inbound::Nothing => stream.wait(None)?,
         }
     }
-    // Explicitly, because the mode of an open is cut by the umask.
+    // Set explicitly, because the umask applies to the mode given to open.
     file.set_permissions(fs::Permissions::from_mode(mode & MODE_MASK))?;
     Ok(bytes)
 }
 
-/// Looks at a file and ends the stream.
+/// Ends the stream with the file's metadata.
 pub fn stat(stream: &Stream, path: &str) {
     match fs::symlink_metadata(path) {
         Ok(data) => stream.end(&End::Stat(Stat {

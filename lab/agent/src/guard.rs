@@ -1,17 +1,16 @@
-//! The node's guard: undoes the faults on this node when nothing was heard from the controller for a while.
+//! The guard: a watchdog that heals this node's faults when the controller stops renewing its lease.
 //!
 //! ```text
-//! FOLDER/guard/state        what is to be undone, and when it was last said so; replaced as a whole
-//! FOLDER/guard/healed       what was undone, one JSON object a line
-//! FOLDER/guard/lock         held by the one guard while it lives
-//! FOLDER/guard/turn         held by whoever reads and changes the two files; by the guard while scripts run
+//! FOLDER/guard/state        heal scripts and the time of the last renewal; replaced atomically
+//! FOLDER/guard/healed       completed heals, as JSON lines
+//! FOLDER/guard/lock         locked by the guard for its lifetime
+//! FOLDER/guard/turn         locked to access `state` and `healed`, and while the guard runs scripts
 //! ```
 //!
-//! Laws:
-//! - the guard is a process of its own session, no child of the agent: neither the end of the channel nor that of sshd reaches it;
-//! - there is one at most, whoever asks for it; when nothing is left to be undone, or its folder is gone, it ends;
-//! - an agent that hands over scripts answers only once a guard watches them;
-//! - time is `CLOCK_BOOTTIME`: a machine that slept has been silent for that long.
+//! - The guard runs in its own session and is not the agent's child, so it outlives the channel and sshd.
+//! - There is at most one guard. It exits when nothing is left to heal or its folder is removed.
+//! - The agent acknowledges heal scripts only once a guard is running.
+//! - Leases use `CLOCK_BOOTTIME`, so time spent suspended counts.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -46,29 +45,28 @@ use crate::{
 
 /// The subcommand that leaves the caller's session.
 pub const DETACH: &str = "guard-detach";
-/// The subcommand that is the guard.
+/// The subcommand that runs the guard.
 pub const WATCH: &str = "guard-watch";
 
-/// How often the guard looks at how long ago the controller was heard.
+/// Interval between checks of the lease.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// How long the files may be in others' hands: as long as all scripts of a node may take.
+/// Timeout for locking `turn`, which is held while all of a node's scripts run.
 const TURN_LIMIT: Duration = Duration::from_secs(170);
-/// How long one script may take: as long as `harness lab heal` gives it, a start after an unended stop included.
+/// Timeout per script, as in `harness lab heal`. Allows for a start after an unfinished stop.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
-/// How often a script that does not succeed is run.
+/// Maximum attempts per script.
 const TRIES: u32 = 3;
-/// Pause between two tries.
 const TRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long a guard may take to watch.
+/// Timeout for the guard to start.
 const BEGIN_LIMIT: Duration = Duration::from_secs(5);
-/// Pause between two looks at a lock or a process.
+/// Interval for polling a lock or a process.
 const POLL: Duration = Duration::from_millis(5);
-/// Bytes that are kept of what a script that failed wrote.
+/// How much of the end of a failed script's stderr is kept.
 const PROBLEM_BYTES: usize = 400;
-/// Bytes of the two files that are read, at most.
+/// Maximum size of `state` and `healed`.
 const FILE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
 
-/// What `state` holds.
+/// The contents of the file `state`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct State {
     run: String,
@@ -78,7 +76,7 @@ struct State {
     heals: Vec<GuardHeal>,
 }
 
-/// Tells the guard and ends the stream with what it did.
+/// Updates the guard and ends the stream with the heals that it has run.
 pub fn run(stream: &Stream, request: &GuardRequest) {
     match own_folder().and_then(|folder| folder.tell(request)) {
         Ok(end) => stream.end(&End::Guarded(end)),
@@ -86,7 +84,7 @@ pub fn run(stream: &Stream, request: &GuardRequest) {
     }
 }
 
-/// `guard-detach FOLDER`: leaves the session of whoever called and leaves the guard to init.
+/// `guard-detach FOLDER`: starts the guard in a new session and exits, so that init adopts it.
 pub fn main_detach(arguments: &[String]) -> ExitCode {
     let begun = setsid().map_err(io::Error::from).and_then(|_| {
         Command::new(OWN_BINARY)
@@ -101,7 +99,7 @@ pub fn main_detach(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// `guard-watch FOLDER`: watches until there is nothing to watch.
+/// `guard-watch FOLDER`: runs the guard until nothing is left to heal.
 pub fn main_watch(arguments: &[String]) -> ExitCode {
     let [folder] = arguments else {
         return ExitCode::FAILURE;
@@ -112,7 +110,7 @@ pub fn main_watch(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// Beside the agent's binary: a folder that is ours alone, and that goes when we are removed from the node.
+/// The guard's folder is next to the agent's binary, so it is private and is removed with the agent.
 fn own_folder() -> io::Result<Folder> {
     let binary = fs::read_link(OWN_BINARY)?;
     let folder = binary.parent().ok_or(Errno::NOENT)?;
@@ -127,7 +125,6 @@ fn boot_ns() -> i64 {
         .saturating_add(now.tv_nsec)
 }
 
-/// The guard's folder.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -149,7 +146,7 @@ impl Folder {
         Ok(file)
     }
 
-    /// What the controller's request comes to. Law 3.
+    /// Applies the controller's request. If it has heal scripts, returns only once a guard is running.
     fn tell(&self, request: &GuardRequest) -> io::Result<GuardEnd> {
         if request.heals.len() > MAX_HEALS {
             return Err(Errno::TOOBIG.into());
@@ -189,7 +186,7 @@ impl Folder {
         Ok(end)
     }
 
-    /// The guard sees that there is nothing left, and ends by itself.
+    /// Clears the heal scripts, which makes the guard exit.
     fn stand_down(&self, purge: bool) -> io::Result<()> {
         if purge {
             return match fs::remove_dir_all(&self.0) {
@@ -233,7 +230,7 @@ impl Folder {
     }
 
     fn is_watched(&self) -> io::Result<bool> {
-        // Given up again at once: a guard that begins waits for it.
+        // Released immediately, because a starting guard waits for this lock.
         match flock(self.open("lock")?, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(false),
             Err(Errno::WOULDBLOCK) => Ok(true),
@@ -246,14 +243,15 @@ impl Folder {
         lock_within(&lock, BEGIN_LIMIT)?;
         loop {
             {
-                // No folder, no turn: then somebody has removed us from the node.
+                // The agent's folder was removed from the node.
                 if !self.file("turn").exists() {
                     return Ok(());
                 }
                 let _turn = self.turn()?;
                 let state = self.state();
                 if state.heals.is_empty() {
-                    // Under the turn, so that nobody hands anything over to a guard that is about to end.
+                    // Unlock while holding `turn`, so that no scripts are handed to a guard that is about to
+                    // exit.
                     drop(lock);
                     return Ok(());
                 }
@@ -292,7 +290,7 @@ impl Folder {
         })
     }
 
-    /// Runs it until it succeeds, a few times.
+    /// Runs the script until it succeeds, at most `TRIES` times.
     fn run_script(&self, script: &str) -> Result<(), String> {
         let mut problem = String::new();
         for attempt in 0..TRIES {
@@ -308,7 +306,8 @@ impl Folder {
         Err(problem)
     }
 
-    /// None if it succeeded. What it writes goes to a file: what it starts may hold that open for ever.
+    /// Returns `None` on success. Stderr goes to a file, since a daemon that the script starts may keep it
+    /// open.
     fn run_once(&self, script: &str) -> io::Result<Option<String>> {
         let output = self.file("output");
         let said = File::create(&output)?;
@@ -336,7 +335,7 @@ impl Folder {
                     let _ = kill_process_group(group, Signal::KILL);
                 }
                 child.wait()?;
-                return Ok(Some(format!("not within {} s", SCRIPT_LIMIT.as_secs())));
+                return Ok(Some(format!("timed out after {} s", SCRIPT_LIMIT.as_secs())));
             }
             thread::sleep(POLL);
         };
@@ -370,7 +369,7 @@ impl Folder {
     }
 }
 
-/// All of a small file; nothing if it is not there or grew beyond what is ours.
+/// Returns no bytes if the file is missing or too large.
 fn read_limited(path: &Path) -> Vec<u8> {
     match fs::metadata(path) {
         Ok(meta) if meta.len() <= FILE_LIMIT_BYTES => fs::read(path).unwrap_or_default(),

@@ -1,18 +1,17 @@
-//! `harness-agent`: what runs on a node, and answers the controller over one SSH channel.
+//! `harness-agent` runs on each node and serves the controller over one SSH channel.
 //!
-//! It is one static binary with threads and no runtime, so that it needs nothing of the node
-//! but a kernel. The controller uploads it, starts `harness-agent serve`, and speaks frames
-//! ([`harness_core::frame`]) on its standard input and output.
+//! It is a static binary that uses threads and no async runtime, and needs only the node's kernel. The
+//! controller uploads it, starts `harness-agent serve`, and exchanges frames ([`harness_core::frame`]) on its
+//! stdin and stdout.
 //!
-//! Laws:
-//! - it ends by itself when its input closes or falls silent for [`serve::SILENCE_LIMIT`], and kills
-//!   the commands that it still runs; daemons live on under their supervisors, the guard watches on, and an armed probe stays armed for
-//!   as long as it is to be kept: a killed sshd takes nothing of that away;
+//! Invariants:
+//! - it exits when stdin closes or is silent for [`serve::SILENCE_LIMIT`], and kills its running commands.
+//!   Supervised daemons, the guard and kept probes survive this, and also the death of sshd;
 //! - the thread that reads frames never waits for a command, a file or a socket;
 //! - every limit is a named constant, next to what it limits.
 //!
-//! Each request is a module. What must be undone when the controller is gone is the guard's matter ([`guard`]): a process that
-//! outlives this one. So is a layer over a folder ([`layer`]), and what makes packets late ([`netem`]).
+//! Each kind of request has a module. Three helpers run as processes that outlive the agent: the watchdog
+//! that heals faults without the controller ([`guard`]), the FUSE [`layer`] and the packet relay ([`netem`]).
 
 mod clock;
 mod connect;
@@ -37,7 +36,6 @@ mod watch;
 
 use std::process::ExitCode;
 
-/// Exit code for arguments that make no sense.
 const EXIT_USAGE: u8 = 64;
 
 const USAGE: &str = "usage: harness-agent serve | --version

@@ -1,4 +1,4 @@
-//! What the agent knows about its node and itself: identity, clocks, search path.
+//! Facts about the node and the agent: identity, clocks and `PATH`.
 
 use std::{
     ffi::OsString,
@@ -13,7 +13,7 @@ use harness_core::frame::{
 };
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
-/// Folders of system programs that a login of an ordinary user leaves out.
+/// System directories that an ordinary user's `PATH` may lack.
 const SYSTEM_FOLDERS: [&str; 6] = [
     "/usr/local/sbin",
     "/usr/local/bin",
@@ -23,10 +23,10 @@ const SYSTEM_FOLDERS: [&str; 6] = [
     "/bin",
 ];
 
-/// The agent's binary, also when its file is gone; for the child of a fork it is the same.
+/// The agent's binary. This path works even after the file is deleted, and in a forked child.
 pub const OWN_BINARY: &str = "/proc/self/exe";
 
-/// The agent's introduction.
+/// The agent's handshake message.
 pub fn hello() -> Hello {
     let name = rustix::system::uname();
     Hello {
@@ -60,12 +60,11 @@ fn nanoseconds(time: Timespec) -> i64 {
         .saturating_add(time.tv_nsec)
 }
 
-/// The time from now to an instant, as poll wants it.
+/// The time until `instant`, as a timeout for poll.
 pub fn until(instant: Instant) -> Timespec {
     timespec(instant.saturating_duration_since(Instant::now()))
 }
 
-/// A duration as poll wants it.
 pub fn timespec(duration: Duration) -> Timespec {
     Timespec {
         tv_sec: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
@@ -73,7 +72,7 @@ pub fn timespec(duration: Duration) -> Timespec {
     }
 }
 
-/// A search path for commands, if the agent's own lacks folders of system programs.
+/// `PATH` with the missing system directories appended, or `None` if none is missing.
 pub fn completed_path() -> Option<OsString> {
     let own = std::env::var_os("PATH").unwrap_or_default();
     let mut folders: Vec<PathBuf> = std::env::split_paths(&own).collect();

@@ -1,6 +1,6 @@
 //! The queue of frames to the controller, and the one thread that writes them.
 //!
-//! Laws:
+//! Invariants:
 //! - control frames overtake data, data frames keep their order, so that an `End` never
 //!   overtakes what its stream sent, and a pong never waits behind a download;
 //! - pushing never waits: data is bounded by the streams' credit, control by the number of streams.
@@ -14,7 +14,7 @@ use std::{
 use harness_core::frame::{self, Kind};
 use serde::Serialize;
 
-/// Bytes of data that are written in one go, about; a control frame waits for no more than that.
+/// Approximate size of one write, which bounds the wait of a control frame.
 const WRITE_BATCH_BYTES: usize = 128 * 1024;
 
 /// Frames that wait to be written.
@@ -68,7 +68,7 @@ impl Outbox {
     /// Writes frames until [`Outbox::close`].
     ///
     /// # Errors
-    /// Those of `out`.
+    /// Writing to `out` fails.
     pub fn run(&self, out: &mut impl Write) -> io::Result<()> {
         let mut batch = Vec::new();
         while self.next_batch(&mut batch) {
@@ -140,7 +140,7 @@ mod tests {
             data(4),
         ];
         assert_eq!(next(&outbox), expected);
-        // What came while a batch was written overtakes the rest.
+        // A control frame queued during a write overtakes the remaining data.
         outbox.control(5, Kind::Opened, &[]);
         outbox.data(6, Kind::Eof, &[]);
         let expected = [(5, Kind::Opened), data(5), data(6), (6, Kind::Eof)];

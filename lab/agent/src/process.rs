@@ -1,4 +1,4 @@
-//! Other processes, as `/proc` shows them, and ending a whole tree of them.
+//! Reads process state from `/proc` and kills process trees.
 //!
 //! Source: proc_pid_stat(5). Field 22 (start time) makes a process id unambiguous.
 
@@ -10,13 +10,11 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-/// Time between two looks at processes that were killed.
 const KILL_LOOK_EVERY: Duration = Duration::from_millis(3);
 
-/// What `/proc/PID/stat` says of a process.
+/// Fields of `/proc/PID/stat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessStat {
-    /// Process id.
     pub pid: i32,
     /// State letter; `Z` and `X` are dead.
     pub state: char,
@@ -29,10 +27,8 @@ pub struct ProcessStat {
 }
 
 impl ProcessStat {
-    /// Reads it.
-    ///
     /// # Errors
-    /// The kernel's, `ENOENT` if there is no such process.
+    /// `ENOENT` if there is no such process, or another read or parse error.
     pub fn read(pid: i32) -> io::Result<Self> {
         let text = fs::read(format!("/proc/{pid}/stat"))?;
         Self::parse(&String::from_utf8_lossy(&text))
@@ -69,9 +65,9 @@ fn all() -> Vec<ProcessStat> {
 }
 
 /// Kills every process of a group, and every descendant of its leader that left the group, and
-/// waits until none is alive. Gives how many were still there after `patience`.
+/// waits until none is alive. Returns how many survived the timeout.
 ///
-/// The leader must be our child and not be waited for yet, so that its number stays taken.
+/// The leader must be an unreaped child of this process, so that its pid cannot be reused.
 pub fn kill_tree(leader: Pid, patience: Duration) -> u32 {
     let give_up = Instant::now() + patience;
     let leader_number = leader.as_raw_nonzero().get();
@@ -89,7 +85,7 @@ pub fn kill_tree(leader: Pid, patience: Duration) -> u32 {
         if alive.is_empty() {
             return 0;
         }
-        // They may be gone by now; the next look tells.
+        // Errors are ignored: the next scan finds any survivors.
         let _ = kill_process_group(leader, Signal::KILL);
         for process in alive
             .iter()
@@ -106,7 +102,7 @@ pub fn kill_tree(leader: Pid, patience: Duration) -> u32 {
     }
 }
 
-/// Adds the leader and whoever descends from what is in the tree already.
+/// Adds the leader and all descendants of the processes in `tree`.
 fn grow(tree: &mut HashSet<(i32, u64)>, everybody: &[ProcessStat], leader: i32) {
     loop {
         let before = tree.len();

@@ -1,7 +1,7 @@
-//! Asking the scheduler to run this thread at once when it wakes. Unsafe like the probes' module, and as small as can be.
+//! Requests real-time scheduling, so that a thread runs as soon as it wakes. Kept small because it is unsafe.
 //!
-//! The deadline class is asked for first: where the kernel keeps a budget of real time for each control group, a container's is
-//! none, and the classes that draw on it are refused there; the deadline class is admitted by what all its threads want together.
+//! `SCHED_DEADLINE` is tried first. With per-cgroup real-time budgets, a container's budget is zero and
+//! `SCHED_FIFO` is refused, whereas deadline admission depends only on the total bandwidth.
 //!
 //! Source: sched_setattr(2), sched(7), `Documentation/scheduler/sched-deadline.rst`.
 #![expect(
@@ -13,9 +13,9 @@ use std::io;
 
 /// Time that the thread may run in each period, in nanoseconds: a signal takes a few microseconds.
 const RUNTIME_NS: u64 = 500_000;
-/// The period, and how soon it must have had that time, in nanoseconds. Many threads are admitted at a twentieth of a processor each.
+/// The period and relative deadline. At 5% of a CPU each, many threads can be admitted.
 const PERIOD_NS: u64 = 10_000_000;
-/// The lowest priority of the class that comes next: above everything that is in no real-time class.
+/// The lowest `SCHED_FIFO` priority, which still preempts all normal threads.
 const PRIORITY: i32 = 1;
 /// `SCHED_DEADLINE`.
 const DEADLINE: u32 = 6;
@@ -35,10 +35,10 @@ struct Attr {
     period_ns: u64,
 }
 
-/// Makes the calling thread one of a real-time class. It must end soon after, or sleep.
+/// Gives the calling thread a real-time policy. It must exit or sleep soon afterwards.
 ///
 /// # Errors
-/// The kernel's: without the right to any, or where no more are admitted.
+/// Neither policy is permitted or admitted.
 pub fn ask() -> io::Result<()> {
     deadline().or_else(|_| fifo())
 }
@@ -54,8 +54,8 @@ fn deadline() -> io::Result<()> {
         deadline_ns: PERIOD_NS,
         period_ns: PERIOD_NS,
     };
-    // SAFETY: the one pointer is to a whole sched_attr of the size that it names, and it outlives the call; 0 is the calling
-    // thread, and there are no flags.
+    // SAFETY: the one pointer is to a whole sched_attr of the size that it names, and it outlives the call; 0
+    // is the calling thread, and there are no flags.
     done(unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attr, 0) })
 }
 

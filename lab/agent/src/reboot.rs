@@ -1,8 +1,7 @@
-//! Booting the node anew, from inside.
+//! Reboots the node from inside.
 //!
-//! In a container, reboot(2) ends process 1 of its pid namespace and with it all others, at once, and whoever started the
-//! container starts it again. On a machine of its own it would leave file systems as they are, so there the service manager
-//! is asked, which ends what runs in order.
+//! In a container, reboot(2) kills all processes of the pid namespace, and the container manager restarts it.
+//! On a real machine it would not unmount file systems, so systemd does the reboot if it is running.
 
 use std::{
     fs, io,
@@ -17,12 +16,12 @@ use rustix::{
 
 use crate::stream::Stream;
 
-/// The pid namespace that a kernel begins with, as in `/proc/self/ns/pid`.
+/// The initial pid namespace, as `/proc/self/ns/pid` shows it.
 const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
-/// There where systemd is process 1.
+/// Exists if systemd is process 1.
 const SYSTEMD: &str = "/run/systemd/system";
 
-/// Boots anew. The stream is ended only if that could not be had: else nobody is left to do it.
+/// Reboots. The stream is ended only on failure, since success kills the agent.
 pub fn run(stream: &Stream) {
     if let Err(error) = boot_anew() {
         stream.fail(&error);

@@ -1,9 +1,9 @@
-//! The agent's life: read frames, hand each to its stream, and take everything down at the end.
+//! The agent's main loop: reads frames, dispatches them to streams, and shuts down.
 //!
-//! Laws:
+//! Invariants:
 //! - only this thread reads the input; it opens streams, delivers to them, and never waits for one;
-//! - input that makes no sense ends the agent, as does its end, silence, and an output that nobody reads;
-//! - on the way out every command is killed, and the agent waits for that, but not for ever; a probe may be kept for a while ([`probe`]).
+//! - the agent exits on malformed input, EOF or silence; a broken output cancels all streams;
+//! - on exit it kills all commands and waits for them, with a timeout. A [`probe`] may be kept for longer.
 
 use std::{
     collections::HashMap,
@@ -28,23 +28,21 @@ use crate::{
     supervise, watch,
 };
 
-/// Time without a word from the controller (it pings) after which it is taken for dead.
+/// The controller sends pings. After this much silence it is presumed dead.
 pub const SILENCE_LIMIT: Duration = Duration::from_secs(120);
 /// Streams open at the same time; more are refused.
 const MAX_STREAMS: usize = 1024;
 /// Time for workers to kill what they run when the agent ends.
 const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(4);
-/// Time between two looks at the workers then.
 const SHUTDOWN_LOOK_EVERY: Duration = Duration::from_millis(5);
-/// Bytes of stack of a worker; their buffers are on the heap.
+/// Small, because workers keep their buffers on the heap.
 const WORKER_STACK_BYTES: usize = 256 * 1024;
-/// Bytes that are read from the controller in one go.
 const READ_BYTES: usize = 128 * 1024;
 
 /// Exit code when the controller broke the protocol.
 const EXIT_PROTOCOL: u8 = 76;
 
-/// Serves the controller on standard input and output until it goes away.
+/// Serves the controller on stdin and stdout until it disconnects.
 pub fn main() -> ExitCode {
     let outbox = Arc::new(Outbox::default());
     let server = Arc::new(Server {
@@ -69,7 +67,7 @@ pub fn main() -> ExitCode {
     let gone = server.output_broken.load(Ordering::Relaxed);
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        // A writer that is stuck in its write is ended by the end of the process.
+        // Process exit ends a writer thread that is blocked.
         Err(error) => {
             if !gone && error.kind() == io::ErrorKind::InvalidData {
                 eprintln!("harness-agent: {error}");
@@ -147,7 +145,7 @@ impl Server {
                     if frame.stream > streams.last {
                         return Err(broken(format!("stream {} was never opened", frame.stream)));
                     }
-                    // One that has ended is still talked to for a round trip.
+                    // Frames for an ended stream can still arrive for one round trip.
                     streams.open.get(&frame.stream).cloned()
                 };
                 stream.map_or(Ok(()), |stream| stream.deliver(frame).map_err(broken))
@@ -180,11 +178,11 @@ impl Server {
         let stream = match Stream::new(id, Arc::clone(&self.outbox)) {
             Ok(stream) => Arc::new(stream),
             Err(error) => {
-                self.refuse(id, format!("no stream: {error}"));
+                self.refuse(id, format!("cannot create a stream: {error}"));
                 return Ok(());
             }
         };
-        // Nothing in it can wait, and a thread would cost more than the answer.
+        // Reading the clock cannot block, so it needs no thread.
         if matches!(request, Request::Clock) {
             stream.end(&End::Clock(node::clock()));
             return Ok(());
@@ -199,7 +197,7 @@ impl Server {
             });
         if let Err(error) = worker {
             self.lock().open.remove(&id);
-            self.refuse(id, format!("no thread: {error}"));
+            self.refuse(id, format!("cannot start a thread: {error}"));
         }
         Ok(())
     }
@@ -254,7 +252,7 @@ impl Server {
                     open.values().any(|stream| stream.is_kept()),
                 )
             };
-            // What is kept ends by itself, in its own time.
+            // A kept probe has its own timeout.
             if !waits || (!keeps && Instant::now() >= give_up) {
                 return;
             }

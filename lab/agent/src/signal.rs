@@ -1,8 +1,7 @@
-//! Signals by pidfd, at once or at an instant of the node's monotonic clock; and waiting for one, for scripts.
+//! Sends signals by pidfd, immediately or at a given monotonic time. Scripts can also wait for such a time.
 //!
-//! Laws:
-//! - the process is held before the instant is waited for, and its start time is compared after that;
-//! - all that can be done beforehand is: between the instant and the signal there is one system call.
+//! The pidfd is opened first and the process's start time is checked next, which rules out pid reuse. Both
+//! happen before the wait, so only one system call lies between waking and the signal.
 
 use std::{io, num::NonZeroU64, process::ExitCode};
 
@@ -23,10 +22,10 @@ use crate::{node, process::ProcessStat, realtime, stream::Stream};
 /// The subcommand that waits for an instant.
 pub const WAIT: &str = "wait-until";
 
-/// How late the kernel may wake us to save wake-ups, in nanoseconds: not at all.
+/// The minimum, so that the kernel does not delay the wake-up.
 const TIMER_SLACK_NS: NonZeroU64 = NonZeroU64::MIN;
 
-/// Signals a process and ends the stream with how that went.
+/// Signals a process and ends the stream with the result.
 pub fn run(stream: &Stream, request: &SignalRequest) {
     match send(request) {
         Ok(end) => stream.end(&End::Signalled(end)),
@@ -55,7 +54,7 @@ fn send(request: &SignalRequest) -> io::Result<SignalEnd> {
     })
 }
 
-/// `wait-until NS`: until `CLOCK_MONOTONIC` comes to that; says `late-us N`.
+/// `wait-until NS`: sleeps until this `CLOCK_MONOTONIC` time, then prints `late-us N`.
 pub fn main_wait(arguments: &[String]) -> ExitCode {
     let at_ns: Option<i64> = match arguments {
         [at] => at.parse().ok(),
@@ -72,13 +71,13 @@ pub fn main_wait(arguments: &[String]) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("the instant cannot be waited for: {error}");
+            eprintln!("cannot wait until that time: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// Holds the process that is meant, or none.
+/// Opens a pidfd. Returns `ESRCH` if the process is gone or has a different start time.
 fn open(request: &SignalRequest) -> io::Result<OwnedFd> {
     let number = i32::try_from(request.pid).map_err(|_| Errno::SRCH)?;
     let pid = Pid::from_raw(number).ok_or(Errno::SRCH)?;
@@ -104,7 +103,7 @@ fn wait_until(at_ns: i64) -> io::Result<()> {
     if ahead_ns > most_ns {
         return Err(Errno::INVAL.into());
     }
-    // Both only make it more exact: without the right to them it is late by what the scheduler takes.
+    // Best effort: without these, the wake-up has normal scheduling latency.
     let _ = set_current_timer_slack(Some(TIMER_SLACK_NS));
     let _ = realtime::ask();
     let at = Timespec {

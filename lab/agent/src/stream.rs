@@ -1,6 +1,6 @@
-//! One stream as the agent sees it: what the controller sent, and the credit each way.
+//! The agent's side of a stream: received data and flow control credit in both directions.
 //!
-//! Laws:
+//! Invariants:
 //! - the frame reader only calls [`Stream::deliver`], which never waits;
 //! - a worker waits on [`Stream::wake_fd`] together with whatever else it waits for;
 //! - each stream ends with exactly one [`Kind::End`], sent by its worker.
@@ -22,9 +22,8 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 
 use crate::{node, outbox::Outbox};
 
-/// What the controller sent on a stream next.
+/// The next input from the controller.
 pub enum Inbound {
-    /// Bytes.
     Data(Vec<u8>),
     /// No more bytes will come.
     Eof,
@@ -44,19 +43,17 @@ struct State {
     inbox: VecDeque<Vec<u8>>,
     eof: bool,
     cancelled: bool,
-    /// The channel is gone, and nobody reads what is sent.
+    /// The channel was lost before the controller cancelled the stream.
     orphaned: bool,
-    /// What runs for it goes on without a channel.
+    /// The worker continues without a channel.
     kept: bool,
     send: SendWindow,
     receive: ReceiveWindow,
 }
 
 impl Stream {
-    /// A stream that was just opened.
-    ///
     /// # Errors
-    /// The kernel's, when it has no more file descriptors.
+    /// The eventfd cannot be created.
     pub fn new(id: u32, outbox: Arc<Outbox>) -> io::Result<Self> {
         Ok(Self {
             id,
@@ -66,12 +63,11 @@ impl Stream {
         })
     }
 
-    /// Its number.
     pub fn id(&self) -> u32 {
         self.id
     }
 
-    /// Takes a frame of the controller.
+    /// Accepts a frame from the controller.
     ///
     /// # Errors
     /// When the controller broke the flow control.
@@ -93,49 +89,47 @@ impl Stream {
         Ok(())
     }
 
-    /// The channel is gone: kills what runs for it, as if the controller had asked for that, unless it is to be kept.
+    /// Cancels the stream because the channel is lost. A worker with a kept probe may continue.
     pub fn orphan(&self) {
         {
             let mut state = self.lock();
-            // What the controller gave up before is not kept.
+            // A stream that the controller already cancelled is not kept.
             state.orphaned |= !state.cancelled;
             state.cancelled = true;
         }
         self.wake();
     }
 
-    /// Whether the channel is gone, and the controller had not given it up.
+    /// Whether the channel was lost before the controller cancelled the stream.
     pub fn orphaned(&self) -> bool {
         self.lock().orphaned
     }
 
-    /// What runs for it goes on without a channel from now on, or does no more.
+    /// Sets whether the worker continues without a channel, which delays the agent's exit.
     pub fn keep(&self, kept: bool) {
         self.lock().kept = kept;
     }
 
-    /// Whether what runs for it goes on without a channel.
     pub fn is_kept(&self) -> bool {
         self.lock().kept
     }
 
-    /// Readable when something was delivered; [`Stream::clear_wake`] makes it quiet again.
+    /// Readable after a delivery, until [`Stream::clear_wake`].
     pub fn wake_fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
     }
 
-    /// Makes [`Stream::wake_fd`] quiet; look at everything after that, not before.
+    /// Resets [`Stream::wake_fd`]. Check the stream's state afterwards, or a wake-up may be missed.
     pub fn clear_wake(&self) {
-        // An error means that it was quiet already.
+        // Fails if no wake-up was pending.
         let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
     }
 
-    /// Whether the controller gave it up.
     pub fn cancelled(&self) -> bool {
         self.lock().cancelled
     }
 
-    /// What the controller sent next. Tell [`Stream::consumed`] once the bytes are used.
+    /// Returns the next input. Call [`Stream::consumed`] once the bytes are used.
     pub fn take(&self) -> Inbound {
         let mut state = self.lock();
         match state.inbox.pop_front() {
@@ -159,28 +153,27 @@ impl Stream {
         self.lock().send.available_bytes()
     }
 
-    /// Sends bytes for which [`Stream::credit_bytes`] said there is room.
+    /// Sends bytes, which must fit in [`Stream::credit_bytes`].
     pub fn send(&self, kind: Kind, bytes: &[u8]) {
         self.lock().send.take(bytes.len());
         self.outbox.data(self.id, kind, bytes);
     }
 
-    /// Says that the connection stands.
+    /// Reports that the connection or watch is established.
     pub fn opened(&self) {
         self.outbox.control(self.id, Kind::Opened, &[]);
     }
 
-    /// Says that no more data comes.
     pub fn eof(&self) {
         self.outbox.data(self.id, Kind::Eof, &[]);
     }
 
-    /// The stream's last frame.
+    /// Sends the stream's last frame.
     pub fn end(&self, end: &End) {
         self.outbox.message(self.id, Kind::End, end);
     }
 
-    /// The stream's last frame, for what did not work.
+    /// Ends the stream with an error.
     pub fn fail(&self, error: &io::Error) {
         self.end(&End::Failed(failure(error)));
     }
@@ -188,7 +181,7 @@ impl Stream {
     /// Waits for something to be delivered.
     ///
     /// # Errors
-    /// The kernel's.
+    /// `poll` fails.
     pub fn wait(&self, until: Option<Instant>) -> io::Result<()> {
         let mut fds = [PollFd::new(&self.wake, PollFlags::IN)];
         let timeout = until.map(node::until);
@@ -211,7 +204,6 @@ impl Stream {
     }
 }
 
-/// The kernel's error as a message.
 pub fn failure(error: &io::Error) -> Failure {
     Failure {
         errno: error.raw_os_error(),

@@ -10,12 +10,12 @@
 //!                        writes exit_file   (same pid, same start time)
 //! ```
 //!
-//! Laws:
+//! Invariants:
 //! - `pid_file` holds `PID STARTTIME` before the program's first instruction;
-//! - the caller hears of a program that cannot be run, with the kernel's number;
-//! - the supervisor holds nothing of the agent's: no pipe, no terminal, no session. It has no hang-up to
-//!   fear, since a session without a terminal is sent none, and the death of the agent or of sshd does not reach it;
-//! - `exit_file` appears whole, when the program has ended, and only then.
+//! - if exec fails, the caller gets the errno;
+//! - the supervisor shares no pipe, terminal or session with the agent, so it gets no SIGHUP and survives
+//!   the death of the agent or sshd;
+//! - `exit_file` is written atomically, and only after the program has exited.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -47,9 +47,8 @@ pub const INNER: &str = "supervise-inner";
 /// The subcommand that becomes the program.
 pub const PROGRAM: &str = "supervise-program";
 
-/// Time for a daemon to be started or refused, before the caller is told that it hangs.
+/// Timeout for the supervisor to report success or failure.
 const START_LIMIT: Duration = Duration::from_secs(20);
-/// Bytes of the supervisor's one answer, at most.
 const ANSWER_LIMIT_BYTES: u64 = 64 * 1024;
 /// First file descriptor that is not one of the standard three.
 const FIRST_FREE_FD: i32 = 3;
@@ -89,7 +88,7 @@ fn start(request: &SpawnRequest) -> io::Result<End> {
         Some(Ok(bytes)) => serde_json::from_slice(&bytes).map_err(|error| {
             io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("the supervisor made no sense: {error}"),
+                format!("invalid reply from the supervisor: {error}"),
             )
         }),
         Some(Err(error)) => Err(error),
@@ -124,7 +123,7 @@ fn read_answer(mut pipe: impl Read + AsFd) -> io::Result<Vec<u8>> {
     }
 }
 
-/// `supervise`: leaves the caller's session and leaves the supervisor to init.
+/// `supervise`: starts the supervisor in a new session and exits, so that init adopts it.
 pub fn main_detach(arguments: &[String]) -> ExitCode {
     let detached = setsid()
         .map_err(io::Error::from)
@@ -143,7 +142,7 @@ pub fn main_supervisor(arguments: &[String]) -> ExitCode {
     let Some(files) = Files::parse(arguments) else {
         answer(&End::Failed(Failure {
             errno: Some(Errno::INVAL.raw_os_error()),
-            message: "arguments of supervise make no sense".into(),
+            message: "invalid arguments for supervise".into(),
         }));
         return ExitCode::FAILURE;
     };
@@ -163,13 +162,13 @@ pub fn main_supervisor(arguments: &[String]) -> ExitCode {
 
 fn answer(end: &End) {
     if let Ok(line) = serde_json::to_vec(end) {
-        // Whoever asked may be gone; the daemon lives on all the same.
+        // The daemon keeps running even if the caller is gone.
         let _ = io::stdout().write_all(&line);
         let _ = io::stdout().flush();
     }
 }
 
-/// Closes the pipe to whoever asked, which tells them that the answer is whole.
+/// Redirects stdio to `/dev/null`. The caller sees EOF, which marks the end of the reply.
 fn let_go() -> io::Result<()> {
     let nothing = OpenOptions::new()
         .read(true)
@@ -229,7 +228,7 @@ impl<'a> Files<'a> {
                 fs::create_dir_all(folder)?;
             }
         }
-        // The end of an earlier life must not be taken for this one's.
+        // Remove the previous process's exit record, so that it is not mistaken for this one's.
         match fs::remove_file(self.exit_file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -293,13 +292,13 @@ fn write_whole(path: &Path, text: &str) -> io::Result<()> {
     fs::rename(&temporary, path)
 }
 
-/// Lets the program begin, and waits until it has, or until it says why it cannot.
+/// Lets the child call exec, and waits for success or its errno.
 fn open_gate(mut gate: UnixStream) -> io::Result<()> {
     gate.write_all(&[GO])?;
     let mut errno = Vec::new();
     gate.read_to_end(&mut errno)?;
     match errno.first_chunk() {
-        // A successful exec closed the other end without a word.
+        // A successful exec closes the socket without writing.
         None => Ok(()),
         Some(bytes) => Err(io::Error::from_raw_os_error(i32::from_be_bytes(*bytes))),
     }
@@ -318,7 +317,7 @@ fn become_program(argv: &[String]) -> io::Result<std::convert::Infallible> {
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
     let mut gate = UnixStream::from(gate);
     let mut byte = [0];
-    // A supervisor that died or gave up closes the gate, and then the program never begins.
+    // If the supervisor dies or gives up, the gate closes and the program never starts.
     gate.read_exact(&mut byte)?;
     setsid()?;
     let [program, arguments @ ..] = argv else {

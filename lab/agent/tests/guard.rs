@@ -1,4 +1,4 @@
-//! The guard as a process: it undoes what it was handed when nobody renews, outlives the agent, is one, and ends by itself.
+//! Tests the guard process: it heals when its lease expires, outlives the agent, is unique, and exits.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -22,7 +22,7 @@ use harness_core::frame::{
 use leftovers::Mark;
 
 const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// Time in which something shows that is to happen soon.
+/// Timeout for an expected event.
 const SOON: Duration = Duration::from_secs(20);
 
 /// A node: a folder with an agent, whose guard is beside it.
@@ -35,7 +35,7 @@ impl Node {
     fn new(unique: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let agent = folder.path().join("agent");
-        // By another process: what we had open for writing, a child of another test's could hold, and then it cannot be run.
+        // Copy with `cp`: another test's child could inherit our write descriptor and cause ETXTBSY.
         let copied = Command::new("cp")
             .args([AGENT.as_ref(), agent.as_os_str()])
             .status();
@@ -51,7 +51,7 @@ impl Node {
         self.folder.path().join(name)
     }
 
-    /// One agent, one request, and the agent is gone again.
+    /// Starts an agent, sends one request, and waits for the agent to exit.
     fn tell(&self, request: GuardRequest) -> GuardEnd {
         let (name, value) = self.mark.assignment().split_once('=').unwrap();
         let mut child = Command::new(self.file("agent"))
@@ -99,7 +99,7 @@ impl Node {
         }
     }
 
-    /// Processes that live on though every agent has ended.
+    /// Counts the processes that outlived the agents.
     fn guards(&self) -> usize {
         self.mark.processes().len()
     }
@@ -149,7 +149,7 @@ fn what_nobody_renews_is_undone_in_order_and_told_to_its_run_only() {
         }
     );
     assert_eq!(node.guards(), 1, "it outlives its agent");
-    soon("it undid nothing", || node.guards() == 0);
+    soon("the guard did not heal and exit", || node.guards() == 0);
     assert_eq!(fs::read_to_string(node.file("done")).unwrap(), "one\ntwo\n");
     let other = node.tell(node.request("b", 700, &[]));
     assert_eq!(other.healed, []);
@@ -170,10 +170,10 @@ fn what_nobody_renews_is_undone_in_order_and_told_to_its_run_only() {
             .iter()
             .all(|healed| healed.fault == 7 && healed.silent_ms >= 700)
     );
-    // Another run's faults have the same numbers: nothing of the older one is kept.
+    // Fault ids repeat across runs, so a new run clears the old run's records.
     node.tell(node.request("b", 60_000, &["true"]));
     assert_eq!(node.tell(node.request("a", 700, &[])).healed, []);
-    soon("it has nothing to watch and lives", || node.guards() == 0);
+    soon("an idle guard did not exit", || node.guards() == 0);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn while_it_is_renewed_nothing_is_undone_and_there_is_one() {
     }
     assert!(!node.file("done").exists());
     node.tell(node.request("a", 2_000, &[]));
-    soon("it has nothing to watch and lives", || node.guards() == 0);
+    soon("an idle guard did not exit", || node.guards() == 0);
     assert!(!node.file("done").exists());
 }
 
@@ -199,12 +199,12 @@ fn nothing_is_left_where_it_is_purged_or_its_folder_is_removed() {
         purge: true,
         ..GuardRequest::default()
     });
-    soon("it was purged and lives", || node.guards() == 0);
+    soon("the guard survived a purge", || node.guards() == 0);
     assert!(!node.file("guard").exists());
     node.tell(node.request("a", 60_000, &["touch HERE/done"]));
     fs::remove_dir_all(node.file("guard")).unwrap();
-    soon("its folder is gone and it lives", || node.guards() == 0);
-    // What was never armed leaves nothing either.
+    soon("the guard outlived its folder", || node.guards() == 0);
+    // A request without scripts creates no files.
     assert_eq!(node.tell(GuardRequest::default()), GuardEnd::default());
     assert!(!node.file("guard").exists() && !node.file("done").exists());
 }

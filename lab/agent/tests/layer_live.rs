@@ -1,5 +1,5 @@
-//! The layer on a real mount: it is as the folder beneath, fails what it is told to fail, and loses exactly what was not synced.
-//! Needs root and a kernel with FUSE; fails, and never skips, without.
+//! Tests the layer on a real mount: passthrough, injected errors, and rollback of exactly the unsynced data.
+//! Needs root and FUSE. Without them it fails instead of skipping.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -38,7 +38,7 @@ fn it_is_as_the_folder_beneath() {
     let through = fs::read(layered.file("f")).unwrap();
     layered.unmount();
     layered.wait_for_end();
-    // Without it the folder goes on as it was.
+    // The backing folder has the same contents after unmounting.
     assert_eq!(fs::read(layered.file("f")).unwrap(), through);
     assert_eq!(fs::metadata(layered.file("c")).unwrap().nlink(), 2);
     assert_eq!(fs::read(layered.file("large")).unwrap().len(), 5 << 20);
@@ -107,7 +107,7 @@ fn what_is_to_fail_fails_and_nothing_else() {
     ] {
         layer.tell(&format!("refuse {rule}"));
         assert_eq!(tries(), expected, "{rule}");
-        // Names are not touched.
+        // Directory operations are not affected.
         fs::write(layer.file("other"), b"").unwrap();
         fs::remove_file(layer.file("other")).unwrap();
     }
@@ -172,7 +172,7 @@ fn what_was_not_synced_is_lost_and_nothing_else() {
     fallocate(&direct, FallocateFlags::empty(), 0, 8192).unwrap();
     direct.write_all_at(&block[from..from + 4096], 0).unwrap();
     drop(direct);
-    // Direct, and yet not synced.
+    // `O_DIRECT` alone does not make a write durable.
     let direct = open(&name("direct"), OFlags::DIRECT).unwrap();
     direct
         .write_all_at(&block[from..from + 4096], 4096)
@@ -231,7 +231,7 @@ fn what_was_not_synced_is_lost_and_nothing_else() {
         ]
     );
     assert_eq!(layer.lose(), [], "once");
-    // It goes on: what is synced from now on stays.
+    // The layer keeps working after a rollback.
     put(&name("synced"), 0, b"later");
     sync(&name("synced"));
     put(&name("synced"), 0, b"LATER");
@@ -239,7 +239,7 @@ fn what_was_not_synced_is_lost_and_nothing_else() {
     assert_eq!(text("synced"), "later56789");
 }
 
-/// A mapped file's pages are written when its process has gone: they were not synced either.
+/// Dirty pages are written back on unmap, but that is not a sync.
 #[test]
 fn what_was_mapped_and_not_synced_is_lost() {
     let layer = Layer::new();
@@ -247,7 +247,7 @@ fn what_was_mapped_and_not_synced_is_lost() {
     sync(&layer.file("f"));
     let file = open(&layer.file("f"), OFlags::empty()).unwrap();
     #[expect(unsafe_code, reason = "a file can be mapped in no other way")]
-    // SAFETY: nobody else changes this file of the test's own folder while it is mapped.
+    // SAFETY: no other process changes this file in the test's private folder while it is mapped.
     let mut map = unsafe { memmap2::MmapMut::map_mut(&file) }.unwrap();
     map[0] = 2;
     map.flush().unwrap();
@@ -279,7 +279,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A file as it is, and as it is once what was not synced is lost.
+/// A file's current and durable contents.
 #[derive(Clone, Debug, Default)]
 struct Model {
     now: Vec<u8>,
@@ -289,7 +289,7 @@ struct Model {
 #[test]
 fn losing_gives_what_a_model_says() {
     let layer = Layer::new();
-    // A write that is durable at once makes the whole file durable, where the kernel follows it by a sync: seen, not assumed.
+    // Detect whether this kernel follows an `O_DSYNC` write with a sync of the whole file.
     put(&layer.file("whole"), 0, b"plain");
     put_with(&layer.file("whole"), 100, b"x", DSYNC);
     layer.lose();
@@ -369,11 +369,11 @@ fn it_ends_with_its_mount_and_a_dead_one_is_mended() {
     fs::write(layer.file("f"), b"text").unwrap();
     layer.mount();
     let first = layer.processes();
-    assert_eq!(first.len(), 1, "one, however often it is asked for");
+    assert_eq!(first.len(), 1, "mounting is idempotent");
     let pid = rustix::process::Pid::from_raw(first[0].cast_signed()).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
     layer.wait_for_end();
-    // What is asked at the very moment of its end is cut off.
+    // Requests in flight when the server dies are aborted.
     let dead = loop {
         match fs::read(layer.file("f")).unwrap_err().kind() {
             ErrorKind::ConnectionAborted => {}

@@ -1,5 +1,5 @@
-//! The relay on the packets of a network of its own: how late they are, how often they come, in which order, and how many are damaged.
-//! Needs root and a kernel with network namespaces, nfnetlink_queue, xt_NFQUEUE and nft_compat; fails, and never skips, without.
+//! Tests the relay's delay, duplication, reordering and corruption in a private network namespace.
+//! Needs root, `nfnetlink_queue`, `xt_NFQUEUE` and `nft_compat`. Without them it fails instead of skipping.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -16,12 +16,12 @@ use std::{
 use tempfile::TempDir;
 
 const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// Who is sent to by way of the relay, and who is not.
+/// Packets to `PEER` go through the relay; those to `OTHER` do not.
 const PEER: &str = "127.0.0.2";
 const OTHER: &str = "127.0.0.3";
-/// How long a packet may take that nobody holds, on a busy machine.
+/// Latency allowed for an undelayed packet on a busy machine.
 const SLACK: Duration = Duration::from_millis(200);
-/// How long nothing comes any more.
+/// After this much silence, no more packets are expected.
 const QUIET: Duration = Duration::from_millis(500);
 
 fn run(program: &str, arguments: &[&str]) {
@@ -32,7 +32,7 @@ fn run(program: &str, arguments: &[&str]) {
     );
 }
 
-/// A relay, as the fault's scripts begin and end it.
+/// A relay, started and stopped as the fault's scripts do it.
 struct Relay {
     notes: TempDir,
 }
@@ -58,7 +58,7 @@ impl Relay {
         Self { notes }
     }
 
-    /// Taken, touched, sent, least and most microseconds, lost, passed: once all that was taken has been sent or lost.
+    /// Waits for the relay to drain, then returns `TAKEN TOUCHED SENT LEAST_US MOST_US LOST PASSED`.
     fn counts(&self) -> Vec<u64> {
         thread::sleep(QUIET);
         let text = fs::read_to_string(self.notes.path().join("counts")).unwrap();
@@ -77,11 +77,11 @@ impl Drop for Relay {
     fn drop(&mut self) {
         let process = format!("/proc/{}", self.pid());
         let begun = Instant::now();
-        // It may be writing there in this moment.
+        // Retry, because the relay may be writing a file there.
         while let Err(error) = fs::remove_dir_all(self.notes.path()) {
             assert!(begun.elapsed() < Duration::from_secs(5), "{error}");
         }
-        // It is our child's child: init's, or nobody's whom it waits for here.
+        // The relay is an orphan, and stays a zombie if init does not reap it.
         let lives = || {
             fs::read_to_string(format!("{process}/status"))
                 .is_ok_and(|status| !status.contains("State:\tZ"))
@@ -89,7 +89,7 @@ impl Drop for Relay {
         while lives() {
             assert!(
                 begun.elapsed() < Duration::from_secs(5),
-                "the relay outlives its notes"
+                "the relay outlives its state folder"
             );
             thread::sleep(Duration::from_millis(10));
         }
@@ -97,7 +97,7 @@ impl Drop for Relay {
     }
 }
 
-/// Sends numbers one after the other; in which order they came, and how late.
+/// Sends numbered packets. Returns each number with its latency, in order of arrival.
 fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
     let receiver = UdpSocket::bind((to, 0)).unwrap();
     receiver.set_read_timeout(Some(QUIET)).unwrap();
@@ -232,13 +232,13 @@ fn damaged() {
     let came = send(PEER, 200);
     let counts = relay.counts();
     let lost = 200 - came.len() as u64;
-    // A bit of the port leads elsewhere, and one of the length makes no packet; the kernel finds the others by their checksum.
+    // Packets with a flipped port or length bit are lost without counting as checksum errors.
     assert_eq!(lost, counts[1], "{counts:?}");
     let found = checksum_errors() - before;
     assert!(found <= lost && found * 10 >= lost * 5, "{found} of {lost}");
 }
 
-/// Packets that wait count as sent: a stream does not stand still with two of them.
+/// Delayed packets count as sent, so TCP does not stall after two of them.
 fn a_stream_is_whole_and_not_held_up_by_what_waits() {
     const BYTES: usize = 4 << 20;
     let _relay = Relay::new("slow 50 0");
@@ -263,7 +263,7 @@ fn a_stream_is_whole_and_not_held_up_by_what_waits() {
     drop(stream);
     sending.join().unwrap();
     assert!(got == expected, "bytes differ");
-    // Two segments in each 50 ms, which is what TCP does with packets that a queue holds, are more than a minute.
+    // With packets held in the queue, TCP would send two segments per 50 ms and need over a minute.
     assert!(
         begun.elapsed() < Duration::from_secs(20),
         "{:?}",

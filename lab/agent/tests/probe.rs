@@ -1,4 +1,4 @@
-//! Probes, as far as they can be tested without the privilege to arm them: what is wrong is refused with the mend.
+//! Probe tests that need no privilege: invalid requests are refused with a remedy.
 //! That they fire, and in one node only, is tested on real containers (`nemesis/tests/crashpoint_live.rs`).
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
@@ -18,19 +18,19 @@ use harness_core::frame::{
 };
 
 const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// A user without rights.
+/// An unprivileged user.
 const NOBODY: u32 = 65_534;
 /// Held from making a copy of the agent until it runs.
 static COPYING: Mutex<()> = Mutex::new(());
 
-/// Sends one request to an agent of a user without rights, and gives how it failed.
+/// Sends one request to an unprivileged agent and returns the failure.
 fn refused(request: ProbeRequest) -> Failure {
     let folder = tempfile::tempdir().unwrap();
     let agent = folder.path().join("agent");
-    // A child forked meanwhile would hold the copy open for writing, and then nobody can run it.
+    // A concurrent fork would inherit the write descriptor and cause ETXTBSY.
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
     fs::copy(AGENT, &agent).unwrap();
-    // Whoever it runs as must come to it.
+    // The unprivileged user needs access.
     for path in [folder.path(), &agent] {
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -91,7 +91,7 @@ fn end_of(output: &mut impl Read) -> Failure {
     }
 }
 
-/// A request for the beginning of a program that everybody may read.
+/// A request to probe offset 0 of a world-readable program.
 fn request(sites: usize, fire: Option<Fire>) -> ProbeRequest {
     let mut entry = [0; 8];
     fs::File::open("/bin/sh")

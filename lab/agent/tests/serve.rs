@@ -1,4 +1,4 @@
-//! The agent as a process: what it does with input that makes sense, with none, and with nonsense.
+//! Tests the agent process with valid, missing and malformed input.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -21,10 +21,10 @@ use harness_core::frame::{
 use leftovers::Mark;
 
 const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// Time in which an agent that is to end has ended.
+/// Timeout for the agent to exit.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
-/// Its fields are dropped after its own drop: what the agent left behind is killed last.
+/// `_mark` is dropped after `Drop::drop` has run, so leftover processes are killed last.
 struct Agent {
     child: Child,
     input: Option<ChildStdin>,
@@ -123,7 +123,7 @@ impl Drop for Agent {
     }
 }
 
-/// A file that a command makes, gone with its test.
+/// A marker file that a command creates. Removed on drop.
 struct Flag(PathBuf);
 
 impl Flag {
@@ -152,7 +152,7 @@ impl Drop for Flag {
     }
 }
 
-/// The same with room for much output.
+/// Like `exec`, with a large output limit.
 fn exec_with_output(script: &str, timeout_ms: u64) -> Request {
     let Request::Exec(mut request) = exec(script) else {
         unreachable!("exec makes that")
@@ -190,7 +190,7 @@ fn its_version_is_that_of_the_workspace() {
     );
 }
 
-/// Scripts that need the agent find it so: faults on the clock do.
+/// The scripts of clock faults locate the agent in this way.
 #[test]
 fn a_command_finds_the_agent_that_started_it() {
     let mut agent = Agent::greeted();
@@ -234,7 +234,7 @@ fn it_says_hello_runs_a_command_and_ends_with_its_input() {
 }
 
 impl Agent {
-    /// Bytes that came and belong to no frame yet.
+    /// Received bytes that are not yet decoded.
     fn frame_free(&self) -> usize {
         self.decoder.pending_bytes()
     }
@@ -331,7 +331,7 @@ fn a_broken_protocol_ends_it() {
 fn a_pong_does_not_wait_behind_data() {
     const STREAMS: u32 = 4;
     const EACH_BYTES: usize = 1_000_000;
-    // What the pipe holds (64 KiB), and the batch that was begun before the ping (128 KiB and one frame).
+    // The pipe buffer (64 KiB), and the batch started before the ping (128 KiB and one frame).
     const IN_FRONT_BYTES: usize = 64 * 1024 + 128 * 1024 + CHUNK_BYTES;
     let mut agent = Agent::greeted();
     let flags: Vec<Flag> = (1..=STREAMS)
@@ -342,7 +342,7 @@ fn a_pong_does_not_wait_behind_data() {
             flag
         })
         .collect();
-    // Nobody reads meanwhile, so all of it is queued but for what is still in the commands' own pipes.
+    // The test is not reading, so all output is queued, except what is still in the commands' pipes.
     for flag in &flags {
         flag.wait();
     }
@@ -363,7 +363,7 @@ fn a_pong_does_not_wait_behind_data() {
     assert!(in_front_bytes <= IN_FRONT_BYTES, "{in_front_bytes} bytes");
 }
 
-/// Bytes of data on a stream until its end, and that end. Credit is given only if `generous`.
+/// Reads a stream to its end and returns the byte count and result. Grants credit only if `generous`.
 fn data_until_end(agent: &mut Agent, stream: u32, generous: bool) -> (u64, ExecEnd) {
     let mut bytes = 0;
     loop {
@@ -393,7 +393,7 @@ fn output_is_whole_however_late_the_credit_comes() {
     let mut agent = Agent::greeted();
     agent.open(1, &exec_with_output(&script, 20_000));
     flag.wait();
-    // Longer than outputs are waited for that somebody holds open and says nothing on.
+    // Longer than the agent's idle timeout for draining pipes.
     std::thread::sleep(Duration::from_millis(800));
     let (bytes, end) = data_until_end(&mut agent, 1, true);
     assert_eq!((bytes, end.stdout_dropped_bytes), (BYTES, 0));
@@ -411,7 +411,7 @@ fn output_that_credit_never_comes_for_is_counted() {
     let (bytes, end) = data_until_end(&mut agent, 1, false);
     assert_eq!((bytes, end.stdout_dropped_bytes), (window, BYTES - window));
     assert!(begun.elapsed() < END_LIMIT, "{:?}", begun.elapsed());
-    // A stream that is given up is not waited for at all.
+    // A cancelled stream does not wait for credit.
     agent.open(2, &exec_with_output(&script, 60_000));
     std::thread::sleep(Duration::from_millis(600));
     agent.send(2, Kind::Cancel, &[]);

@@ -1,4 +1,4 @@
-//! The agent watching logs and files, as a process on this machine.
+//! Tests log and file watches with a local agent process.
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -18,7 +18,7 @@ use harness_core::frame::{
 const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
 const STREAM: u32 = 1;
 
-/// An agent that watches; it ends with its input.
+/// An agent with one watch. It exits when its stdin closes.
 struct Agent {
     child: Child,
     input: Option<ChildStdin>,
@@ -54,7 +54,7 @@ impl Agent {
         agent
     }
 
-    /// Nothing is missed once it is back.
+    /// Returns once the watch is established, so no later event is missed.
     fn watching(what: WatchTarget, nth: u64) -> Self {
         let mut agent = Self::asked(what, nth);
         let opened = agent.frame();
@@ -106,7 +106,7 @@ impl Agent {
         }
     }
 
-    /// How often it was seen when it is told to stop without a hit. What was written before that has been looked at.
+    /// Stops a watch that has not fired and returns its number of matches.
     fn stop(&mut self) -> u64 {
         self.send(STREAM, Kind::Eof, &[]);
         match self.end() {
@@ -138,7 +138,7 @@ fn file(glob: &Path, event: FileEvent) -> WatchTarget {
     }
 }
 
-/// Time in which the agent has looked at what happened: what goes from a name before it looks cannot be found by that name.
+/// Lets the agent process its events. It cannot open a file that is renamed or removed before then.
 fn settle() {
     std::thread::sleep(std::time::Duration::from_millis(300));
 }
@@ -182,7 +182,7 @@ fn a_log_is_followed_across_whatever_happens_to_it() {
     fs::rename(&path, own.join("a.log.1")).unwrap();
     before.write_all(b"x 2\n").unwrap();
     append(&path, "x 3\n");
-    // Cut, and shorter than before.
+    // Truncated to a shorter length.
     append(&path, "a long line without it\n");
     settle();
     OpenOptions::new()
@@ -192,11 +192,11 @@ fn a_log_is_followed_across_whatever_happens_to_it() {
         .set_len(0)
         .unwrap();
     append(&path, "x 4\n");
-    // Removed and made anew.
+    // Removed and created again.
     settle();
     fs::remove_file(&path).unwrap();
     append(&path, "x 5\n");
-    // With its folder.
+    // Removed together with its folder.
     settle();
     fs::remove_dir_all(&own).unwrap();
     fs::create_dir(&own).unwrap();
@@ -236,7 +236,7 @@ fn folders_that_come_later_are_watched_too_and_each_file_counts_once() {
         }
     }
     settle();
-    // A folder that moves takes along what it holds: it comes to be under other names.
+    // The files of a moved folder count as created under their new paths.
     fs::rename(root.join("two"), root.join("three")).unwrap();
     settle();
     assert_eq!(agent.stop(), 6);
@@ -246,9 +246,9 @@ fn folders_that_come_later_are_watched_too_and_each_file_counts_once() {
 fn what_makes_no_sense_is_refused() {
     let some = Path::new("/tmp/x");
     for (what, nth, fragment) in [
-        (log(some, "("), 1, "no regular expression"),
+        (log(some, "("), 1, "not a regular expression"),
         (log(some, "x"), 0, "counted from 1"),
-        (file(Path::new("x/*"), FileEvent::Created), 1, "no glob"),
+        (file(Path::new("x/*"), FileEvent::Created), 1, "not an absolute glob"),
         (
             WatchTarget::Log {
                 paths: Vec::new(),

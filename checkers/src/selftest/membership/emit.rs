@@ -1,4 +1,4 @@
-//! Readings of the model's places: which a system has, and what its entries look like.
+//! Produces views of the model's sources.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ fn in_raft(config: &Config, named: bool) -> Vec<Member> {
 }
 
 impl World {
-    /// Reads every place of every member. Under way (`moving`), followers may not have raft's newest configuration yet.
+    /// Samples every source of every member. During a change (`moving`), followers may lag behind in raft.
     pub fn take_sample(&mut self, moving: bool) {
         self.sample += 1;
         let nodes: Vec<usize> = self.truth.keys().copied().collect();
@@ -132,7 +132,7 @@ impl World {
         }
     }
 
-    /// Older configurations, each once a node.
+    /// Emits the older configurations, each once per node.
     fn read_log(&mut self, node: usize) {
         let from = self.log_read.get(&node).copied().unwrap_or(0);
         for at in from..self.log.len() - 1 {

@@ -1,4 +1,5 @@
-//! The family of the selftest: each invariant is a judge, each row of [`TABLE`] a bug, and all are judged in one pass.
+//! The family of the selftest: each invariant is a judge, each row of [`TABLE`] a bug, and all are judged in
+//! one pass.
 
 use super::{
     super::family::{Bug, Family, Judge, SimulatedRun},
@@ -37,7 +38,7 @@ pub(crate) fn family() -> Family {
                 found_by: mutation
                     .fails
                     .iter()
-                    // The invariant's name says what its witnesses are of.
+                    // Any witness kind will do: the judge already identifies the invariant.
                     .map(|name| ((*name).to_owned(), &[][..]))
                     .collect(),
             })

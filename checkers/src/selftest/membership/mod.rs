@@ -1,14 +1,14 @@
-//! A model of a system that keeps its membership right: it makes histories and views that are consistent.
+//! A model of a correct system, which generates consistent histories and views from a seed.
 //!
-//! Pure and seeded. Joins and removes go through the steps of real ones (row pending, certificate on the leader, raft, row
-//! active, certificates and caches everywhere), samples fall between the steps, followers and caches lag for less than the
-//! settle time, nodes are killed and started, operations fail or stay without an answer and then took effect or did not. All
-//! of that must be judged valid. [`TABLE`] then breaks one thing.
+//! Joins and removes take the steps of real ones: row pending, certificate on the leader, raft, row active,
+//! certificates and caches everywhere. Samples fall between the steps, followers and caches lag for less than
+//! the settle time, nodes are killed and restarted, and operations fail or are indeterminate. All of that
+//! must be judged valid. Each row of [`TABLE`] then plants one bug.
 //!
-//! A simulation, for the checker's own sake: it says nothing about any real system.
+//! The simulation tests the checker. It is no evidence about a real system.
 #![expect(
     clippy::unwrap_used,
-    reason = "the model looks for what it has made itself; a row of the table that finds nothing is an error of the table"
+    reason = "the model looks up only data that it generated, so a miss is a bug in the mutation table"
 )]
 
 mod emit;
@@ -42,10 +42,10 @@ pub const SETTLE: u64 = 1_000 * MS;
 /// Recovery timeout of the model, milliseconds.
 const RECOVERY_MS: u64 = 200;
 
-/// What a run is made of.
+/// The mix of operations in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
-    /// Random operations, as many as chance will have.
+    /// A random number of random operations.
     Random,
     /// Each kind of operation with each outcome once, in random order, on members of their own.
     Rich,
@@ -56,28 +56,23 @@ pub enum Profile {
 /// A finished run.
 #[derive(Clone)]
 pub struct Run {
-    /// What was done.
     pub events: Vec<Event>,
-    /// What the places showed.
     pub views: Vec<View>,
-    /// What struck.
     pub faults: Vec<FaultRecord>,
-    /// About the run.
     pub meta: Meta,
-    /// From when on readings are of the last quiet window.
+    /// Start of the last quiet window.
     pub final_ns: u64,
-    /// When the operation on the member that has a part in mutations began, by member.
+    /// Per member, the start time of the operation that mutations refer to.
     pub began: BTreeMap<String, u64>,
 }
 
 impl Run {
-    /// Its operations.
     #[must_use]
     pub fn history(&self) -> History {
         pair(self.events.clone()).unwrap()
     }
 
-    /// What all invariants say of it.
+    /// The results of all invariants.
     #[must_use]
     pub fn judge(&self) -> Vec<CheckResult> {
         let history = self.history();
@@ -95,13 +90,13 @@ impl Run {
 }
 
 impl World {
-    /// The sources are read, as they are between two probes.
+    /// Samples the sources, as a real run does between two probes.
     fn look(&mut self) {
         self.now += MS;
         self.take_sample(false);
     }
 
-    /// An operation that did nothing, and how it ended.
+    /// Emits an operation that has no effect, with the given outcome.
     fn in_vain(&mut self, f: &str, node: usize, event_type: EventType, kind: &str) {
         let value = json!({"member": name(node), "force": true});
         let process = self.process();
@@ -119,7 +114,7 @@ impl World {
         self.now += 10 * MS;
     }
 
-    /// Everything is tried once more, and looked at for the last time.
+    /// Simulates the recovery phase and takes the final samples.
     fn finish(mut self, canary: Option<usize>, mut options: Value) -> Run {
         self.quiet();
         let recover_ns = self.now;
@@ -135,7 +130,7 @@ impl World {
         }
         for node in std::mem::take(&mut self.doubtful) {
             if self.truth.contains_key(&node) {
-                // Who is a member already is rightly refused.
+                // Refusing the join of an existing member is correct.
                 if self.rng.random_bool(0.3) {
                     self.in_vain("retry-unwiped", node, EventType::Fail, "already-clustered");
                 }
@@ -151,7 +146,7 @@ impl World {
                     2 => self.in_vain("retry-unwiped", node, EventType::Info, "connection-lost"),
                     _ => {}
                 }
-                // Who is in no source is rightly not found.
+                // "Not found" is correct for a node that is in no source.
                 if self.rng.random_bool(0.5) {
                     self.look();
                     self.in_vain("retry-remove", node, EventType::Fail, "not-found");
@@ -226,9 +221,9 @@ fn options(initial: usize) -> Value {
     })
 }
 
-/// A consistent run. In the rich profile the members' parts are: n1 to n4 nobody touches; n5 a remove without an answer and
-/// without effect; n6 a refused remove; n7 is removed; n8 joins while a voter is down; n9 a refused join; n10 a join without
-/// an answer and without effect; n11 is the canary.
+/// A consistent run. In the rich profile: n1 to n4 stay members; n5 has an indeterminate remove without
+/// effect; n6 a refused remove; n7 is removed; n8 joins while a voter is down; n9 has a refused join; n10 an
+/// indeterminate join without effect; n11 is the canary.
 #[must_use]
 pub fn run(seed: u64, layout: Layout, profile: Profile) -> Run {
     match profile {
@@ -313,9 +308,9 @@ fn random(seed: u64, layout: Layout) -> Run {
     world.finish(Some(11), options(initial))
 }
 
-/// LXD: n4's daemon is killed between the leader's Accept and its own raft add. Its row stays pending, its certificate stays in
-/// the global truststore and in the leader's local one; raft and `cluster list` do not know it; joining and removing it again
-/// are refused.
+/// LXD: n4's daemon is killed between the leader's Accept and its own raft add. Its row stays pending, its
+/// certificate stays in the global truststore and in the leader's local one; raft and `cluster list` do not
+/// know it; joining and removing it again are refused.
 #[must_use]
 pub fn killed_joiner(seed: u64) -> Run {
     let mut world = World::new(seed, REPLICATED_TRUST, 3);

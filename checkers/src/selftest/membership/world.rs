@@ -1,5 +1,5 @@
-//! The system of the model, those who use it, and what strikes it. What consistent means is written here: the order in which
-//! the steps of a join and a remove become visible, and how far followers and caches may lag.
+//! The modelled cluster with its clients and faults. It defines consistent behaviour: the order in which the
+//! steps of a join or remove become visible, and how far followers and caches may lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,12 +43,11 @@ pub const RAFT_ONLY: Layout = &[
     (Source::Cache, Some("cluster.yaml")),
 ];
 
-/// How an operation ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Ok,
     Fail,
-    /// Without an answer; whether it took effect.
+    /// Indeterminate. The flag is whether it took effect.
     Info(bool),
 }
 
@@ -61,7 +60,6 @@ pub struct Config {
     pub members: Vec<(usize, u64, Role)>,
 }
 
-/// The system and those who use it.
 pub struct World {
     pub rng: rand_chacha::ChaCha8Rng,
     pub layout: Layout,
@@ -76,16 +74,16 @@ pub struct World {
     pub leader: usize,
     pub term: u64,
     pub down: BTreeSet<usize>,
-    /// Members by node: certificate.
+    /// The true membership: each member's certificate.
     pub truth: BTreeMap<usize, String>,
-    /// Rows: whether pending.
+    /// For each member's row, whether it is pending.
     pub database: BTreeMap<usize, bool>,
     /// Certificates, by the node that holds them.
     pub trust: BTreeMap<usize, BTreeMap<usize, String>>,
     pub cache: BTreeMap<usize, Config>,
     pub log: Vec<Config>,
     pub log_read: BTreeMap<usize, usize>,
-    /// The configuration that a node follows, by its place in the log.
+    /// Each node's current configuration, as an index into `log`.
     pub applied: BTreeMap<usize, usize>,
     pub last_end: u64,
     pub doubtful: BTreeSet<usize>,
@@ -155,7 +153,7 @@ impl World {
         self.log.push(next);
     }
 
-    /// Three voters and two stand-bys, one change at a time.
+    /// Promotes members one at a time until there are three voters and two stand-bys.
     fn rebalance(&mut self) {
         for (role, wanted, from) in [
             (Role::Voter, 3, [Role::StandBy, Role::Spare]),
@@ -178,7 +176,7 @@ impl World {
         }
     }
 
-    /// Somebody who can leads.
+    /// Elects a new leader unless the current one is a running voter.
     fn elect(&mut self) {
         let voters: Vec<usize> = self
             .config()
@@ -238,7 +236,7 @@ impl World {
         self.next_process - 1
     }
 
-    /// A whole operation; `doing` happens in the middle.
+    /// Emits an invocation, runs `doing`, and emits the completion.
     fn operation(&mut self, f: &str, value: &Value, end: End, doing: impl FnOnce(&mut Self)) {
         let process = self.process();
         if let Some(member) = value["member"].as_str() {
@@ -381,7 +379,7 @@ impl World {
         self.sync();
     }
 
-    /// One voter of three is down while somebody joins.
+    /// Joins a node while one of the three voters is down.
     pub fn kill_during_join(&mut self, joiner: usize) {
         let voters: Vec<usize> = self
             .config()
@@ -395,7 +393,7 @@ impl World {
         self.elect();
         self.maybe_sample();
         self.join("join", joiner, End::Ok);
-        // What quorum-safety looks at.
+        // `quorum-safety` needs this sample.
         self.take_sample(true);
         self.heal(fault, node);
         if self.rng.random_bool(0.5) {

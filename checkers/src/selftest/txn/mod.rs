@@ -1,7 +1,8 @@
-//! Transactions of a clean history, and among them a few on keys of their own that show one anomaly.
+//! Plants one anomaly in a clean history by inserting a few transactions on separate keys.
 //!
-//! The clean transactions come from [`crate::generate`]. Those of the plant fall between them at random, in the second half, either all
-//! open at once or one after another; so what is found rests on what they read, or on the order that the bug's name says.
+//! The clean transactions come from [`crate::generate`]. The planted ones go to random positions in the
+//! second half, either all concurrent (so only their reads order them) or sequential (for real-time
+//! anomalies).
 
 mod table;
 
@@ -18,13 +19,13 @@ use super::family::{Bug, Family, Judge, SimulatedRun};
 use crate::generate::{self, Parameters, Workload};
 use table::{LISTS, REGISTERS};
 
-/// Clean transactions of a history, and keys of these.
+/// Clean transactions per history.
 const OPERATIONS: u64 = 150;
 const KEYS: u64 = 3;
-/// Keys and processes of the plant: above those of any clean transaction.
+/// First key and process id of planted transactions, above those of all clean ones.
 const OWN: u64 = 1_000_000;
 
-/// One that reads or writes the first or second key of its own.
+/// A micro-operation on planted key 0 or 1.
 enum Step {
     /// Appends to a list, or writes a register.
     Writes(u64, u64),
@@ -34,29 +35,27 @@ enum Step {
     Shows(u64, Option<u64>),
 }
 
-/// How transactions lie in time, and whose they are.
+/// The timing of the planted transactions. Each has its own process.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lie {
-    /// All open at once, each of a process of its own.
     AtOnce,
-    /// One after another, of different processes.
     InTurn,
 }
 
 /// An anomaly, and the transactions that make it.
 struct Plant {
     name: &'static str,
-    /// So many of [`MODELS`] forbid it, and the kinds of witnesses that are right.
+    /// The length of the prefix of [`MODELS`] that forbids it, and the acceptable witness kinds.
     models: (usize, &'static [&'static str]),
-    /// The same of [`LEVELS`].
+    /// As `models`, for [`LEVELS`].
     levels: (usize, &'static [&'static str]),
     lie: Lie,
-    /// So many failed, the first ones.
+    /// How many of the first transactions fail.
     failed: usize,
     txns: &'static [&'static [Step]],
 }
 
-/// What a transaction asks for, or with `known` what it was told.
+/// The value of the invocation or, with `known`, of the `ok` completion.
 fn value(steps: &[Step], write: &str, known: bool) -> Value {
     let told = |key: &u64, value: Value| {
         let value = if known { value } else { Value::Null };
@@ -139,7 +138,7 @@ fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Op
     ))
 }
 
-/// Models, each of which forbids what the next one does and more.
+/// Consistency models, strongest first.
 const MODELS: [&str; 6] = [
     "strict-serializable",
     "serializable",
@@ -148,10 +147,10 @@ const MODELS: [&str; 6] = [
     "read-atomic",
     "read-committed",
 ];
-/// Levels of weak isolation, likewise.
+/// Levels of weak isolation, strongest first.
 const LEVELS: [&str; 3] = ["causal", "read-atomic", "read-committed"];
 
-/// Checkers of all models and all levels, if there is one.
+/// The checker for the models, and optionally one for the levels.
 type Checkers = (&'static str, Option<&'static str>);
 
 fn judge(checker: &'static str, model: &str) -> Judge {

@@ -1,4 +1,4 @@
-//! What is planted: a few transactions for each anomaly, and who forbids it.
+//! The transactions of each planted anomaly, and the models that forbid it.
 
 use super::{
     Lie::{AtOnce, InTurn},
@@ -6,7 +6,7 @@ use super::{
     Step::{Lists, Shows, Writes},
 };
 
-/// What most have in common: all of it succeeds, open at once, and weak isolation has no say about it.
+/// Defaults: all transactions are concurrent and commit, and no weak isolation level forbids the anomaly.
 const AT_ONCE: Plant = Plant {
     name: "",
     models: (0, &[]),
@@ -186,7 +186,7 @@ pub(super) const LISTS: &[Plant] = &[
     },
 ];
 
-/// Anomalies of registers. What nobody wrote was there at first.
+/// Anomalies of registers. A value that no transaction wrote is the initial value.
 pub(super) const REGISTERS: &[Plant] = &[
     Plant {
         name: "aborted-read",

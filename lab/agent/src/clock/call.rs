@@ -1,4 +1,4 @@
-//! Running a process's clock functions here, from a copy of its memory. Unsafe, and as small as can be.
+//! Runs another process's clock functions from a copy of its vDSO. Kept small because it is unsafe.
 #![expect(
     unsafe_code,
     reason = "code of another process is mapped and called, once it is known to be ours"
@@ -11,22 +11,22 @@ use super::notes::Notes;
 /// `clock_gettime` of a process.
 type Gettime = extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int;
 
-/// A copy of a process's vDSO in our memory, with nothing to be called in it but our own code.
+/// An executable copy of a process's vDSO. Only the code that the agent generated is ever called.
 pub struct Copy {
     start: *mut c_void,
     bytes: usize,
-    /// Where `clock_gettime` begins: code of [`super::code`], which needs nothing outside of the copy.
+    /// Offset of `clock_gettime`. It leads to code from [`super::code`], which uses nothing outside the copy.
     gettime: usize,
 }
 
 impl Copy {
-    /// Maps the bytes as they are, if they are what the notes say and that is what we would write; else none.
+    /// Maps the image if it contains all recorded patches. Otherwise returns `None`.
     ///
     /// # Errors
-    /// The kernel's, or that the notes are not ours.
+    /// Mapping fails, or the recorded code is not what this agent generates.
     pub fn of(image: &[u8], notes: &Notes) -> io::Result<Option<Self>> {
         if !notes.are_ours() {
-            return Err(io::Error::other("the notes are none that we wrote"));
+            return Err(io::Error::other("the notes file does not match this agent's code"));
         }
         let mut all = std::iter::once(&notes.cave).chain(&notes.jumps);
         if !all.all(|patch| patch.is_in(image)) {
@@ -35,9 +35,9 @@ impl Copy {
         Self::map(image, notes.gettime).map(Some)
     }
 
-    /// Whoever calls this knows what begins there.
+    /// The caller guarantees that a generated `clock_gettime` starts at offset `gettime`.
     fn map(image: &[u8], gettime: usize) -> io::Result<Self> {
-        // SAFETY: a new mapping at a place of the kernel's choice; it overlaps nothing of ours.
+        // SAFETY: the kernel chooses the address, so the new mapping overlaps no existing one.
         let start = unsafe {
             libc::mmap(
                 ptr::null_mut(),
@@ -56,9 +56,9 @@ impl Copy {
             bytes: image.len(),
             gettime,
         };
-        // SAFETY: the mapping is as long as the image, writable, and nobody else knows it.
+        // SAFETY: the mapping is as long as the image, writable and not aliased.
         unsafe { ptr::copy_nonoverlapping(image.as_ptr(), start.cast(), image.len()) };
-        // SAFETY: it is our mapping, whole.
+        // SAFETY: the range is exactly the mapping created above.
         let result =
             unsafe { libc::mprotect(start, image.len(), libc::PROT_READ | libc::PROT_EXEC) };
         if result < 0 {
@@ -67,12 +67,12 @@ impl Copy {
         Ok(copy)
     }
 
-    /// Calls its `clock_gettime`; nanoseconds.
+    /// Calls the copy's `clock_gettime` and returns nanoseconds.
     ///
     /// # Errors
-    /// What it returned.
+    /// The errno that the function returned.
     pub fn gettime(&self, clock: libc::clockid_t) -> io::Result<i64> {
-        // SAFETY: a function of that type begins there, by what `gettime` is; it lives as long as `self`.
+        // SAFETY: by the contract of `map`, a function of this type starts there. It lives as long as `self`.
         let function: Gettime = unsafe { std::mem::transmute(self.start.byte_add(self.gettime)) };
         let mut time = libc::timespec {
             tv_sec: 0,
@@ -91,7 +91,7 @@ impl Copy {
 
 impl Drop for Copy {
     fn drop(&mut self) {
-        // SAFETY: it is the mapping that `new` made, and nothing that points into it outlives `self`.
+        // SAFETY: this is the mapping that `map` created, and no pointer into it outlives `self`.
         let _ = unsafe { libc::munmap(self.start, self.bytes) };
     }
 }
@@ -104,7 +104,7 @@ mod tests {
         node,
     };
 
-    /// How far two readings of one clock that follow each other may be apart.
+    /// Tolerance between two consecutive readings of a clock.
     const APART_NS: i64 = 500_000_000;
 
     fn shifts() -> [Shift; 6] {

@@ -1,32 +1,30 @@
-//! The machine code that takes the place of a vDSO's clock functions, for x86-64. Pure.
+//! Generates the x86-64 machine code that replaces a vDSO's clock functions. No I/O.
 //!
 //! ```text
 //! entry of a function      jmp into the cave            5 bytes; the rest of its body is left as it was
 //! cave                     gettime  gettimeofday  time  offset  split
 //! ```
 //!
-//! Laws:
-//! - the time is the kernel's: each function makes the real system call, and shifts what it gave;
+//! Invariants:
+//! - each function makes the real system call and shifts its result;
 //! - only the wall clock is shifted: `CLOCK_REALTIME`, `CLOCK_REALTIME_COARSE` and `CLOCK_TAI`;
-//! - a rate and an alternation follow `CLOCK_MONOTONIC`, which is read at each call, so that the wall clock's own steps do not count;
-//! - all that it computes with is in its instructions and does not change: nobody can read half of a shift;
-//! - no division in it can overflow;
-//! - what the System V ABI lets a function clobber is all that it clobbers; it takes at most 40 bytes of the caller's stack, which is
-//!   Go's system stack too.
+//! - skew and strobe follow `CLOCK_MONOTONIC`, read at each call, so wall clock steps do not affect them;
+//! - all parameters are immediates, so no thread can read a half-written shift;
+//! - no division can overflow;
+//! - the code clobbers only caller-saved registers of the System V ABI. It uses at most 40 bytes of the
+//!   caller's stack, which may be Go's system stack.
 //!
 //! Source: System V ABI, AMD64 supplement; Intel's manual, volume 2; vdso(7).
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes of what is written at a function's entry.
+/// Length of the `jmp rel32` written at a function's entry.
 pub const JUMP_BYTES: usize = 5;
-/// The first of them.
+/// Opcode of `jmp rel32`.
 pub const JUMP: u8 = 0xe9;
-/// Nanoseconds of a second.
 const NS_PER_S: i32 = 1_000_000_000;
-/// Bits behind the point of a rate.
+/// Fractional bits of a fixed-point rate.
 const RATE_BITS: u8 = 40;
-/// Parts per million of one.
 const PPM: i128 = 1_000_000;
 
 const SYS_GETTIMEOFDAY: u32 = 96;
@@ -36,35 +34,32 @@ const CLOCK_MONOTONIC: u8 = 1;
 const CLOCK_REALTIME_COARSE: u8 = 5;
 const CLOCK_TAI: u8 = 11;
 
-/// How far a wall clock is off, and how that goes on.
+/// The offset of a wall clock as a function of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "how")]
 pub enum Shift {
-    /// By so much, for good.
+    /// A constant offset.
     Jump {
-        /// Nanoseconds.
         by_ns: i64,
     },
-    /// By so much for one period, right for the next one, and so on, from a reading of `CLOCK_MONOTONIC` on.
+    /// Alternates between `by_ns` and no offset, one period each.
     Strobe {
-        /// Nanoseconds.
         by_ns: i64,
-        /// Nanoseconds; not 0.
+        /// Must not be 0.
         period_ns: u64,
-        /// The reading, in nanoseconds.
+        /// Start time, on `CLOCK_MONOTONIC`.
         base_ns: i64,
     },
-    /// By a share of the time since a reading of `CLOCK_MONOTONIC`.
+    /// An offset that grows linearly.
     Skew {
-        /// Parts per million.
         rate_ppm: i64,
-        /// The reading, in nanoseconds.
+        /// Start time, on `CLOCK_MONOTONIC`.
         base_ns: i64,
     },
 }
 
 impl Shift {
-    /// How far it is off when `CLOCK_MONOTONIC` is at that reading; what the code computes, too.
+    /// The offset at this `CLOCK_MONOTONIC` time. The generated code computes the same value.
     #[must_use]
     pub fn at_ns(self, monotonic_ns: i64) -> i64 {
         match self {
@@ -93,7 +88,7 @@ fn rate(ppm: i64) -> i64 {
     i64::try_from(scaled).unwrap_or(0)
 }
 
-/// A function of the vDSO that tells the wall clock.
+/// A vDSO function that returns the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Teller {
     /// `clock_gettime(2)`.
@@ -104,10 +99,10 @@ pub enum Teller {
     Time,
 }
 
-/// The code of the cave, and where each function is in it.
+/// Replacement functions and their offsets. They go into the code cave: unused space at the vDSO's end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cave {
-    /// The bytes, wherever they are put.
+    /// Position-independent.
     pub code: Vec<u8>,
     gettime: usize,
     gettimeofday: usize,
@@ -115,7 +110,6 @@ pub struct Cave {
 }
 
 impl Cave {
-    /// The code for a shift.
     #[must_use]
     pub fn new(shift: Shift) -> Self {
         let mut code = Code::default();
@@ -152,7 +146,7 @@ pub fn jump(from: usize, to: usize) -> Option<[u8; JUMP_BYTES]> {
     Some([JUMP, a, b, c, d])
 }
 
-/// Code that grows. Comments are the instructions; `ns` is 1,000,000,000.
+/// A minimal assembler. In the instruction comments, `ns` is 1,000,000,000.
 #[derive(Default)]
 struct Code {
     bytes: Vec<u8>,
@@ -164,7 +158,7 @@ impl Code {
         self
     }
 
-    /// Begins a function where the processor likes it; its place.
+    /// Aligns the start of a function and returns its offset.
     fn begin(&mut self) -> usize {
         const ALIGNMENT: usize = 16;
         const TRAP: u8 = 0xcc;
@@ -173,16 +167,16 @@ impl Code {
         at
     }
 
-    /// `call` to what was put before.
+    /// Emits a `call` to an earlier offset.
     fn call(&mut self, to: usize) -> &mut Self {
         const CALL_BYTES: usize = 5;
         let back = self.bytes.len() + CALL_BYTES - to;
-        // What was put before is less than a page away.
+        // The target is less than a page away.
         let back = u32::try_from(back).unwrap_or(0);
         self.put(&[0xe8]).put(&back.wrapping_neg().to_le_bytes())
     }
 
-    /// A conditional short jump to a place that [`Self::land`] names.
+    /// Emits a conditional short jump. [`Self::land`] fills in its target.
     fn skip(&mut self, condition: u8) -> usize {
         self.put(&[condition, 0]);
         self.bytes.len()
@@ -207,7 +201,7 @@ impl Code {
             .syscall(SYS_CLOCK_GETTIME)
     }
 
-    /// rax: how far it is off, in nanoseconds. Clobbers rcx, rdx, rsi, rdi and r11; r8 is left.
+    /// Emits a function that returns the offset in rax (ns). Clobbers rcx, rdx, rsi, rdi and r11, but not r8.
     fn offset(&mut self, shift: Shift) -> usize {
         let at = self.begin();
         match shift {
@@ -243,7 +237,7 @@ impl Code {
         at
     }
 
-    /// rax: nanoseconds since a reading of the monotonic clock.
+    /// Emits code that sets rax to the monotonic nanoseconds since `base_ns`.
     fn since(&mut self, base_ns: i64) {
         self.put(&[0x48, 0x83, 0xec, 0x18]); // sub rsp, 24
         self.read_clock(CLOCK_MONOTONIC)
@@ -256,7 +250,7 @@ impl Code {
             .put(&[0x48, 0x29, 0xc8]); // sub rax, rcx
     }
 
-    /// rax: nanoseconds, comes back as seconds with the nanoseconds above in rdx. Clobbers rcx.
+    /// Emits a function that splits nanoseconds in rax into seconds (rax) and the rest (rdx). Clobbers rcx.
     fn split(&mut self) -> usize {
         let at = self.begin();
         self.put(&[0x48, 0x99]) // cqo

@@ -1,9 +1,8 @@
-//! All threads of a process held still, by ptrace(2). Unsafe for want of a safe wrapper, and as small as can be.
+//! Stops all threads of a process with ptrace(2), which has no safe wrapper.
 //!
-//! Laws:
-//! - no signal is sent: a process that was stopped by somebody stays so, and one that was not goes on;
-//! - a signal that came meanwhile is delivered;
-//! - if we end, in whatever way, the kernel lets the process go.
+//! - No signal is sent: afterwards a stopped process stays stopped, and a running one resumes.
+//! - A signal that arrives meanwhile is delivered.
+//! - If the agent dies, the kernel releases the process.
 //!
 //! Source: ptrace(2), proc_pid_syscall(5).
 #![expect(unsafe_code, reason = "ptrace(2) has no safe wrapper")]
@@ -18,14 +17,12 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 use crate::process::ProcessStat;
 
-/// How long the threads may take to stand still.
+/// Timeout for all threads to stop.
 const HALT_LIMIT: Duration = Duration::from_secs(5);
-/// How long between two looks at a thread that does not stand still yet.
 const POLL: Duration = Duration::from_micros(200);
-/// What the kernel calls a stop that is none of a signal's.
+/// `PTRACE_EVENT_STOP`: a stop without a signal to deliver.
 const EVENT_STOP: i32 = 128;
 
-/// Where a thread is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     /// Its stack pointer.
@@ -34,25 +31,25 @@ pub struct Place {
     pub code: u64,
 }
 
-/// A process that stands still until this is dropped.
+/// Keeps a process stopped until dropped.
 pub struct Halted {
     pid: i32,
-    /// The signal that each is to get when it goes on, or 0; none while it does not stand still yet.
+    /// Per thread, the signal to deliver on detach, or 0. `None` until the thread has stopped.
     threads: BTreeMap<i32, Option<i32>>,
 }
 
 impl Halted {
-    /// Holds all threads of a process.
+    /// Stops all threads of the process.
     ///
     /// # Errors
-    /// The kernel's: `EPERM` without the right to trace it, or where somebody traces it already; `ESRCH` if it is gone.
+    /// `EPERM` if tracing is not permitted or the process is already traced; `ESRCH` if it is gone.
     pub fn new(pid: i32) -> io::Result<Self> {
         let give_up = Instant::now() + HALT_LIMIT;
         let mut halted = Self {
             pid,
             threads: BTreeMap::new(),
         };
-        // A thread that does not stand still yet can begin another one.
+        // A thread that is still running can spawn another.
         while halted.seize_new()? {
             halted.wait(give_up)?;
         }
@@ -62,7 +59,7 @@ impl Halted {
         Ok(halted)
     }
 
-    /// Whether there were threads that we did not hold.
+    /// Attaches to threads that are not yet traced. Returns whether there were any.
     fn seize_new(&mut self) -> io::Result<bool> {
         let mut found = false;
         for entry in fs::read_dir(format!("/proc/{}/task", self.pid))? {
@@ -105,7 +102,7 @@ impl Halted {
                     }
                     None if Instant::now() >= give_up => {
                         return Err(io::Error::other(format!(
-                            "thread {thread} does not stand still"
+                            "thread {thread} did not stop"
                         )));
                     }
                     None => thread::sleep(POLL),
@@ -115,22 +112,22 @@ impl Halted {
         Ok(())
     }
 
-    /// Where each thread is.
+    /// The stack and instruction pointers of each thread.
     ///
     /// # Errors
-    /// The kernel's, or that it does not say.
+    /// A thread's `syscall` file in `/proc` cannot be read or parsed.
     pub fn places(&self) -> io::Result<Vec<Place>> {
         let mut places = Vec::new();
         for thread in self.threads.keys() {
             let path = format!("/proc/{}/task/{thread}/syscall", self.pid);
             let text = match fs::read_to_string(path) {
                 Ok(text) => text,
-                // Killed meanwhile, which nothing holds up.
+                // SIGKILL ends even a traced thread.
                 Err(_) if has_ended(*thread) => continue,
                 Err(error) => return Err(error),
             };
             let place = place(&text).ok_or_else(|| {
-                io::Error::other(format!("the kernel does not say where thread {thread} is"))
+                io::Error::other(format!("the kernel does not report the instruction pointer of thread {thread}"))
             })?;
             places.push(place);
         }
@@ -142,7 +139,7 @@ impl Drop for Halted {
     fn drop(&mut self) {
         for (thread, held) in &self.threads {
             if let Some(signal) = held {
-                // Killed meanwhile, or let go.
+                // Fails if the thread was killed or is already detached.
                 let _ = request(libc::PTRACE_DETACH, *thread, *signal);
             }
         }
@@ -173,8 +170,8 @@ fn seize(thread: i32) -> io::Result<()> {
 }
 
 fn request(what: libc::c_uint, thread: i32, data: i32) -> io::Result<()> {
-    // SAFETY: none of the three requests that are made reads or writes memory of ours: their address is ignored, and their data
-    // are a number.
+    // SAFETY: SEIZE, INTERRUPT and DETACH access no memory of this process. They do not use the address, and
+    // their data is an integer.
     let result = unsafe {
         libc::ptrace(
             what,

@@ -1,6 +1,6 @@
-//! The memory of another process, by `/proc/PID/mem`.
+//! Accesses another process's memory through `/proc/PID/mem`.
 //!
-//! A write there goes through a mapping's protection and gives the process a page of its own: no other process's vDSO changes.
+//! Writes bypass page protection and are copy-on-write, so no other process's vDSO changes.
 //!
 //! Source: proc_pid_mem(5), proc_pid_maps(5).
 
@@ -12,20 +12,19 @@ use std::{
 
 use super::vdso::MAX_BYTES;
 
-/// Bytes of a stack that are looked at, at most: a signal's frame with all registers is a fraction of it.
+/// How much of a stack is scanned. A signal frame with all registers is much smaller.
 const STACK_BYTES: usize = 64 * 1024;
 
-/// The memory of a process.
 pub struct Memory {
     pid: i32,
     file: File,
 }
 
 impl Memory {
-    /// Opens it to read and to write.
+    /// Opens the memory for reading and writing.
     ///
     /// # Errors
-    /// The kernel's: `EACCES` or `EPERM` without the right to trace the process.
+    /// `EACCES` or `EPERM` without permission to trace the process.
     pub fn open(pid: i32) -> io::Result<Self> {
         let file = OpenOptions::new()
             .read(true)
@@ -34,10 +33,10 @@ impl Memory {
         Ok(Self { pid, file })
     }
 
-    /// Where its vDSO begins, and the bytes of it.
+    /// Returns the address and contents of the vDSO.
     ///
     /// # Errors
-    /// The kernel's, or that it has none.
+    /// Reading fails, or the vDSO is missing or too large.
     pub fn vdso(&self) -> io::Result<(u64, Vec<u8>)> {
         let maps = fs::read_to_string(format!("/proc/{}/maps", self.pid))?;
         let line = maps.lines().find(|line| line.ends_with(" [vdso]"));
@@ -47,7 +46,7 @@ impl Memory {
         let bytes = usize::try_from(end.saturating_sub(start)).unwrap_or(usize::MAX);
         if bytes > MAX_BYTES {
             return Err(io::Error::other(format!(
-                "its vDSO has {bytes} bytes, and {MAX_BYTES} are the most"
+                "its vDSO has {bytes} bytes, more than the limit of {MAX_BYTES}"
             )));
         }
         let mut image = vec![0; bytes];
@@ -55,32 +54,30 @@ impl Memory {
         Ok((start, image))
     }
 
-    /// So many bytes from there on.
-    ///
     /// # Errors
-    /// The kernel's.
+    /// The range is not readable.
     pub fn read(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut read = vec![0; bytes];
         self.file.read_exact_at(&mut read, at)?;
         Ok(read)
     }
 
-    /// Writes, and reads back that it is there.
+    /// Writes the bytes and verifies them by reading back.
     ///
     /// # Errors
-    /// The kernel's, or that something else is there.
+    /// Writing or verification fails.
     pub fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all_at(bytes, at)?;
         if self.read(at, bytes.len())? != bytes {
-            return Err(io::Error::other("what was written is not there"));
+            return Err(io::Error::other("the bytes read back differ from those written"));
         }
         Ok(())
     }
 
-    /// The words of a stack from there on, as far as they can be read.
+    /// Reads the stack upwards from `from`, as 64-bit words.
     pub fn stack(&self, from: u64) -> Vec<u64> {
         let mut bytes = vec![0; STACK_BYTES];
-        // The end of the stack's mapping ends it, and what cannot be read holds no frame.
+        // A short read marks the end of the mapping. Unreadable memory holds no frame.
         let count = self.file.read_at(&mut bytes, from).unwrap_or(0);
         let words = bytes[..count].as_chunks().0;
         words.iter().map(|word| u64::from_le_bytes(*word)).collect()

@@ -1,8 +1,8 @@
-//! One process's wall clock, shifted for that process alone by rewriting its vDSO; x86-64 only.
+//! Shifts the wall clock of a single process by patching its vDSO. x86-64 only.
 //!
-//! C and Go read the clock there, so both feel it; what makes the system call by itself does not, and the kernel goes by the real
-//! clock where it is asked to wait until a time of day. A child that the process forks has the same clock until it runs another
-//! program; a process that is started anew has a right one.
+//! C and Go programs both read the clock through the vDSO. Direct system calls and waits for an absolute time
+//! still use the real clock. A forked child inherits the shift until it calls exec. A restarted process has
+//! the real clock.
 //!
 //! ```text
 //! harness-agent clock-shift PID NOTES jump BY_NS
@@ -10,10 +10,10 @@
 //! harness-agent clock-shift PID NOTES skew RATE_PPM
 //! harness-agent clock-look NOTES         `seen TEXT`, or `unseen TEXT`
 //! harness-agent clock-restore NOTES
-//! harness-agent clock-check [PID]        tries all of it on a child of its own
+//! harness-agent clock-check [PID]        tests shift and restore on a child process
 //! ```
 //!
-//! A command that fails says why on its standard error and exits 1.
+//! On failure, a command prints the reason to stderr and exits with 1.
 
 mod call;
 mod code;
@@ -39,25 +39,23 @@ use process::Seen;
 
 /// The subcommand that shifts a process's clock.
 pub const SHIFT: &str = "clock-shift";
-/// The subcommand that looks whether a process's clock is shifted.
+/// The subcommand that reports whether a process's clock is shifted.
 pub const LOOK: &str = "clock-look";
-/// The subcommand that puts a process's clock right.
+/// The subcommand that undoes a shift.
 pub const RESTORE: &str = "clock-restore";
-/// The subcommand that finds out whether all of that can be had.
+/// The subcommand that tests whether this node supports clock shifts.
 pub const CHECK: &str = "clock-check";
-/// The subcommand that is a child to try it on.
+/// The subcommand of the child process for that test.
 pub const TRIAL: &str = "clock-trial";
 
-/// How long the two halves of a strobe are waited for.
+/// Timeout for observing both phases of a strobe.
 const STROBE_LIMIT: Duration = Duration::from_secs(3);
-/// How long between two readings.
 const READ_PAUSE: Duration = Duration::from_millis(5);
-/// How long a skew is watched to grow.
+/// Interval over which the growth of a skew is measured.
 const SKEW_WATCH: Duration = Duration::from_millis(100);
 /// How far the trial's clock jumps, in nanoseconds.
 const TRIAL_NS: i64 = 1_000_000_000_000;
 
-/// Any of the subcommands.
 pub fn main(command: &str, arguments: &[String]) -> ExitCode {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match (command, arguments.as_slice()) {
@@ -84,7 +82,7 @@ pub fn main(command: &str, arguments: &[String]) -> ExitCode {
 }
 
 fn usage() -> io::Error {
-    io::Error::other("that is no command about a clock")
+    io::Error::other("invalid arguments for a clock command")
 }
 
 fn number<T: std::str::FromStr>(text: &str) -> io::Result<T> {
@@ -148,14 +146,14 @@ fn look(notes: &Path) -> io::Result<String> {
             off_ns, meant_ns, ..
         } => {
             return Ok(format!(
-                "unseen the clock of process {pid} is off by {} ms, and {} ms were meant",
+                "unseen the clock of process {pid} is off by {} ms, expected {} ms",
                 ms(off_ns),
                 ms(meant_ns)
             ));
         }
     };
     let told =
-        format!("the clock functions in the memory of process {pid}, run from a copy of it, tell");
+        format!("the clock functions in the memory of process {pid}, run from a copy of it, return");
     Ok(match notes.shift {
         Shift::Jump { .. } => format!("seen {told} a time that is off by {} ms", ms(off)),
         Shift::Strobe { period_ns, .. } => strobe(&notes, &told, period_ns)?,
@@ -163,11 +161,11 @@ fn look(notes: &Path) -> io::Result<String> {
     })
 }
 
-/// Reads until both halves were seen, or for as long as it may take.
+/// Samples the clock until it has alternated, or until the timeout.
 fn strobe(notes: &Notes, told: &str, period_ns: u64) -> io::Result<String> {
     let period = Duration::from_nanos(period_ns);
     let until = Instant::now() + STROBE_LIMIT.min(period * 3);
-    // What was meant and what was read; a new one with each turn.
+    // Expected and measured offset, one entry per phase.
     let mut turns: Vec<(i64, i64)> = Vec::new();
     while Instant::now() < until && turns.len() < 3 {
         if let seen @ Seen::Shifted {
@@ -193,7 +191,7 @@ fn strobe(notes: &Notes, told: &str, period_ns: u64) -> io::Result<String> {
     })
 }
 
-/// It holds once it is off by more than could be a reading's error.
+/// A skew counts as observed once the offset exceeds the measurement error.
 fn skew(notes: &Notes, told: &str, rate_ppm: i64, before_ns: i64) -> io::Result<String> {
     thread::sleep(SKEW_WATCH);
     let seen = process::look(notes)?;
@@ -201,7 +199,7 @@ fn skew(notes: &Notes, told: &str, rate_ppm: i64, before_ns: i64) -> io::Result<
         off_ns, bound_ns, ..
     } = seen
     else {
-        return Ok("unseen it was put right meanwhile".to_owned());
+        return Ok("unseen the clock was restored in the meantime".to_owned());
     };
     if !seen.holds() || off_ns * rate_ppm.signum() <= 2 * bound_ns {
         return Ok(format!("unseen its clock is off by {off_ns} ns so far"));
@@ -214,7 +212,7 @@ fn skew(notes: &Notes, told: &str, rate_ppm: i64, before_ns: i64) -> io::Result<
     ))
 }
 
-/// To the nearest.
+/// Rounds to the nearest millisecond.
 fn ms(ns: i64) -> i64 {
     let half = 500_000 * ns.signum();
     ns.saturating_add(half) / 1_000_000
@@ -231,7 +229,7 @@ impl Drop for Trial {
     }
 }
 
-/// All of it, on a child; then whether the process that is meant can be reached, if it runs.
+/// Tests shift and restore on a child. Then checks access to the memory of `pid`, if that process exists.
 fn check(pid: Option<&str>) -> io::Result<String> {
     let child = Command::new(OWN_BINARY)
         .arg(TRIAL)
@@ -239,7 +237,7 @@ fn check(pid: Option<&str>) -> io::Result<String> {
         .stdout(Stdio::piped())
         .spawn()?;
     let mut trial = Trial(child);
-    // It says that it runs: then its program is there.
+    // The child's first byte proves that exec has finished.
     let output = trial.0.stdout.as_mut();
     let output = output.ok_or_else(|| io::Error::other("it has no output"))?;
     output.read_exact(&mut [0])?;
@@ -248,12 +246,12 @@ fn check(pid: Option<&str>) -> io::Result<String> {
     let seen = process::look(&notes)?;
     if !seen.holds() {
         return Err(io::Error::other(format!(
-            "a clock that was shifted was not seen to be: {seen:?}"
+            "a test shift of the clock was not observed: {seen:?}"
         )));
     }
     process::restore(&notes)?;
     if process::look(&notes)? != Seen::Right {
-        return Err(io::Error::other("a clock could not be put right again"));
+        return Err(io::Error::other("a clock could not be restored"));
     }
     if let Some(pid) = pid {
         reach(number(pid)?)?;
@@ -270,7 +268,7 @@ fn reach(pid: i32) -> io::Result<()> {
     }
 }
 
-/// Says that it runs, and does nothing until its input ends.
+/// Prints a line to signal readiness, then waits for the end of stdin.
 fn trial() -> io::Result<String> {
     println!();
     io::stdin().read_to_end(&mut Vec::new())?;

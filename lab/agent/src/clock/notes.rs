@@ -1,4 +1,4 @@
-//! What was written where in a process, kept on disk before it is written: whoever finds it can undo it.
+//! The record of a process's vDSO patches. It is saved before patching, so any later agent can undo them.
 
 use std::{
     fs::{self, File},
@@ -10,28 +10,26 @@ use serde::{Deserialize, Serialize};
 
 use super::code::{Cave, Shift, Teller, jump};
 
-/// Bytes of a file of notes, at most.
 const LIMIT_BYTES: u64 = 1024 * 1024;
 
-/// Bytes that take the place of others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patch {
-    /// Where, counted from the vDSO's start.
+    /// Offset from the start of the vDSO.
     pub at: usize,
-    /// What was there.
+    /// The original bytes.
     pub was: Vec<u8>,
-    /// What is there since.
+    /// The replacement bytes.
     pub is: Vec<u8>,
 }
 
 impl Patch {
-    /// Whether it is in a vDSO.
+    /// Whether the image has the replacement bytes.
     #[must_use]
     pub fn is_in(&self, image: &[u8]) -> bool {
         has(image, self.at, &self.is)
     }
 
-    /// Whether a vDSO has there what it had before.
+    /// Whether the image has the original bytes.
     #[must_use]
     pub fn is_undone(&self, image: &[u8]) -> bool {
         has(image, self.at, &self.was)
@@ -44,24 +42,21 @@ fn has(image: &[u8], at: usize, bytes: &[u8]) -> bool {
         .is_some_and(|there| there == bytes)
 }
 
-/// All that was done to one process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notes {
-    /// Its process id.
     pub pid: i32,
     /// Its start time, in clock ticks since boot.
     pub start_time: u64,
-    /// How far its clock is off.
     pub shift: Shift,
     /// The code that is jumped to.
     pub cave: Patch,
     pub jumps: Vec<Patch>,
-    /// Where the jump of `clock_gettime` is, counted from the vDSO's start.
+    /// Offset of the jump of `clock_gettime` in the vDSO.
     pub gettime: usize,
 }
 
 impl Notes {
-    /// Whether the code is what we would write, and `clock_gettime` a jump to it.
+    /// Whether the cave holds the code that this agent generates, and `clock_gettime` jumps to it.
     #[must_use]
     pub fn are_ours(&self) -> bool {
         let cave = Cave::new(self.shift);
@@ -74,10 +69,10 @@ impl Notes {
         there.is_some_and(|patch| meant.is_some_and(|meant| patch.is == meant))
     }
 
-    /// Puts them on disk, whole or not at all.
+    /// Saves the record atomically.
     ///
     /// # Errors
-    /// The file system's.
+    /// Any I/O error.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let new = path.with_extension("new");
         let mut file = File::create(&new)?;
@@ -86,16 +81,16 @@ impl Notes {
         fs::rename(&new, path)
     }
 
-    /// Reads them; none if there are none.
+    /// Returns `None` if the file does not exist.
     ///
     /// # Errors
-    /// The file system's, or that they cannot be read.
+    /// The file is unreadable, too large or malformed.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
         match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
             Ok(meta) if meta.len() > LIMIT_BYTES => {
-                return Err(io::Error::other("the notes are too long"));
+                return Err(io::Error::other("the notes file is too large"));
             }
             Ok(_) => {}
         }

@@ -1,11 +1,11 @@
-//! A process whose wall clock is shifted: its vDSO is rewritten, looked at and put back.
+//! Patches, inspects and restores the vDSO of a running process.
 //!
-//! Laws:
-//! - the notes are on disk before a byte is written;
-//! - nothing is written while a thread stands in what is overwritten, or comes back to it from a signal; then it is tried again;
-//! - a function's body stays as it was behind the jump at its entry: whoever is in it goes on in it;
-//! - on the way back the jumps go first, and the code that they led to goes once nobody is in it;
-//! - a process that is gone, or is another one since, has nothing to be undone.
+//! - The patch record is on disk before any byte is written.
+//! - While a thread is executing the bytes to overwrite, or will return to them from a signal handler, the
+//!   write is postponed.
+//! - Only a function's entry is overwritten, so a thread inside its body can continue.
+//! - Restoring removes the jumps first, and the cave once no thread is in it.
+//! - If the process has exited or its pid was reused, there is nothing to restore.
 
 use std::{
     io,
@@ -25,43 +25,41 @@ use super::{
 };
 use crate::{node, process::ProcessStat};
 
-/// How long it may take until no thread is where it must not be.
+/// Timeout for all threads to leave the bytes to overwrite.
 const FREE_LIMIT: Duration = Duration::from_secs(10);
-/// How long between two tries.
 const FREE_PAUSE: Duration = Duration::from_millis(2);
-/// How far what the process sees may be from what was asked, beside the time that reading the clocks takes.
+/// Tolerance of a measured offset, on top of the time that reading the clocks takes.
 const NEAR_NS: i64 = 1_000;
-/// How often the clocks are read for one look, should the real one be set meanwhile.
+/// Readings per measurement, in case the real clock is stepped during one.
 const READINGS: u32 = 5;
-/// Bits that the register of flags can have.
+/// The valid bits of RFLAGS.
 const FLAGS: u64 = 0x3f_ffff;
-/// The one that it always has.
+/// The bit of RFLAGS that is always set.
 const FLAG_ALWAYS: u64 = 2;
-/// The segment of code of 64 bits.
+/// The selector of the 64-bit user code segment.
 const CODE_SEGMENT: u64 = 0x33;
 
-/// What a process was seen to have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// Our code, and what it tells.
+    /// The vDSO is patched.
     Shifted {
-        /// How far its wall clock is off, in nanoseconds.
+        /// Measured offset of the wall clock.
         off_ns: i64,
-        /// How far it is meant to be off.
+        /// Expected offset of the wall clock.
         meant_ns: i64,
-        /// How far its monotonic clock is off.
+        /// Measured offset of the monotonic clock, which should be 0.
         monotonic_ns: i64,
-        /// How exact all of that is.
+        /// Error bound of the measurements.
         bound_ns: i64,
     },
-    /// Its own code.
+    /// The vDSO is not patched.
     Right,
-    /// Nothing: it has ended.
+    /// The process has exited.
     Gone,
 }
 
 impl Seen {
-    /// Whether it is as it is meant to be.
+    /// Whether the clock is shifted as expected, within the error bound.
     #[must_use]
     pub fn holds(&self) -> bool {
         match self {
@@ -76,10 +74,10 @@ impl Seen {
     }
 }
 
-/// Rewrites a process's vDSO; the notes say what was done.
+/// Patches the process's vDSO. First saves the patch record to `keep`, if given.
 ///
 /// # Errors
-/// Why it cannot be had; then nothing was changed, or the notes tell what.
+/// The vDSO cannot be patched. The saved record covers any partial change.
 pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<Notes> {
     let start_time = ProcessStat::read(pid)?.start_time;
     let memory = Memory::open(pid).map_err(|error| may_not(pid, &error))?;
@@ -126,10 +124,10 @@ pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<Notes> {
     Ok(notes)
 }
 
-/// Puts a process's vDSO back as it was; whether there was something to put back.
+/// Restores the process's vDSO. Returns whether there was anything to restore.
 ///
 /// # Errors
-/// Why it is not as it was.
+/// The memory cannot be written, or another program has modified the vDSO.
 pub fn restore(notes: &Notes) -> io::Result<bool> {
     if !is_there(notes) {
         return Ok(false);
@@ -150,7 +148,7 @@ fn restore_there(notes: &Notes) -> io::Result<bool> {
         .find(|patch| !ours(patch) && !patch.is_undone(&image));
     if let Some(patch) = strange {
         return Err(io::Error::other(format!(
-            "somebody else has written to its vDSO at {:#x}",
+            "another program has written to its vDSO at {:#x}",
             patch.at
         )));
     }
@@ -164,10 +162,10 @@ fn restore_there(notes: &Notes) -> io::Result<bool> {
     Ok(!jumps.is_empty() || !cave.is_empty())
 }
 
-/// What a process has, and what that tells when it is run.
+/// Measures the process's clock by running a copy of its vDSO.
 ///
 /// # Errors
-/// Why that cannot be found out.
+/// The vDSO cannot be read or run.
 pub fn look(notes: &Notes) -> io::Result<Seen> {
     if !is_there(notes) {
         return Ok(Seen::Gone);
@@ -180,7 +178,7 @@ pub fn look(notes: &Notes) -> io::Result<Seen> {
     }
 }
 
-/// The most exact of a few readings: a busy machine interrupts some of them. Before all those that are as they are meant to be.
+/// The best of several readings, as some get preempted: first by matching the shift, then by error bound.
 fn read(copy: &Copy, notes: &Notes) -> io::Result<Seen> {
     let mut best = (Seen::Right, (true, i64::MAX));
     for _ in 0..READINGS {
@@ -218,7 +216,7 @@ fn may_not(pid: i32, error: &io::Error) -> io::Error {
     )
 }
 
-/// Writes what is to be there, once nobody is in it.
+/// Applies (`forth`) or reverts the patches once no thread is executing those bytes.
 fn swap(
     notes: &Notes,
     memory: &Memory,
@@ -231,7 +229,7 @@ fn swap(
     loop {
         {
             let halted = Halted::new(notes.pid).map_err(|error| {
-                let text = format!("process {} cannot be held still: {error}", notes.pid);
+                let text = format!("process {} cannot be stopped with ptrace: {error}", notes.pid);
                 io::Error::new(error.kind(), text)
             })?;
             if !is_there(notes) {
@@ -249,7 +247,7 @@ fn swap(
         }
         if Instant::now() >= give_up {
             return Err(io::Error::other(format!(
-                "a thread of process {} has stood in its clock functions for {} s",
+                "a thread of process {} has been in its clock functions for {} s",
                 notes.pid,
                 FREE_LIMIT.as_secs()
             )));
@@ -258,7 +256,7 @@ fn swap(
     }
 }
 
-/// Where nobody may be. At the first byte of a jump somebody may: there is a whole instruction before and after.
+/// The addresses that no thread may be at. A jump's first byte is safe: it starts an instruction either way.
 fn area(base: u64, patch: &Patch) -> Range<u64> {
     let start = base + patch.at as u64;
     let end = start + patch.is.len() as u64;
@@ -279,7 +277,7 @@ fn within(address: u64, areas: &[Range<u64>]) -> bool {
     areas.iter().any(|area| area.contains(&address))
 }
 
-/// Whether a signal's frame is on a stack that leads there: in it the flags and the segment stand behind the instruction.
+/// Whether the stack has a signal frame that returns into `areas`. A frame has RIP, RFLAGS and CS in a row.
 fn comes_back(stack: &[u64], areas: &[Range<u64>]) -> bool {
     stack.windows(3).any(|frame| {
         let are_flags = frame[1] & !FLAGS == 0 && frame[1] & FLAG_ALWAYS != 0;

@@ -1,16 +1,12 @@
-//! A vDSO as an ELF file in memory: which functions tell the wall clock, and where it has room. Pure.
+//! Parses a vDSO's ELF image to find its wall clock functions and its unused space. No I/O.
 //!
-//! Source: vdso(7), elf(5). Its sections are read, which every x86-64 kernel keeps in it.
+//! Source: vdso(7), elf(5). Relies on section headers, which every x86-64 kernel includes.
 
 use super::code::{JUMP, JUMP_BYTES, Teller};
 
-/// Bytes of a vDSO, at most.
 pub const MAX_BYTES: usize = 64 * 1024;
-/// Sections of it that are looked at, at most.
 const MAX_SECTIONS: usize = 64;
-/// Symbols of it that are looked at, at most.
 const MAX_SYMBOLS: usize = 256;
-/// What the cave's start is a multiple of.
 const CAVE_ALIGNMENT: usize = 64;
 
 const SECTION_BYTES: usize = 64;
@@ -20,7 +16,7 @@ const MACHINE_X86_64: u16 = 62;
 const PT_LOAD: u32 = 1;
 const SHT_DYNSYM: u32 = 11;
 
-/// The names under which each is exported.
+/// The exported names of each function.
 const NAMES: [(&str, Teller); 6] = [
     ("__vdso_clock_gettime", Teller::Gettime),
     ("clock_gettime", Teller::Gettime),
@@ -30,25 +26,23 @@ const NAMES: [(&str, Teller); 6] = [
     ("time", Teller::Time),
 ];
 
-/// What a vDSO has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vdso {
-    /// Functions that tell the wall clock and where they begin, counted from the mapping's start; each place once, in order.
+    /// The wall clock functions with their offsets, sorted and without duplicates.
     pub tellers: Vec<(usize, Teller)>,
-    /// Where what is loaded ends: from here on nothing is run or read by the program.
+    /// End of the loaded segments. The program neither runs nor reads anything beyond it.
     loaded_end: usize,
-    /// Bytes of the mapping.
     mapped_bytes: usize,
 }
 
 impl Vdso {
-    /// Reads one as it is mapped.
+    /// Parses the mapped image.
     ///
     /// # Errors
-    /// What it is not, as a fragment.
+    /// The image is not a usable x86-64 vDSO. The message is a sentence fragment.
     pub fn parse(image: &[u8]) -> Result<Self, String> {
         if image.get(..6) != Some(b"\x7fELF\x02\x01") {
-            return Err("its vDSO is no ELF file of 64 bits".to_owned());
+            return Err("its vDSO is not an ELF file of 64 bits".to_owned());
         }
         let machine = half(image, 18).ok_or_else(cut)?;
         if machine != MACHINE_X86_64 {
@@ -73,7 +67,7 @@ impl Vdso {
         })
     }
 
-    /// Whether one of the functions leads out of what is loaded already, as ours do.
+    /// Whether a clock function already jumps beyond the loaded segments, as a patched one does.
     #[must_use]
     pub fn is_rewritten(&self, image: &[u8]) -> bool {
         self.tellers.iter().any(|(at, _)| {
@@ -89,10 +83,10 @@ impl Vdso {
         })
     }
 
-    /// Where so many bytes can be put that nobody uses: as far to the end as can be, so that section headers are the last to go.
+    /// Returns the offset of `bytes` unused bytes, near the end to spare the section headers if possible.
     ///
     /// # Errors
-    /// How many bytes there are.
+    /// There is not enough space.
     pub fn room(&self, bytes: usize) -> Result<usize, String> {
         let free = self.mapped_bytes.saturating_sub(self.loaded_end);
         let start = self.mapped_bytes.checked_sub(bytes);
@@ -104,7 +98,7 @@ impl Vdso {
 }
 
 fn cut() -> String {
-    "its vDSO is cut short".to_owned()
+    "its vDSO is truncated".to_owned()
 }
 
 fn half(image: &[u8], at: usize) -> Option<u16> {
@@ -117,7 +111,7 @@ fn word(image: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(*bytes))
 }
 
-/// A number of 64 bits that is a place or a size.
+/// Reads a 64-bit offset or size.
 fn long(image: &[u8], at: usize) -> Option<usize> {
     let bytes = image.get(at..)?.first_chunk()?;
     usize::try_from(u64::from_le_bytes(*bytes)).ok()
@@ -136,9 +130,9 @@ fn loaded_end(image: &[u8]) -> Result<usize, String> {
         let bytes = long(image, at + 40).ok_or_else(cut)?;
         end = end.max(address.saturating_add(bytes));
     }
-    // Addresses count from its start: else places in it would not be what symbols say.
+    // Addresses must be relative to the start, or symbol values would not be offsets into the image.
     if end == 0 || end > image.len() {
-        return Err("its vDSO is not mapped as it says".to_owned());
+        return Err("its vDSO mapping does not match its program headers".to_owned());
     }
     Ok(end)
 }
@@ -148,10 +142,10 @@ fn tellers(image: &[u8]) -> Result<Vec<(usize, Teller)>, String> {
     let count = usize::from(half(image, 60).ok_or_else(cut)?).min(MAX_SECTIONS);
     let header = |number: usize| headers.saturating_add(number * SECTION_BYTES);
     let symbols = (0..count).find(|number| word(image, header(*number) + 4) == Some(SHT_DYNSYM));
-    let symbols = header(symbols.ok_or("its vDSO has no table of symbols")?);
+    let symbols = header(symbols.ok_or("its vDSO has no symbol table")?);
     let strings = usize::try_from(word(image, symbols + 40).ok_or_else(cut)?).unwrap_or(count);
     if strings >= count {
-        return Err("its vDSO has no names of symbols".to_owned());
+        return Err("its vDSO has no string table".to_owned());
     }
     let names = long(image, header(strings) + 24).ok_or_else(cut)?;
     let table = long(image, symbols + 24).ok_or_else(cut)?;
@@ -189,7 +183,7 @@ fn named(image: &[u8], at: usize) -> Option<(&'static str, Teller)> {
 mod tests {
     use super::*;
 
-    /// What every kernel's looks like, with nothing in it but names, places and sizes.
+    /// A minimal vDSO image with these symbols: name, offset and size.
     fn image(names: &[(&str, u64, u64)]) -> Vec<u8> {
         let mut image = vec![0_u8; 8192];
         let mut put = |at: usize, bytes: &[u8]| image[at..at + bytes.len()].copy_from_slice(bytes);

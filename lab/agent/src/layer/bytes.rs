@@ -1,11 +1,12 @@
-//! Requests about what is in files and folders: reading, writing, syncing, and keeping what is not durable.
+//! FUSE requests on contents (read, write, sync), and the tracking of unsynced changes.
 //!
-//! Laws:
-//! - what is written is written to the folder beneath at once, so that a layer that dies loses nothing of it; kept are the old bytes;
-//! - durable is what was there when the layer began, what `fsync`, `fdatasync` or `msync` was asked for, and what was written or allocated
-//!   with `O_SYNC` or `O_DSYNC`. The kernel hands neither `sync` nor `syncfs` to a layer: what only they made durable is taken as lost;
-//! - a sync that fails makes nothing durable;
-//! - nothing is lost while anybody has a file open to be written: a file that changes under a process is no power cut.
+//! - Writes go straight to the backing folder, so a crash of the layer loses nothing. The overwritten bytes
+//!   are kept for rollback.
+//! - Data is durable if it predates the layer, was covered by `fsync`, `fdatasync` or `msync`, or was written
+//!   or allocated with `O_SYNC` or `O_DSYNC`. The kernel does not forward `sync` or `syncfs`, so data that
+//!   only they covered counts as unsynced.
+//! - A failed sync makes nothing durable.
+//! - Nothing is rolled back while a file is open for writing: no process survives a real power cut.
 
 use std::{
     io::IoSlice,
@@ -33,26 +34,25 @@ use super::{
     },
 };
 
-/// The most old bytes that are kept in memory, of all files together.
+/// Memory limit for overwritten bytes, over all files.
 const MEMORY_MAX_BYTES: u64 = 256 << 20;
-/// How long whoever wrote may take to be gone.
+/// Timeout for all writers to close their files.
 const WRITERS_LIMIT: Duration = Duration::from_secs(5);
-/// Pause between two looks at that.
 const WRITERS_PAUSE: Duration = Duration::from_millis(10);
-/// Where `seek` is to look for data and for holes.
+/// `whence` values of `lseek`.
 const SEEK_DATA: u32 = 3;
 const SEEK_HOLE: u32 = 4;
 
-/// What was lost of a file.
+/// The effect of rolling back one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
     /// Its name in the folder.
     pub name: String,
-    /// Bytes that are as they were.
+    /// Bytes restored to their old contents.
     pub put_back_bytes: u64,
-    /// Bytes that it is shorter, or longer, than before.
+    /// Bytes truncated. Negative if the rollback made the file longer.
     pub cut_off_bytes: i64,
-    /// Its length now.
+    /// The length after the rollback.
     pub length_bytes: u64,
 }
 
@@ -64,7 +64,7 @@ impl Layer {
     pub(super) fn open(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
         let inode = self.table().get(request.node)?;
         let flags = OFlags::from_bits_retain(request.u32()?);
-        // Neither appending nor aligned: the kernel says where each byte goes. To keep old bytes they must be read.
+        // Drop `O_APPEND` and `O_DIRECT`: the kernel supplies offsets. Saving old bytes needs read access.
         let fd = inode.open(flags.intersects(OFlags::WRONLY | OFlags::RDWR))?;
         let handle = self.handles().add(Handle::file(inode, fd, flags));
         Ok(Answer::default().open(handle))
@@ -148,7 +148,7 @@ impl Layer {
         if how & WRITE_KILL_SUIDGID != 0 {
             self.take_rights_away(request.node)?;
         }
-        // One whose sync fails has written all the same, and is not durable.
+        // If the sync part fails, the data is still written, but is not durable.
         let refused = at_once.then(|| self.gate.pass(Work::Sync, inode.ours).err());
         let refused = refused.flatten();
         let at_once = at_once && refused.is_none();
@@ -234,7 +234,7 @@ impl Layer {
         self.gate.pass(Work::Write, inode.ours)?;
         let refused = at_once.then(|| self.gate.pass(Work::Sync, inode.ours).err());
         let refused = refused.flatten();
-        // ext4 and xfs do so: raft makes its segments in this way, and syncs them by no other.
+        // As on ext4 and xfs, allocation with `O_DSYNC` is durable. Raft relies on this for new segments.
         let at_once = *at_once && refused.is_none();
         let mut undo = inode.undo();
         let changes = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
@@ -271,7 +271,6 @@ impl Layer {
         Ok(Answer::default().u64(seek(fd, to)?))
     }
 
-    /// Gives a file another length.
     pub(super) fn resize(&self, inode: &Inode, length: u64) -> Result<(), Errno> {
         let fd = inode.open(true)?;
         let mut undo = inode.undo();
@@ -279,7 +278,7 @@ impl Layer {
         ftruncate(fd, length)
     }
 
-    /// Before the bytes from..to change, and perhaps the length: keeps what is needed to go back.
+    /// Saves the length and the bytes `from..to` for rollback. Call it before changing either.
     fn keep(
         &self,
         inode: &Inode,
@@ -321,7 +320,7 @@ impl Layer {
         all.iter().filter(|inode| inode.undo().is_some()).count()
     }
 
-    /// Waits until nobody can write any more; the name of a file that is open to be written after a while.
+    /// Waits until no file is open for writing. On timeout, the error names such a file.
     pub(super) fn wait_for_writers(&self) -> Result<(), String> {
         let give_up = Instant::now() + WRITERS_LIMIT;
         loop {
@@ -339,7 +338,7 @@ impl Layer {
         }
     }
 
-    /// Loses what is not durable; what that was, by name. Whoever changed it does not run any more.
+    /// Rolls back all unsynced changes and returns them, sorted by file name. All writers must have exited.
     pub(super) fn lose(&self) -> Result<Vec<Lost>, Errno> {
         let all = self.table().all();
         let (mut lost, mut changed) = (Vec::new(), Vec::new());
@@ -355,7 +354,7 @@ impl Layer {
             inode.change(&mut held, |undo| *undo = None);
         }
         self.table().tidy();
-        // Nothing is held meanwhile: the kernel may have to write before it forgets.
+        // Hold no lock here: the kernel may write back pages before it invalidates them.
         for node in changed {
             self.say(&forget_content(node));
         }
@@ -363,7 +362,7 @@ impl Layer {
         Ok(lost)
     }
 
-    /// None if it is as it was.
+    /// Rolls back one file. Returns `None` if it was unchanged.
     fn go_back(&self, inode: &Inode, undo: &Undo) -> Result<Option<Lost>, Errno> {
         let fd = inode.open(true)?;
         let length = inode.stat()?.st_size;

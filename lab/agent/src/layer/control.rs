@@ -1,11 +1,13 @@
-//! What a layer is told and asked, by whoever may open its socket.
+//! The protocol of a layer's control socket. File permissions are its only access control.
 //!
-//! | words | does | says after `ok` |
+//! | command | effect | reply after `ok` |
 //! | --- | --- | --- |
 //! | `look` | nothing | `rule RULE`, `refused READS WRITES SYNCS`, `unsynced FILES`, `given-up TIMES` |
-//! | `refuse ERRNO WORKS PERCENT` | from now on these fail | nothing |
-//! | `pass` | everything passes again | as `look` |
-//! | `lose` | loses what was not synced, once nobody has a file open to be written | `lost NAME PUT_BACK CUT_OFF LENGTH` for each file, in bytes, and the words of `look` |
+//! | `refuse ERRNO KINDS PERCENT` | makes these kinds of I/O fail | nothing |
+//! | `pass` | clears the rule | as `look` |
+//! | `lose` | rolls back unsynced changes | `lost NAME RESTORED TRUNCATED LENGTH` per file, then as `look` |
+//!
+//! `lose` first waits until no file is open for writing. Its numbers are bytes.
 
 use std::{
     fmt::Write as _,
@@ -20,23 +22,21 @@ use std::{
 
 use super::{Layer, gate::Rule};
 
-/// How long an answer may take: losing what was not synced writes old bytes back.
+/// Timeout for a reply. It is long because `lose` writes old bytes back.
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
-/// How long whoever connects may take to say what it wants.
+/// Timeout for a client to send its command.
 const QUESTION_LIMIT: Duration = Duration::from_secs(5);
-/// Bytes of a question, at most.
 const QUESTION_BYTES: u64 = 1024;
-/// Bytes of an answer, at most.
 const ANSWER_BYTES: u64 = 4 << 20;
 
-/// Where what belongs to a layer over a folder is.
+/// The path `FOLDER.layer/NAME`.
 pub fn beside(folder: &Path, name: &str) -> PathBuf {
     let mut whole = folder.as_os_str().to_owned();
     whole.push(".layer");
     Path::new(&whole).join(name)
 }
 
-/// Asks the layer over a folder; what it said after `ok`.
+/// Sends a command to the folder's layer and returns the reply after `ok`.
 pub fn ask(folder: &Path, words: &str) -> io::Result<String> {
     let mut stream = UnixStream::connect(beside(folder, "control"))?;
     stream.set_read_timeout(Some(ANSWER_LIMIT))?;
@@ -54,7 +54,7 @@ pub fn ask(folder: &Path, words: &str) -> io::Result<String> {
     }
 }
 
-/// `layer-tell FOLDER WORD...`: prints what the layer said.
+/// `layer-tell FOLDER WORD...`: sends a command and prints the reply.
 pub fn main_tell(arguments: &[String]) -> ExitCode {
     let [folder, words @ ..] = arguments else {
         return ExitCode::FAILURE;
@@ -72,12 +72,12 @@ pub fn main_tell(arguments: &[String]) -> ExitCode {
 }
 
 impl Layer {
-    /// Answers whoever connects, one after the other.
+    /// Serves control connections one at a time, in a new thread.
     pub(super) fn listen(self: &Arc<Self>, listener: UnixListener) {
         let layer = Arc::clone(self);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // Whoever has gone needs no answer.
+                // Ignore clients that disconnect.
                 let _ = layer.hear(&stream);
             }
         });
@@ -99,7 +99,7 @@ impl Layer {
         match words {
             ["look"] => Ok(self.look()),
             ["refuse", rule @ ..] => {
-                let rule = Rule::parse(rule).ok_or("that is no rule")?;
+                let rule = Rule::parse(rule).ok_or("invalid rule")?;
                 self.gate.set(Some(rule));
                 Ok(String::new())
             }
@@ -124,7 +124,7 @@ impl Layer {
                 }
                 Ok(said + &self.look())
             }
-            _ => Err("there are look, refuse, pass and lose".to_owned()),
+            _ => Err("the commands are look, refuse, pass and lose".to_owned()),
         }
     }
 

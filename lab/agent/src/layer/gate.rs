@@ -1,6 +1,6 @@
-//! Which reads, writes and syncs fail, and with what. Everything passes until it is told otherwise.
+//! Injects errors into reads, writes and syncs. Without a rule, all succeed.
 //!
-//! A file whose name begins with `.harness-` is the harness's own: what fails there is not counted as the system's.
+//! Files named `.harness-*` belong to the harness. Their failures are not counted as the system's.
 
 use std::{
     fmt,
@@ -14,14 +14,12 @@ use rustix::io::Errno;
 
 use crate::random::mix;
 
-/// What may fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// Reading bytes.
     Read,
     /// Writing bytes, and changing a file's length or what is allocated to it.
     Write,
-    /// `fsync` and `fdatasync`, and writes that are to be durable at once.
+    /// `fsync`, `fdatasync` and synchronous writes.
     Sync,
 }
 
@@ -45,7 +43,6 @@ impl Work {
     }
 }
 
-/// Errors by their names.
 const ERRORS: [(&str, Errno); 4] = [
     ("EIO", Errno::IO),
     ("ENOSPC", Errno::NOSPC),
@@ -53,11 +50,11 @@ const ERRORS: [(&str, Errno); 4] = [
     ("EROFS", Errno::ROFS),
 ];
 
-/// What fails from now on.
+/// Which kinds of I/O fail, how often, and with which errno.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     errno: Errno,
-    /// By [`Work::place`].
+    /// Indexed by [`Work::place`].
     fails: [bool; 3],
     share_percent: u64,
 }
@@ -103,18 +100,18 @@ impl fmt::Display for Rule {
     }
 }
 
-/// What everything passes.
+/// Decides for each I/O request whether it fails.
 #[derive(Debug, Default)]
 pub struct Gate {
     rule: Mutex<Option<Rule>>,
     draws: AtomicU64,
-    /// By [`Work::place`], since the rule was set.
+    /// Failures since the rule was set, indexed by [`Work::place`].
     refused: [AtomicU64; 3],
     refused_ours: AtomicU64,
 }
 
 impl Gate {
-    /// From now on this fails, or nothing.
+    /// Sets or clears the rule. Setting one resets the counters.
     pub fn set(&self, rule: Option<Rule>) {
         let mut held = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
         if rule.is_some() {
@@ -126,7 +123,7 @@ impl Gate {
         *held = rule;
     }
 
-    /// Whether it fails. `ours`: it is the harness's own.
+    /// Returns the error to inject, if any. `ours` marks a file of the harness.
     pub fn pass(&self, work: Work, ours: bool) -> Result<(), Errno> {
         let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(rule) = rule.as_ref().filter(|rule| rule.fails[work.place()]) else {
@@ -145,7 +142,8 @@ impl Gate {
         Err(rule.errno)
     }
 
-    /// `rule EIO write+sync 100` or `rule none`, and `refused READS WRITES SYNCS` of the system since it was set.
+    /// `rule EIO write+sync 100` or `rule none`, and `refused READS WRITES SYNCS` of the system since it was
+    /// set.
     pub fn tell(&self) -> String {
         let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
         let rule = rule.as_ref().map_or("none".to_owned(), Rule::to_string);

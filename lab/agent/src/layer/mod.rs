@@ -1,25 +1,24 @@
-//! A layer over a folder: a file system that hands everything on to the folder beneath, fails what it is told to fail, and can lose what was
-//! not synced, as a machine does whose power is cut.
+//! The layer: a passthrough file system over a folder. It can inject I/O errors and discard unsynced writes,
+//! as a power cut does.
 //!
 //! ```text
-//! FOLDER                 the mount; beneath it the folder itself, which only the layer sees now
-//! FOLDER.layer/control   a socket: a line of words in, lines out; the first is `ok` or `error TEXT`
-//! FOLDER.layer/lock      held while a layer is made
-//! FOLDER.layer/said      why the last one could not be made
+//! FOLDER                 the mount point; it hides the backing folder from all but the layer
+//! FOLDER.layer/control   a socket: one command line in; the reply starts with `ok` or `error TEXT`
+//! FOLDER.layer/lock      held while mounting
+//! FOLDER.layer/said      stderr of the last layer process
 //! ```
 //!
-//! It is a FUSE file system because that alone works on unmodified programs, on kernels without fault injection, and whatever way a program
-//! takes to its files: `io_submit`, `O_DIRECT` and mapped files do not go through what `LD_PRELOAD` could replace, and Go programs call no
-//! library. A BPF program on an LSM hook can refuse a read, but not give back what was there before.
+//! It uses FUSE because nothing else works with unmodified programs, on kernels without fault injection, and
+//! for every I/O path. `LD_PRELOAD` misses `io_submit`, `O_DIRECT`, mapped files and Go's direct system
+//! calls. A BPF program on an LSM hook can refuse a read but cannot restore old data.
 //!
-//! Laws:
-//! - it changes nothing until it is told to ([`gate`], [`bytes`]); what was written is in the folder beneath at once, so that without the layer
-//!   that goes on as it is;
-//! - it ends when its mount is gone, and the mount is made by it alone; a mount whose layer has ended is removed by whoever makes a new one;
-//! - each request is answered once; none waits for another but for one of the same file.
+//! - The layer is transparent until it gets a command ([`gate`], [`bytes`]). Writes reach the backing folder
+//!   immediately, so the folder stays usable without the layer.
+//! - The process creates its own mount and exits when unmounted. The next mount removes a stale one.
+//! - Each request is answered once, and waits only for requests on the same file.
 //!
-//! A program opens files by the kernel's own page cache, but for `O_DIRECT`; writing is never put off. What asks the layer to do an
-//! operation at once or not at all (`RWF_NOWAIT`) is told that it cannot: raft then writes from threads of its own.
+//! The kernel's page cache is used except with `O_DIRECT`, and is write-through. `RWF_NOWAIT` is not
+//! supported, so raft falls back to writing from its thread pool.
 
 mod bytes;
 mod control;
@@ -50,22 +49,21 @@ use self::{
     wire::{Answer, Op, REQUEST_BYTES, Request, answer_head},
 };
 
-/// The subcommand that makes a layer over a folder, if there is none that lives.
+/// The subcommand that mounts a layer over a folder, unless one is running.
 pub const MOUNT: &str = "layer-mount";
-/// The subcommand that is the layer.
+/// The subcommand that runs the FUSE server.
 pub const SERVE: &str = "layer-serve";
-/// The subcommand that tells a layer something.
+/// The subcommand that sends a control command.
 pub const TELL: &str = "layer-tell";
 
-/// A layer over a folder.
 struct Layer {
     folder: PathBuf,
-    /// To and from the kernel.
+    /// The open `/dev/fuse`.
     channel: OwnedFd,
     gate: Gate,
     table: Mutex<Table>,
     handles: Mutex<Handles>,
-    /// How many times a file's old bytes were too many to be kept, so that what changed counts as durable.
+    /// How often a file's rollback data exceeded the memory limit, so that its changes count as durable.
     given_up: AtomicU64,
 }
 
@@ -81,12 +79,12 @@ impl Layer {
         })
     }
 
-    /// Held for a moment only.
+    /// Hold this lock only briefly.
     fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Held for a moment only.
+    /// Hold this lock only briefly.
     fn handles(&self) -> MutexGuard<'_, Handles> {
         self.handles.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -101,7 +99,7 @@ impl Layer {
                         self.serve(request);
                     }
                 }
-                // Whoever asked has gone meanwhile.
+                // The request or the read was interrupted.
                 Err(Errno::NOENT | Errno::INTR | Errno::AGAIN) => {}
                 Err(Errno::NODEV) => return Ok(()),
                 Err(error) => return Err(error),
@@ -122,7 +120,7 @@ impl Layer {
                 let _ = self.forget_many(&mut request);
                 return;
             }
-            // What it is about goes on, and is answered.
+            // The interrupted request completes and is answered as usual.
             Op::Interrupt => return,
             _ => self.answer(&mut request),
         };
@@ -131,7 +129,7 @@ impl Layer {
             Err(errno) => (Some(errno), Vec::new()),
         };
         let head = answer_head(unique, errno, own.len());
-        // It is not taken if whoever asked has gone.
+        // Fails if the request was aborted.
         let _ = writev(&self.channel, &[IoSlice::new(&head), IoSlice::new(&own)]);
     }
 
@@ -180,9 +178,9 @@ impl Layer {
         Ok(())
     }
 
-    /// Tells the kernel something that it did not ask for.
+    /// Sends a FUSE notification.
     fn say(&self, message: &[u8]) {
-        // It may have forgotten what it is about.
+        // Fails if the kernel has already forgotten the inode.
         let _ = write(&self.channel, message);
     }
 }

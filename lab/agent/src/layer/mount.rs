@@ -1,4 +1,4 @@
-//! Making a layer over a folder.
+//! Mounts a layer over a folder.
 
 use std::{
     ffi::CString,
@@ -32,20 +32,18 @@ use super::{
 };
 use crate::node::OWN_BINARY;
 
-/// What such a mount is called in `/proc/mounts`.
+/// The file system type in `/proc/mounts`.
 const KIND: &str = "fuse.harness-layer";
-/// The kernel's door.
 const DEVICE: &str = "/dev/fuse";
 /// How many requests are worked on at a time.
 const WORKERS: usize = 8;
-/// How long a layer may take to be there.
+/// Timeout for a new layer to respond.
 const BEGIN_LIMIT: Duration = Duration::from_secs(15);
-/// Pause between two looks.
 const POLL: Duration = Duration::from_millis(10);
-/// How many dead mounts over each other are removed.
+/// Maximum number of stacked stale mounts to remove.
 const DEAD_MAX: usize = 16;
 
-/// `layer-mount FOLDER`: there is a layer over it that answers, or why not.
+/// `layer-mount FOLDER`: ensures that a responsive layer is mounted, or prints the error.
 pub fn main_mount(arguments: &[String]) -> ExitCode {
     let [folder] = arguments else {
         return ExitCode::FAILURE;
@@ -71,7 +69,7 @@ fn make(folder: &Path) -> io::Result<()> {
         if ask(folder, "look").is_ok() {
             return Ok(());
         }
-        // Its layer has ended: whoever has files open there cannot use them any more.
+        // A stale mount: its server has exited, and files open on it are unusable.
         unmount(folder, UnmountFlags::DETACH)?;
     }
     let said = beside(folder, "said");
@@ -111,7 +109,7 @@ fn is_mounted(folder: &Path) -> io::Result<bool> {
     }))
 }
 
-/// A path as `/proc/mounts` has it.
+/// Escapes a path as `/proc/mounts` does.
 fn escape(path: &Path) -> String {
     let mut text = String::new();
     for character in path.display().to_string().chars() {
@@ -126,7 +124,7 @@ fn escape(path: &Path) -> String {
     text
 }
 
-/// `layer-serve FOLDER`: the layer, until its mount is gone.
+/// `layer-serve FOLDER`: serves the file system until it is unmounted.
 pub fn main_serve(arguments: &[String]) -> ExitCode {
     let [folder] = arguments else {
         return ExitCode::FAILURE;
@@ -134,7 +132,7 @@ pub fn main_serve(arguments: &[String]) -> ExitCode {
     match serve(PathBuf::from(folder)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nobody may read it any more.
+            // Stderr may be closed by now.
             let _ = writeln!(io::stderr(), "{error}");
             ExitCode::FAILURE
         }
@@ -142,7 +140,7 @@ pub fn main_serve(arguments: &[String]) -> ExitCode {
 }
 
 fn serve(folder: PathBuf) -> io::Result<()> {
-    // It leads a session already if it was started by hand.
+    // Fails if this process already leads a group, as when started by hand.
     let _ = setsid();
     umask(Mode::empty());
     let mut files = getrlimit(Resource::Nofile);
@@ -185,6 +183,6 @@ fn serve(folder: PathBuf) -> io::Result<()> {
             Err(_) => return Err(io::Error::other("a worker panicked")),
         }
     }
-    // Another one may listen there by now; then it is asked in vain once, and told anew.
+    // Leave the control socket: a newer layer may already listen at that path.
     Ok(())
 }

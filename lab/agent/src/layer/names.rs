@@ -1,6 +1,6 @@
-//! Requests about names and attributes: handed on to the folder beneath, as they are.
+//! FUSE requests on names and attributes, passed through to the backing folder.
 //!
-//! Names are durable at once as far as the layer is concerned: what was made, renamed or removed stays so when writes are lost.
+//! The layer treats directory changes as durable at once: creates, renames and removes survive a rollback.
 
 use std::{
     ffi::OsStr,
@@ -28,7 +28,7 @@ use super::{
     wire::{Answer, ROOT, Request, decode_device},
 };
 
-/// What of a request to set attributes is meant; see linux/fuse.h.
+/// The `FATTR_*` bits of linux/fuse.h.
 const SET_MODE: u32 = 1;
 const SET_UID: u32 = 1 << 1;
 const SET_GID: u32 = 1 << 2;
@@ -37,7 +37,7 @@ const SET_ATIME: u32 = 1 << 4;
 const SET_MTIME: u32 = 1 << 5;
 const SET_ATIME_NOW: u32 = 1 << 7;
 const SET_MTIME_NOW: u32 = 1 << 8;
-/// The bits of a mode that change who runs a program.
+/// Setuid and setgid.
 const SET_ID_BITS: u32 = 0o6000;
 /// The largest answer about extended attributes, in bytes.
 const XATTR_MAX_BYTES: usize = 64 << 10;
@@ -47,7 +47,7 @@ fn os(name: &[u8]) -> &OsStr {
 }
 
 impl Layer {
-    /// Finds a name, and notes that the kernel was told of it.
+    /// Looks up a name and increments the inode's lookup count.
     fn find(&self, parent: u64, name: &[u8]) -> Result<(u64, Stat), Errno> {
         let parent = self.table().get(parent)?;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -117,7 +117,7 @@ impl Layer {
         Ok(Answer(readlinkat(&inode.fd, "", Vec::new())?.into_bytes()))
     }
 
-    /// What was just made belongs to whoever asked, or in a folder that hands its group on, to that.
+    /// Makes the caller the owner of a new file. In a setgid directory, the file keeps the inherited group.
     fn give_to(&self, request: &Request<'_>, name: &[u8]) -> Result<(), Errno> {
         if request.uid == 0 && request.gid == 0 {
             return Ok(());
@@ -203,7 +203,7 @@ impl Layer {
         let rights = Mode::from_raw_mode(mode & 0o7777);
         let fd = openat(&parent.fd, os(name), how, rights)?;
         self.give_to(request, name)?;
-        // What was opened, whatever has that name by now.
+        // Go through the descriptor: the name may already refer to another file.
         let link = format!("/proc/self/fd/{}", fd.as_raw_fd());
         let named = openat(CWD, link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
         let (node, stat) = self.enter(name, named)?;
@@ -227,7 +227,7 @@ impl Layer {
         Ok(Answer::default())
     }
 
-    /// The value of one, or their names if no name is given.
+    /// Serves `getxattr` if `one` is set, otherwise `listxattr`.
     pub(super) fn getxattr(&self, request: &mut Request<'_>, one: bool) -> Result<Answer, Errno> {
         let inode = self.table().get(request.node)?;
         let (size, _) = (request.u32()?, request.u32()?);
@@ -255,7 +255,7 @@ impl Layer {
         Ok(Answer::default())
     }
 
-    /// A write by whoever may not: nobody becomes another user by this file any more.
+    /// Clears setuid and setgid, as a write by an unprivileged user must.
     pub(super) fn take_rights_away(&self, node: u64) -> Result<(), Errno> {
         let inode = self.table().get(node)?;
         let mode = inode.stat()?.st_mode & 0o7777;

@@ -1,8 +1,8 @@
-//! What the kernel knows of the folder: files by number, and what is open.
+//! The layer's tables of inodes and open handles.
 //!
-//! Each file is held by a descriptor that only names it (`O_PATH`), so that neither a rename nor a removal loses it.
+//! Each inode is held by an `O_PATH` descriptor, which stays valid across rename and unlink.
 //!
-//! Law: a file with changes that are not durable is kept, also when the kernel has forgotten it, until it has no name any more.
+//! An inode with unsynced changes is kept until it is unlinked, even if the kernel has forgotten it.
 
 use std::{
     collections::HashMap,
@@ -24,20 +24,19 @@ use super::{
     wire::{OPEN_DSYNC, ROOT},
 };
 
-/// Names of the harness's own files begin so.
+/// Name prefix of the harness's own files.
 const OURS: &[u8] = b".harness-";
 
-/// A file, a folder, or what else has a name.
 #[derive(Debug)]
 pub struct Inode {
-    /// Its number.
+    /// The FUSE node id.
     pub node: u64,
     /// Whether it is the harness's own.
     pub ours: bool,
-    /// What names it; nothing can be read or written by it.
+    /// An `O_PATH` descriptor, which cannot read or write.
     pub fd: OwnedFd,
     undo: Mutex<Option<Undo>>,
-    /// Bytes of old bytes that are in memory, of all files together.
+    /// Memory used for rollback data, over all files.
     memory_bytes: Arc<AtomicU64>,
 }
 
@@ -50,17 +49,17 @@ impl Drop for Inode {
 }
 
 impl Inode {
-    /// Changes what is kept of it, and counts that.
+    /// Modifies the rollback data and updates the memory total.
     pub fn change(&self, undo: &mut Option<Undo>, change: impl FnOnce(&mut Option<Undo>)) {
         let bytes = |undo: &Option<Undo>| undo.as_ref().map_or(0, Undo::memory_bytes);
         let before = bytes(undo);
         change(undo);
-        // Around zero and back: a sum of both is right.
+        // Wrapping arithmetic also handles a decrease.
         let more = bytes(undo).wrapping_sub(before);
         self.memory_bytes.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// What is not durable of it. Held while it is changed or synced.
+    /// Locks the rollback data. Hold the lock while changing or syncing the file.
     pub fn undo(&self) -> MutexGuard<'_, Option<Undo>> {
         self.undo.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,7 +69,6 @@ impl Inode {
         format!("/proc/self/fd/{}", self.fd.as_raw_fd()).into()
     }
 
-    /// Opens it to be read, or to be read and written.
     pub fn open(&self, write: bool) -> Result<OwnedFd, Errno> {
         let access = if write { OFlags::RDWR } else { OFlags::RDONLY };
         open(self.link(), access | OFlags::CLOEXEC, Mode::empty())
@@ -80,7 +78,7 @@ impl Inode {
         fstat(&self.fd)
     }
 
-    /// What it is called below a folder; its number if it has no name there.
+    /// The path relative to `folder`, or the node id if it has none.
     pub fn name(&self, folder: &Path) -> String {
         let path = std::fs::read_link(self.link()).unwrap_or_default();
         path.strip_prefix(folder).map_or_else(
@@ -93,13 +91,13 @@ impl Inode {
 #[derive(Debug)]
 struct Known {
     inode: Arc<Inode>,
-    /// Device and number beneath.
+    /// Device and inode number in the backing folder.
     file: (u64, u64),
-    /// How often the kernel was told of it and has not forgotten it.
+    /// The FUSE lookup count.
     lookups: u64,
 }
 
-/// All that the kernel was told of.
+/// The inodes that the kernel has looked up.
 #[derive(Debug)]
 pub struct Table {
     by_node: HashMap<u64, Known>,
@@ -109,7 +107,6 @@ pub struct Table {
 }
 
 impl Table {
-    /// With nothing but the root.
     pub fn new(root: OwnedFd) -> Result<Self, Errno> {
         let stat = fstat(&root)?;
         let file = (stat.st_dev, stat.st_ino);
@@ -133,13 +130,12 @@ impl Table {
         })
     }
 
-    /// The file of a number.
     pub fn get(&self, node: u64) -> Result<Arc<Inode>, Errno> {
         let known = self.by_node.get(&node).ok_or(Errno::NOENT)?;
         Ok(Arc::clone(&known.inode))
     }
 
-    /// Notes that the kernel is told of a file of that name, which `fd` names.
+    /// Registers a lookup of the file `fd`.
     pub fn enter(&mut self, name: &[u8], fd: OwnedFd, stat: &Stat) -> Arc<Inode> {
         let file = (stat.st_dev, stat.st_ino);
         if let Some(known) = self
@@ -168,7 +164,7 @@ impl Table {
         inode
     }
 
-    /// The kernel has forgotten it so often.
+    /// Decrements the lookup count by `times`.
     pub fn forget(&mut self, node: u64, times: u64) {
         let Some(known) = self.by_node.get_mut(&node).filter(|_| node != ROOT) else {
             return;
@@ -179,7 +175,7 @@ impl Table {
         }
     }
 
-    /// Removes what is kept only for changes that were not durable.
+    /// Drops forgotten inodes that have no unsynced changes left.
     pub fn tidy(&mut self) {
         let done = self.by_node.values().filter(|known| known.lookups == 0);
         let done = done.filter(|known| !is_owed(&known.inode));
@@ -189,12 +185,11 @@ impl Table {
         }
     }
 
-    /// How many bytes of old bytes are in memory.
+    /// Memory used for rollback data.
     pub fn memory_bytes(&self) -> u64 {
         self.memory_bytes.load(Ordering::Relaxed)
     }
 
-    /// Everything.
     pub fn all(&self) -> Vec<Arc<Inode>> {
         let all = self.by_node.values();
         all.map(|known| Arc::clone(&known.inode)).collect()
@@ -211,28 +206,25 @@ fn is_owed(inode: &Inode) -> bool {
     inode.undo().is_some() && inode.stat().is_ok_and(|stat| stat.st_nlink > 0)
 }
 
-/// What is open.
 #[derive(Debug)]
 pub enum Handle {
     File {
         inode: Arc<Inode>,
-        /// By which it is read and written.
         fd: OwnedFd,
-        /// Whether what is allocated by it is durable at once.
+        /// Opened with `O_DSYNC`, so allocations are durable at once.
         at_once: bool,
-        /// Whether it can be written by it.
+        /// Opened for writing.
         writes: bool,
     },
-    /// A folder, with what was in it when it was read from its beginning.
+    /// A directory, with a snapshot of its entries from the last read at offset 0.
     Folder {
         inode: Arc<Inode>,
-        /// Number, kind and name of each.
+        /// Inode number, type and name.
         entries: Mutex<Vec<(u64, u32, Vec<u8>)>>,
     },
 }
 
 impl Handle {
-    /// A file that was opened so.
     pub fn file(inode: Arc<Inode>, fd: OwnedFd, flags: OFlags) -> Self {
         let at_once = flags.bits() & OPEN_DSYNC != 0;
         Self::File {
@@ -244,7 +236,6 @@ impl Handle {
     }
 }
 
-/// All that is open, by number.
 #[derive(Debug, Default)]
 pub struct Handles {
     open: HashMap<u64, Arc<Handle>>,
@@ -252,19 +243,18 @@ pub struct Handles {
 }
 
 impl Handles {
-    /// Adds one; its number.
+    /// Returns the id of the new handle.
     pub fn add(&mut self, handle: Handle) -> u64 {
         self.last += 1;
         self.open.insert(self.last, Arc::new(handle));
         self.last
     }
 
-    /// The one of a number.
     pub fn get(&self, number: u64) -> Result<Arc<Handle>, Errno> {
         self.open.get(&number).cloned().ok_or(Errno::BADF)
     }
 
-    /// A file that is open to be written.
+    /// Any file that is open for writing.
     pub fn written(&self) -> Option<Arc<Inode>> {
         self.open.values().find_map(|handle| match &**handle {
             Handle::File {
@@ -276,7 +266,6 @@ impl Handles {
         })
     }
 
-    /// It was closed.
     pub fn remove(&mut self, number: u64) {
         self.open.remove(&number);
     }

@@ -1,4 +1,4 @@
-//! What of a file was changed and not synced: what it takes to go back to what was durable. Pure.
+//! The undo log that rolls a file back to its durable state. No I/O.
 //!
 //! ```text
 //! durable   0 ───────────────────────── durable_bytes
@@ -6,20 +6,17 @@
 //! kept         old        old                 (nothing: it is cut off)
 //! ```
 //!
-//! Laws:
-//! - going back gives, byte for byte and in length, what the file was when it was last synced, with what was written since so that it
-//!   was durable at once (`O_SYNC`, `O_DSYNC`);
-//! - the old bytes of a range are kept once, before it is changed for the first time;
-//! - what was durable at once where the file had not reached has zeros before it.
+//! - A rollback restores the contents and length as of the last sync, plus later synchronous writes
+//!   (`O_SYNC`, `O_DSYNC`).
+//! - A range's old bytes are saved once, before its first change.
+//! - A synchronous write beyond the durable length leaves zeros in the gap.
 
 use std::collections::BTreeMap;
 
-/// Old bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Old {
-    /// These.
     Bytes(Vec<u8>),
-    /// So many zeros.
+    /// A run of zeros of this length.
     Zeros(u64),
 }
 
@@ -42,7 +39,7 @@ impl Old {
     fn part(&self, from: u64, length: u64) -> Self {
         match self {
             Self::Bytes(bytes) => {
-                // A range of bytes that are in memory.
+                // The range is in memory, so it fits in `usize`.
                 let (from, length) = (from as usize, length as usize);
                 Self::Bytes(bytes[from..from + length].to_vec())
             }
@@ -55,14 +52,13 @@ impl Old {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undo {
     durable_bytes: u64,
-    /// Old bytes by where they were; they neither overlap nor reach beyond `durable_bytes`.
+    /// Old bytes by offset. The ranges are disjoint and end within `durable_bytes`.
     old: BTreeMap<u64, Old>,
-    /// How many of them are in memory.
     memory_bytes: u64,
 }
 
 impl Undo {
-    /// A file of that length, all of it durable, that is about to be changed.
+    /// An empty log for a fully durable file of this length.
     #[must_use]
     pub fn new(durable_bytes: u64) -> Self {
         Self {
@@ -72,13 +68,13 @@ impl Undo {
         }
     }
 
-    /// How long the file is after going back.
+    /// The file's length after a rollback.
     #[must_use]
     pub fn durable_bytes(&self) -> u64 {
         self.durable_bytes
     }
 
-    /// What is to be put back, by where.
+    /// The ranges to restore, with their offsets.
     pub fn old(&self) -> impl Iterator<Item = (u64, &Old)> {
         self.old.iter().map(|(at, old)| (*at, old))
     }
@@ -89,13 +85,12 @@ impl Undo {
         self.old.values().map(Old::len).sum()
     }
 
-    /// How many bytes of memory that takes.
     #[must_use]
     pub fn memory_bytes(&self) -> u64 {
         self.memory_bytes
     }
 
-    /// The ranges (from, to) of a range that is to be changed whose old bytes are to be kept first.
+    /// The parts of `from..to` that must still be saved before it is changed.
     #[must_use]
     pub fn missing(&self, from: u64, to: u64) -> Vec<(u64, u64)> {
         let to = to.min(self.durable_bytes);
@@ -113,7 +108,7 @@ impl Undo {
         missing
     }
 
-    /// Keeps what was there, in a range that [`Undo::missing`] gave.
+    /// Saves the old bytes of a range that [`Undo::missing`] returned.
     pub fn keep(&mut self, at: u64, old: Old) {
         if old.len() > 0 {
             self.memory_bytes += old.memory_bytes();
@@ -121,7 +116,7 @@ impl Undo {
         }
     }
 
-    /// A write that was durable at once, of the bytes from..to.
+    /// Records a synchronous write of `from..to`.
     pub fn settle(&mut self, from: u64, to: u64) {
         if from >= to {
             return;
@@ -144,7 +139,7 @@ impl Undo {
         self.durable_bytes = self.durable_bytes.max(to);
     }
 
-    /// The file was made that long, durably at once, with zeros where nothing durable was.
+    /// Extends the durable length, filling the gap with zeros.
     pub fn reach(&mut self, length: u64) {
         if length > self.durable_bytes {
             let gap = Old::Zeros(length - self.durable_bytes);
@@ -153,7 +148,7 @@ impl Undo {
         }
     }
 
-    /// What is kept and has a byte in common with from..to, in order.
+    /// The saved ranges that overlap `from..to`, in order.
     fn around(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Old)> {
         let before = self.old.range(..from).next_back();
         let before = before.filter(move |(at, old)| *at + old.len() > from);
@@ -171,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    /// A file with its undo, and beside it what is durable, kept in full.
+    /// A file with its undo log, and a full copy of its durable state for comparison.
     struct Model {
         now: Vec<u8>,
         durable: Vec<u8>,
@@ -259,7 +254,6 @@ mod tests {
     }
 
     proptest! {
-        /// Law 1.
         #[test]
         fn going_back_gives_what_was_durable(
             begin in prop::collection::vec(any::<u8>(), 0..48),

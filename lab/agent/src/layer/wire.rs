@@ -1,50 +1,46 @@
-//! The kernel's file system protocol, as bytes: what a request holds, and what an answer looks like. Pure.
+//! Decodes FUSE requests and encodes replies. No I/O.
 //!
 //! ```text
-//! request   len:u32 opcode:u32 unique:u64 nodeid:u64 uid:u32 gid:u32 pid:u32 pad:u32   then the operation's own, then names, NUL-ended
-//! answer    len:u32 error:i32 unique:u64                                              then the operation's own; error is 0 or -errno
+//! request   len:u32 opcode:u32 unique:u64 nodeid:u64 uid:u32 gid:u32 pid:u32 pad:u32   body, C strings
+//! reply     len:u32 error:i32 unique:u64                                  body; error is 0 or -errno
 //! ```
 //!
-//! All numbers are the machine's own. The raw protocol and no library: what is needed of it is this file, it takes no crate and no
-//! unsafe code, and many threads may read from one channel. Source: linux/fuse.h, protocol 7.33.
+//! Integers are in native byte order. The subset needed is small, so no library is used. That avoids unsafe
+//! code and lets many threads read from one channel. Source: linux/fuse.h, protocol 7.33.
 
 use rustix::{
     fs::{Stat, StatVfs},
     io::Errno,
 };
 
-/// The protocol's version that is answered; an older kernel's is taken.
+/// The protocol version. If the kernel's minor version is lower, that is used.
 pub const MAJOR: u32 = 7;
 /// See [`MAJOR`].
 pub const MINOR: u32 = 33;
-/// The oldest that is spoken: 4.20, which knows large requests.
+/// The oldest supported version, that of Linux 4.20, which added large requests.
 pub const MINOR_MIN: u32 = 28;
-/// The most bytes of one write.
 pub const WRITE_MAX_BYTES: usize = 1 << 20;
-/// Room for a request: the largest write with what stands before it.
+/// Buffer size for a request: the largest write plus its headers.
 pub const REQUEST_BYTES: usize = WRITE_MAX_BYTES + 4096;
-/// The root's number.
+/// The node id of the root.
 pub const ROOT: u64 = 1;
 
-/// Bytes of a request's head.
 const HEAD_BYTES: usize = 40;
-/// Bytes of a page, by which the largest request is told.
+/// The unit of `max_pages`.
 const PAGE_BYTES: usize = 4096;
-/// What of the kernel's offers is taken: reads at a time, large writes, direct writes at a time, lookups at a time, large requests, and
-/// that it says when a write is to take rights away.
+/// The `FUSE_*` capabilities to accept: `ASYNC_READ`, `BIG_WRITES`, `ASYNC_DIO`, `PARALLEL_DIROPS`,
+/// `MAX_PAGES` and `HANDLE_KILLPRIV_V2`.
 const WANTED: u32 = 1 | 1 << 5 | 1 << 15 | 1 << 18 | 1 << 22 | 1 << 28;
-/// How many requests of the background wait at most.
+/// Maximum pending background requests.
 const BACKGROUND_MAX: u16 = 64;
 
-/// Of a write: it takes the file's rights to become another user away.
+/// Write flag: clear setuid and setgid.
 pub const WRITE_KILL_SUIDGID: u32 = 1 << 2;
-/// Of a file that is open, or of one write: it is durable at once. What was opened with `O_SYNC` has this bit too; rustix calls by
-/// this name what has both.
+/// Open flag for synchronous writes, also set by `O_SYNC`. Rustix's `DSYNC` has both bits, so it is not used.
 pub const OPEN_DSYNC: u32 = libc::O_DSYNC.cast_unsigned();
-/// Of a sync: data only.
+/// Fsync flag: `fdatasync`.
 pub const FSYNC_DATA_ONLY: u32 = 1;
 
-/// What is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
     Lookup,
@@ -82,7 +78,7 @@ pub enum Op {
     Fallocate,
     Rename2,
     Lseek,
-    /// Nothing that is offered: the kernel does without.
+    /// An unsupported opcode, answered with `ENOSYS`.
     Other,
 }
 
@@ -129,24 +125,22 @@ impl Op {
     }
 }
 
-/// A request, with what is left of it to be read.
+/// A request header and a cursor over the body.
 #[derive(Debug)]
 pub struct Request<'a> {
-    /// What is asked.
     pub op: Op,
-    /// Its number, which the answer repeats.
+    /// The request id, which the reply repeats.
     pub unique: u64,
-    /// What it is about.
+    /// The node id of the inode.
     pub node: u64,
-    /// Who asks.
+    /// The caller's user id.
     pub uid: u32,
-    /// See `uid`.
     pub gid: u32,
     rest: &'a [u8],
 }
 
 impl<'a> Request<'a> {
-    /// Reads the head. None if it is none.
+    /// Parses the header. Returns `None` if it is truncated or its length is wrong.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (head, rest) = bytes.split_at_checked(HEAD_BYTES)?;
         let mut head = Request {
@@ -166,14 +160,12 @@ impl<'a> Request<'a> {
         (len == bytes.len()).then_some(Request { rest, ..head })
     }
 
-    /// The next number.
     pub fn u32(&mut self) -> Result<u32, Errno> {
         let (bytes, rest) = self.rest.split_first_chunk().ok_or(Errno::INVAL)?;
         self.rest = rest;
         Ok(u32::from_ne_bytes(*bytes))
     }
 
-    /// The next number.
     pub fn u64(&mut self) -> Result<u64, Errno> {
         let (bytes, rest) = self.rest.split_first_chunk().ok_or(Errno::INVAL)?;
         self.rest = rest;
@@ -189,7 +181,6 @@ impl<'a> Request<'a> {
         Ok(name)
     }
 
-    /// So many bytes.
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Errno> {
         let (bytes, rest) = self.rest.split_at_checked(count).ok_or(Errno::INVAL)?;
         self.rest = rest;
@@ -197,26 +188,23 @@ impl<'a> Request<'a> {
     }
 }
 
-/// An answer's own part.
+/// The body of a reply.
 #[derive(Debug, Default)]
 pub struct Answer(pub Vec<u8>);
 
 impl Answer {
-    /// Adds a number.
     #[must_use]
     pub fn u16(mut self, number: u16) -> Self {
         self.0.extend_from_slice(&number.to_ne_bytes());
         self
     }
 
-    /// Adds a number.
     #[must_use]
     pub fn u32(mut self, number: u32) -> Self {
         self.0.extend_from_slice(&number.to_ne_bytes());
         self
     }
 
-    /// Adds a number.
     #[must_use]
     pub fn u64(mut self, number: u64) -> Self {
         self.0.extend_from_slice(&number.to_ne_bytes());
@@ -249,26 +237,26 @@ impl Answer {
             .u32(0)
     }
 
-    /// A name that was found or made. Nothing of it may be remembered by the kernel: what is beneath can change.
+    /// `fuse_entry_out`, with caching disabled because the backing folder can change.
     #[must_use]
     pub fn entry(node: u64, stat: &Stat) -> Self {
-        // Number, generation, and for how long name and attributes hold.
+        // Node id, then zeros for the generation and the cache timeouts.
         Self::default().u64(node).zeros(32).attributes(stat)
     }
 
-    /// What a file is.
+    /// `fuse_attr_out`.
     #[must_use]
     pub fn stat(stat: &Stat) -> Self {
         Self::default().zeros(16).attributes(stat)
     }
 
-    /// A file that is open, under that number.
+    /// Appends a `fuse_open_out`.
     #[must_use]
     pub fn open(self, handle: u64) -> Self {
         self.u64(handle).u64(0)
     }
 
-    /// How full it is.
+    /// `fuse_statfs_out`.
     #[must_use]
     pub fn statfs(of: &StatVfs) -> Self {
         let short = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
@@ -284,7 +272,7 @@ impl Answer {
             .zeros(28)
     }
 
-    /// Adds an entry of a folder if there is room for it: whether there was.
+    /// Appends a directory entry. Returns false if it does not fit in `room`.
     pub fn add_entry(&mut self, room: usize, ino: u64, next: u64, kind: u32, name: &[u8]) -> bool {
         let whole = (24 + name.len()).next_multiple_of(8);
         let length = u32::try_from(name.len()).unwrap_or(u32::MAX);
@@ -304,7 +292,7 @@ impl Answer {
     }
 }
 
-/// Answers the kernel's first words; [`Errno::PROTO`] if it is too old.
+/// Replies to `FUSE_INIT`. Returns [`Errno::PROTO`] for an unsupported version.
 pub fn init(request: &mut Request<'_>) -> Result<Answer, Errno> {
     let (major, minor) = (request.u32()?, request.u32()?);
     let (readahead, flags) = (request.u32()?, request.u32()?);
@@ -326,7 +314,6 @@ pub fn init(request: &mut Request<'_>) -> Result<Answer, Errno> {
         .zeros(34))
 }
 
-/// The head of an answer.
 #[must_use]
 pub fn answer_head(unique: u64, errno: Option<Errno>, own_bytes: usize) -> [u8; 16] {
     let mut head = [0; 16];
@@ -338,7 +325,7 @@ pub fn answer_head(unique: u64, errno: Option<Errno>, own_bytes: usize) -> [u8; 
     head
 }
 
-/// Tells the kernel to forget what it keeps of a file's bytes and size.
+/// A notification that invalidates the kernel's cached data and attributes of a file.
 #[must_use]
 pub fn forget_content(node: u64) -> Vec<u8> {
     const INVALIDATE_INODE: i32 = 2;
@@ -346,17 +333,16 @@ pub fn forget_content(node: u64) -> Vec<u8> {
     message.extend_from_slice(&40_u32.to_ne_bytes());
     message.extend_from_slice(&INVALIDATE_INODE.to_ne_bytes());
     message.extend_from_slice(&0_u64.to_ne_bytes());
-    // From the first byte to the last.
+    // Offset 0 and length 0 mean the whole file.
     Answer(message).u64(node).u64(0).u64(0).0
 }
 
-/// A device's number as this protocol writes it.
+/// Converts a device number to FUSE's 32-bit encoding.
 fn encode_device(device: u64) -> u32 {
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
     (minor & 0xff) | (major << 8) | ((minor & !0xff) << 12)
 }
 
-/// A device's number, from how this protocol writes it.
 #[must_use]
 pub fn decode_device(device: u32) -> u64 {
     let major = (device >> 8) & 0xfff;

@@ -1,20 +1,21 @@
-//! What the kernel's netem does, in user space, for kernels that lack it: packets come late, twice, out of order or damaged.
+//! A user-space netem for kernels without one: delays, duplicates, reorders or corrupts packets.
 //!
 //! ```text
-//! TCP ── output, priority -301 ── NFQUEUE ── relay: copies it, lets it be dropped ── waits ── raw socket ── output ── the wire
-//!                    └ what group GID sends passes: it has been here already ┘
+//! TCP ── output, priority -301 ── NFQUEUE ── relay: copy, drop, delay ── raw socket ── output ── network
+//!                    └ packets from group GID skip the queue: the relay sent them ┘
 //! ```
 //!
-//! The table of nft and its chains are the fault's; the relay puts the one rule in that nft cannot say where the kernel has no
-//! `nft_queue`: `xt_NFQUEUE`, by way of `nft_compat`. It may be bypassed: when no relay listens, packets pass as if nothing were there.
+//! The fault creates the nft table and chains. The relay adds the one rule that nft cannot express without
+//! `nft_queue`: `xt_NFQUEUE` through `nft_compat`. It has the bypass flag, so packets pass if no relay runs.
 //!
-//! Laws:
-//! - a packet is taken once, and dropped at once: held as it is, it would count as not yet sent, and TCP sends no more than about two such;
-//! - it is held before any other table sees it, and sent through all of them: a partition drops it when it goes out, loss draws once for it;
-//! - what is longer than the wire takes passes at once, and what is too much to be held is lost; both are counted;
-//! - the relay ends when its notes are gone.
+//! - The relay copies a packet and drops the original at once. A packet held in the queue would count as
+//!   unsent, and TCP allows only about two of those.
+//! - Packets are captured before all other tables and resent through them, so partitions and loss apply once.
+//! - Packets longer than the MTU pass unchanged. Those that overflow the buffer are lost. Both are counted.
+//! - The relay exits when its state folder (`NOTES`) is removed.
 //!
-//! Sources: linux/netfilter/nfnetlink_queue.h, linux/netfilter/nf_tables.h, linux/netfilter/xt_NFQUEUE.h, raw(7).
+//! Sources: linux/netfilter/nfnetlink_queue.h, linux/netfilter/nf_tables.h, linux/netfilter/xt_NFQUEUE.h,
+//! raw(7).
 
 mod relay;
 mod shape;
@@ -38,27 +39,25 @@ use self::{
 };
 use crate::{node::OWN_BINARY, process::ProcessStat};
 
-/// The subcommand that tries whether it can be had, in whatever network it is called in: one of its own, best.
+/// The subcommand that tests for kernel support. Best run in a network namespace of its own.
 pub const CHECK: &str = "netem-check";
 /// The subcommand that starts a relay and returns once it works.
 pub const START: &str = "netem-start";
-/// The subcommand that is the relay.
+/// The subcommand that runs the relay.
 pub const SERVE: &str = "netem-serve";
 
-/// The group of the relay: what it sends is known by that.
+/// The relay's group id, by which the nft rules recognize its packets.
 const GID: u32 = 18_497;
-/// How long a relay may take to be there.
+/// Timeout for a relay to start.
 const BEGIN_LIMIT: Duration = Duration::from_secs(10);
-/// Pause between two looks.
 const POLL: Duration = Duration::from_millis(5);
 
-/// What is asked of a relay: `NOTES TABLE MTU SHAPE...`.
+/// The arguments of a relay: `NOTES TABLE MTU SHAPE...`.
 struct Asked<'a> {
-    /// The folder of the fault's notes: `pid`, `counts` and `said` are ours.
+    /// The fault's state folder. The relay uses the files `pid`, `counts` and `said` (its stderr).
     notes: &'a Path,
     /// The table, of family ip, with a chain `held`.
     table: &'a str,
-    /// The longest packet that goes out whole, bytes.
     mtu: usize,
     shape: Shape,
 }
@@ -89,14 +88,14 @@ fn exit(ended: io::Result<()>) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nobody may read it any more.
+            // Stderr may be closed by now.
             let _ = writeln!(io::stderr(), "{error}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// `netem-check TABLE`: everything that a relay needs is opened and put in once. The table and its chain `held` are there.
+/// `netem-check TABLE`: opens the relay's sockets and adds its rule. The table's chain `held` must exist.
 pub fn main_check(arguments: &[String]) -> ExitCode {
     let [table] = arguments else {
         return usage();
@@ -104,7 +103,7 @@ pub fn main_check(arguments: &[String]) -> ExitCode {
     exit(Relay::open(table, 0).map(drop))
 }
 
-/// `netem-start NOTES TABLE MTU SHAPE...`: a relay works there, or why not.
+/// `netem-start NOTES TABLE MTU SHAPE...`: starts a relay and waits for it, or prints the error.
 pub fn main_start(arguments: &[String]) -> ExitCode {
     match Asked::parse(arguments) {
         Some(asked) => exit(start(&asked, arguments)),
@@ -144,7 +143,7 @@ fn start(asked: &Asked<'_>, arguments: &[String]) -> io::Result<()> {
     }
 }
 
-/// `netem-serve NOTES TABLE MTU SHAPE...`: the relay, until its notes are gone.
+/// `netem-serve NOTES TABLE MTU SHAPE...`: runs the relay until `NOTES` is removed.
 pub fn main_serve(arguments: &[String]) -> ExitCode {
     match Asked::parse(arguments) {
         Some(asked) => exit(serve(&asked)),
@@ -153,7 +152,7 @@ pub fn main_serve(arguments: &[String]) -> ExitCode {
 }
 
 fn serve(asked: &Asked<'_>) -> io::Result<()> {
-    // It leads a session already if it was started by hand.
+    // Fails if this process already leads a group, as when started by hand.
     let _ = setsid();
     let mut relay = Relay::open(asked.table, asked.mtu)?;
     let mut told = None;
@@ -168,7 +167,7 @@ fn serve(asked: &Asked<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// How often what was done is written down.
+/// Interval between updates of the file `counts`.
 const TELL_EVERY: Duration = Duration::from_millis(100);
 
 fn tell(notes: &Path, counts: &Counts) -> io::Result<()> {
@@ -176,7 +175,7 @@ fn tell(notes: &Path, counts: &Counts) -> io::Result<()> {
     let told =
         fs::write(&new, counts.to_string()).and_then(|()| fs::rename(&new, notes.join("counts")));
     match told {
-        // The notes have gone in this moment.
+        // The state folder was just removed.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         told => told,
     }

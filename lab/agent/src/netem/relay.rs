@@ -1,4 +1,4 @@
-//! The relay: takes packets from a queue of the kernel, holds them, and sends them on.
+//! The relay receives packets from an NFQUEUE, holds them, and resends them through a raw socket.
 
 use std::{
     collections::BTreeMap,
@@ -24,35 +24,34 @@ use super::{
 };
 use crate::{node, random::mix};
 
-/// The queue's number: nobody else's, as far as one can know.
+/// A queue number that other software is unlikely to use.
 const QUEUE: u16 = 18_497;
 /// How many packets are held at most.
 const HELD_MAX: usize = 10_000;
-/// How much room there is for packets that the kernel hands over, and for those that we send, bytes.
+/// Size of the receive and send socket buffers.
 const BUFFER_BYTES: usize = 8 << 20;
 /// The longest message of the kernel: a packet and its attributes.
 const MESSAGE_BYTES: usize = (64 << 10) + 1024;
 /// How long the kernel may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-/// Where the length stands in a header of IPv4.
+/// The total length field of an IPv4 header.
 const LENGTH: std::ops::Range<usize> = 2..4;
-/// Where the destination stands in a header of IPv4.
+/// The destination field of an IPv4 header.
 const DESTINATION: std::ops::Range<usize> = 16..20;
 
-/// What was done so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Packets that were taken.
+    /// Packets captured.
     taken: u64,
-    /// Of those, the share that the fault is about.
+    /// Captured packets that the fault affected.
     touched: u64,
     /// Packets that were sent, copies included.
     sent: u64,
-    /// How late those were, least and most, microseconds.
+    /// Minimum and maximum delay of the sent packets.
     late_us: Option<(u128, u128)>,
     /// Packets that could not be sent: refused by another fault's rules, or too many.
     lost: u64,
-    /// Packets that were too long to be taken, and passed at once.
+    /// Oversized packets, which passed unchanged.
     passed: u64,
 }
 
@@ -68,19 +67,17 @@ impl fmt::Display for Counts {
     }
 }
 
-/// One that is held.
 struct Held {
     taken: Instant,
     copies: u8,
     bytes: Vec<u8>,
 }
 
-/// A relay that listens.
 pub struct Relay {
     queue: OwnedFd,
     out: OwnedFd,
     mtu: usize,
-    /// By when they are to go out, and in the order in which they came.
+    /// Ordered by due time, then by arrival.
     held: BTreeMap<(Instant, u64), Held>,
     drawn: u64,
     counts: Counts,
@@ -103,7 +100,7 @@ fn netfilter() -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
-/// Says something to the kernel, and waits until it has done it.
+/// Sends a netlink request and waits for its acknowledgement.
 fn ask(socket: &OwnedFd, request: &[u8]) -> Result<(), Errno> {
     send(socket, request, SendFlags::empty())?;
     let give_up = Instant::now() + ANSWER_LIMIT;
@@ -130,7 +127,7 @@ fn is_readable(socket: &OwnedFd, wait: &rustix::time::Timespec) -> Result<bool, 
 }
 
 impl Relay {
-    /// Listens to the queue, then leads to it what comes into the chain `held` of a table.
+    /// Binds the queue, then adds the rule that feeds it to the table's chain `held`.
     pub fn open(table: &str, mtu: usize) -> io::Result<Self> {
         let out = socket_with(
             AddressFamily::INET,
@@ -138,20 +135,20 @@ impl Relay {
             SocketFlags::CLOEXEC | SocketFlags::NONBLOCK,
             Some(ipproto::RAW),
         )
-        .map_err(explain("no raw socket"))?;
-        let queue = netfilter().map_err(explain("no socket of netfilter"))?;
+        .map_err(explain("cannot open a raw socket"))?;
+        let queue = netfilter().map_err(explain("cannot open a netfilter socket"))?;
         for request in wire::listen(QUEUE) {
-            ask(&queue, &request).map_err(explain("no queue of packets (nfnetlink_queue)"))?;
+            ask(&queue, &request).map_err(explain("cannot bind a packet queue (nfnetlink_queue)"))?;
         }
         sockopt::set_socket_recv_buffer_size_force(&queue, BUFFER_BYTES)
-            .map_err(explain("no room for packets"))?;
+            .map_err(explain("cannot enlarge the receive buffer"))?;
         sockopt::set_socket_send_buffer_size_force(&out, BUFFER_BYTES)
-            .map_err(explain("no room for packets"))?;
+            .map_err(explain("cannot enlarge the send buffer"))?;
         let rule = wire::rule(table, "held", QUEUE);
         netfilter()
             .and_then(|socket| ask(&socket, &rule))
             .map_err(explain(
-                "no rule that leads to a queue (xt_NFQUEUE, nft_compat)",
+                "cannot add the queue rule (xt_NFQUEUE, nft_compat)",
             ))?;
         Ok(Self {
             queue,
@@ -164,12 +161,11 @@ impl Relay {
         })
     }
 
-    /// What was done so far.
     pub fn counts(&self) -> Counts {
         self.counts
     }
 
-    /// Takes and sends for so long.
+    /// Relays packets for the duration `time`.
     pub fn work(&mut self, shape: &Shape, time: Duration) -> io::Result<()> {
         let end = Instant::now() + time;
         loop {
@@ -191,7 +187,7 @@ impl Relay {
     fn take(&mut self, shape: &Shape) -> io::Result<()> {
         let count = match recv(&self.queue, &mut self.buffer[..], RecvFlags::DONTWAIT) {
             Ok((count, _)) => count,
-            // There were more than we had room for: they passed.
+            // On overflow the kernel lets packets pass (fail-open).
             Err(Errno::NOBUFS | Errno::AGAIN | Errno::INTR) => return Ok(()),
             Err(error) => return Err(error.into()),
         };
@@ -254,7 +250,7 @@ impl Relay {
     }
 }
 
-/// Whether these are all bytes of a packet: the kernel cuts what does not fit into its message.
+/// Whether the packet is complete. The kernel truncates one that does not fit in a netlink message.
 fn is_whole(packet: &[u8]) -> bool {
     let length = packet.get(LENGTH).map(|two| {
         two.iter()
@@ -263,7 +259,7 @@ fn is_whole(packet: &[u8]) -> bool {
     packet.len() >= DESTINATION.end && length == Some(packet.len())
 }
 
-/// Puts a whole packet on the wire, by its own destination.
+/// Sends a packet to the destination in its header.
 fn send_one(out: &OwnedFd, packet: &[u8]) -> Result<(), Errno> {
     let to: [u8; 4] = packet
         .get(DESTINATION)

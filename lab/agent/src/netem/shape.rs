@@ -1,28 +1,25 @@
-//! What becomes of a packet. Pure.
+//! Decides whether to delay, duplicate or corrupt each packet. No I/O.
 
 use std::time::Duration;
 
-/// What is done to packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// All are late, by so much and up to so much less or more, each value as likely as any other.
+    /// Delays every packet, uniformly within `delay` ± `jitter`.
     Slow { delay: Duration, jitter: Duration },
-    /// That share, in percent, goes out twice.
+    /// Sends `share` percent of the packets twice.
     Duplicate { share: u64 },
-    /// All are late but for that share, which overtakes the others.
+    /// Delays all packets except `share` percent, which overtake the others.
     Reorder { share: u64, delay: Duration },
-    /// Of that share one bit behind the header of IP is flipped.
+    /// Flips one bit of the IP payload in `share` percent of the packets.
     Corrupt { share: u64 },
 }
 
-/// What becomes of one.
+/// The decision for one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fate {
-    /// How long it waits.
     pub late: Duration,
-    /// How often it goes out.
     pub copies: u8,
-    /// Whether it is of the share that is meant; of packets that are all late, each.
+    /// Whether the packet was selected for the fault. Always true for `Slow`.
     pub touched: bool,
 }
 
@@ -46,7 +43,7 @@ impl Shape {
         }
     }
 
-    /// What becomes of a packet of IPv4, whose bytes may be changed for it.
+    /// Decides how to send an IPv4 packet. May corrupt it in place.
     pub fn treat(&self, packet: &mut [u8], mut draw: impl FnMut() -> u64) -> Fate {
         let mut fate = Fate {
             late: Duration::ZERO,
@@ -76,7 +73,7 @@ impl Shape {
     }
 }
 
-/// Flips one bit behind the header, whose checksum the kernel makes anew; false if there is nothing behind it.
+/// Flips one payload bit, since the kernel recomputes the header checksum. False if there is no payload.
 fn flip(packet: &mut [u8], draw: u64) -> bool {
     let header = packet
         .first()
@@ -157,7 +154,7 @@ mod tests {
                 .iter()
                 .all(|(fate, after)| fate.copies == 1 && *after == packet())
         );
-        // More jitter than delay: never before it was sent.
+        // With more jitter than delay, the delay is clamped to zero.
         let fates = self::fates(shape("slow 1 20"));
         assert!(fates.iter().any(|(fate, _)| fate.late.is_zero()));
     }

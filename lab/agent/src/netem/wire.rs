@@ -1,6 +1,6 @@
-//! nf_tables and nfnetlink_queue in bytes: netlink messages, each a header, the family's header, and attributes.
+//! Netlink messages for `nf_tables` and `nfnetlink_queue`: a header, a family header, then attributes.
 //!
-//! All but what comes from the network's own headers (resource, queue, verdict, identifiers) is in the machine's order.
+//! Resource ids, queue numbers, verdicts and packet ids are big-endian. Headers are in native byte order.
 
 use rustix::io::Errno;
 
@@ -32,28 +32,25 @@ const CONFIG: u16 = QUEUE | 2;
 
 /// `NFPROTO_IPV4`.
 const IPV4: u8 = 2;
-/// Bytes of a packet that are copied to us: all.
+/// The copy range, large enough for any packet.
 const COPY_BYTES: u32 = 0xffff;
-/// How many packets wait in the kernel for us.
+/// Maximum length of the kernel's queue.
 const WAITING_MAX: u32 = 4096;
-/// Where there is no room for more they pass.
+/// Accept packets when the queue is full.
 const FAIL_OPEN: u32 = 1;
 
-/// What becomes of a packet in the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Drop,
     Accept,
 }
 
-/// What the kernel says.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Said<'a> {
-    /// A request was done, or refused.
+    /// The acknowledgement or error for a request.
     Answered(Result<(), Errno>),
     /// A packet waits for its verdict.
     Packet { id: u32, bytes: &'a [u8] },
-    /// What does not matter here.
     Other,
 }
 
@@ -61,7 +58,7 @@ fn padding(length: usize) -> usize {
     (ALIGN - length % ALIGN) % ALIGN
 }
 
-/// Lengths that a field of the header cannot say do not occur: what is put in is a few dozen bytes.
+/// Never saturates in practice: messages are a few dozen bytes.
 fn short(length: usize) -> u16 {
     u16::try_from(length).unwrap_or(u16::MAX)
 }
@@ -87,7 +84,7 @@ fn message(kind: u16, flags: u16, family: u8, resource: u16, body: &[u8]) -> Vec
     bytes.extend(length.to_ne_bytes());
     bytes.extend(kind.to_ne_bytes());
     bytes.extend((REQUEST | flags).to_ne_bytes());
-    // A number of ours, and whom it is for: the kernel.
+    // Sequence number and port id, both 0.
     bytes.extend([0; 8]);
     bytes.extend([family, 0]);
     bytes.extend(resource.to_be_bytes());
@@ -95,9 +92,9 @@ fn message(kind: u16, flags: u16, family: u8, resource: u16, body: &[u8]) -> Vec
     bytes
 }
 
-/// A rule at the end of a chain of family ip: what comes here goes to a queue, or on if nobody listens to that.
+/// Appends a rule to a chain of family ip. It queues packets, or passes them if the queue has no listener.
 pub fn rule(table: &str, chain: &str, queue: u16) -> Vec<u8> {
-    /// `struct xt_NFQ_info_v3`, as long as the kernel aligns it: first queue, how many, flags (bypass).
+    /// `struct xt_NFQ_info_v3`: first queue, number of queues, flags (bypass), padding.
     const REVISION: u32 = 3;
     let info: Vec<u8> = [queue, 1, 1, 0]
         .into_iter()
@@ -122,7 +119,7 @@ pub fn rule(table: &str, chain: &str, queue: u16) -> Vec<u8> {
     .concat()
 }
 
-/// From now on we listen to a queue, and get its packets whole, cut to what the wire takes, with their checksums.
+/// Binds a queue and requests full copies. Without the GSO flag, packets arrive segmented and checksummed.
 pub fn listen(queue: u16) -> [Vec<u8>; 2] {
     const BIND: u8 = 1;
     const COPY_PACKET: u8 = 2;
@@ -141,7 +138,6 @@ pub fn listen(queue: u16) -> [Vec<u8>; 2] {
     ]
 }
 
-/// What becomes of a packet that waits.
 pub fn verdict(queue: u16, id: u32, verdict: Verdict) -> Vec<u8> {
     let word: u32 = match verdict {
         Verdict::Drop => 0,
@@ -151,7 +147,7 @@ pub fn verdict(queue: u16, id: u32, verdict: Verdict) -> Vec<u8> {
     message(VERDICT, 0, 0, queue, &attribute(2, &body))
 }
 
-/// What the kernel says in one piece.
+/// Parses the messages of one datagram.
 pub fn read(mut bytes: &[u8]) -> Vec<Said<'_>> {
     let mut said = Vec::new();
     while let Some(length) = number(bytes, 0) {

@@ -1,6 +1,7 @@
-//! Attaching a program to places of a file, in the way that the kernel knows.
+//! Attaches a BPF program to offsets in a file, by the best method that the kernel supports.
 //!
-//! One place is a perf event on the uprobe PMU, which may be handed on ([`super::kept`]); several are one link (Linux 6.6), else a perf event each.
+//! A single site uses a perf event on the uprobe PMU, which can be handed over ([`super::kept`]). Several
+//! sites use one multi-uprobe link (Linux 6.6), or else one perf event each.
 
 use std::{
     ffi::CString,
@@ -21,12 +22,11 @@ use super::{
     refuse,
 };
 
-/// Probes that are attached one by one, at most, where the kernel cannot do many at once: each costs a descriptor or two.
+/// Maximum sites without multi-uprobe support. Each costs two descriptors.
 const MAX_SINGLE_PROBES: usize = 400;
-/// Where the kernel says which kind of perf event a uprobe is.
+/// Holds the perf event type of uprobes.
 const UPROBE_PMU: &str = "/sys/bus/event_source/devices/uprobe/type";
 
-/// What is attached, and how.
 pub struct Attached {
     pub method: ProbeMethod,
     pub held: Vec<OwnedFd>,
@@ -34,9 +34,8 @@ pub struct Attached {
     pub unprobed: Vec<u32>,
 }
 
-/// Attaches a program to the places of a file: as a single perf event, all at once, or one by one where the kernel knows no better.
 pub fn attach(plan: &Plan, file: &File, request: &ProbeRequest) -> Result<Attached, Failure> {
-    // The file that was looked at, whatever its path leads to by now.
+    // Probe the file that was verified, even if its path has since been replaced.
     let path = CString::new(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
     let offsets: Vec<u64> = request.sites.iter().map(|site| site.offset).collect();
     let code = program::assemble(plan);
@@ -64,7 +63,7 @@ pub fn attach(plan: &Plan, file: &File, request: &ProbeRequest) -> Result<Attach
             attached.held.push(program);
             attached
         }
-        // A kernel that does not know this kind of program.
+        // The kernel does not support multi-uprobes.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
             attach_singly(&code, &path, &offsets, &request.path)?
         }
@@ -79,7 +78,7 @@ pub fn attach(plan: &Plan, file: &File, request: &ProbeRequest) -> Result<Attach
 }
 
 impl Attached {
-    /// Attaches to all; what the kernel cannot probe is found by halving.
+    /// Attaches to all offsets, bisecting to find those that the kernel cannot probe.
     fn many(
         &mut self,
         program: &OwnedFd,
@@ -99,7 +98,7 @@ impl Attached {
                 self.many(program, path, right, next)?;
             }
             Err(error) => {
-                return Err(failure(&format!("probe {} places", offsets.len()), &error));
+                return Err(failure(&format!("probe {} functions", offsets.len()), &error));
             }
         }
         Ok(())
@@ -109,7 +108,7 @@ impl Attached {
         self.unprobed.push(site);
         if self.unprobed.len() > MAX_UNPROBED_SITES {
             let message = format!(
-                "the kernel cannot probe more than {MAX_UNPROBED_SITES} of these functions (mend: fewer, or others)"
+                "the kernel cannot probe more than {MAX_UNPROBED_SITES} of these functions (mend: probe fewer or other functions)"
             );
             return Err(refuse(Errno::NOTSUP, message));
         }

@@ -1,17 +1,16 @@
-//! Probes that outlive the channel that armed them: sshd was killed, the network is cut, the controller is away for a moment.
+//! Keeps a probe armed when its channel is lost (sshd killed, network cut), and hands it to the next agent.
 //!
 //! ```text
-//! agent 1 ── armed, door at FOLDER/kept/KEY ── its input closes ── keeps the probe ── hands it over ── ends
-//!                                                                                        │ descriptors
-//! agent 2 ────────────────────────────── the same KEY is asked for ──────────────────────┘ goes on
+//! agent 1 ── arms, listens on FOLDER/kept/KEY ── stdin closes ── keeps the probe ── hands over ── exits
+//!                                                                                     │ descriptors
+//! agent 2 ──────────────────────────── gets a request with the same KEY ──────────────┘ resumes
 //! ```
 //!
-//! What is handed over are the kernel's own objects: no entry is missed meanwhile, and none is counted twice.
+//! The kernel objects themselves are passed on, so no hit is missed or counted twice.
 //!
-//! Laws:
-//! - one who keeps a probe has it for as long as was asked, at most; then, or when its door is gone, it is taken away;
-//! - whoever hands over has left its door before, so that the next one's is never removed;
-//! - when the guard heals, or is told that there is nothing to be undone any more, nothing stays armed.
+//! - A kept probe is detached after the requested duration, or when its socket file is removed.
+//! - An agent unlinks its socket before handing over, so it never removes its successor's.
+//! - All kept probes are detached when the guard heals or its heal scripts are cleared.
 
 use std::{
     fs::{self, DirBuilder},
@@ -40,20 +39,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::OWN_BINARY;
 
-/// What is asked at a door: the probe, or that it be taken away.
+/// Commands on the socket: hand over the probe, or detach it.
 const GIVE: u8 = b'g';
 const END: u8 = b'e';
-/// How long an answer at a door may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-/// Bytes of what is said with the descriptors, at most.
+/// Maximum size of the serialized state.
 const STATE_BYTES: usize = 4096;
 /// Descriptors of one probe: the probe and its program, the ring, the counters.
 pub const DESCRIPTORS: usize = 4;
 
-/// What is said with the descriptors.
+/// The state sent with the descriptors.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct State {
-    /// What was said when it was armed.
+    /// The report from when the probe was armed.
     pub said: ProbeArmed,
     /// Whether a signal is sent at the hit that fires.
     pub signalled: bool,
@@ -61,7 +59,7 @@ pub struct State {
     pub fired: Option<ProbeHit>,
 }
 
-/// A probe's descriptors in the order of [`DESCRIPTORS`], and what is known of it.
+/// A probe's descriptors, in the order of [`DESCRIPTORS`], and its state.
 pub struct Given {
     pub descriptors: [OwnedFd; DESCRIPTORS],
     pub state: State,
@@ -73,27 +71,26 @@ fn own_folder() -> io::Result<PathBuf> {
     Ok(binary.parent().ok_or(Errno::NOENT)?.join("kept"))
 }
 
-/// A file's name and nothing else.
+/// Whether the key is safe to use as a file name.
 fn is_name(key: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     (1..=64).contains(&key.len()) && key.chars().all(fits)
 }
 
-/// Where the next agent asks for a probe.
+/// The socket on which the next agent requests the probe.
 pub struct Door {
     listener: UnixListener,
     path: PathBuf,
-    /// How long it is kept without a channel.
+    /// How long the probe is kept without a channel.
     pub limit: Duration,
     open: bool,
 }
 
-/// What became of a probe at its door.
 #[derive(Debug)]
 pub enum Answer {
-    /// Somebody else has it, or it is to be taken away: this one waits until it is.
+    /// The probe was handed over or must be detached. The peer waits for this connection to close.
     Gone(UnixStream),
-    /// It is ours as before.
+    /// This agent still owns the probe.
     Ours,
 }
 
@@ -122,12 +119,12 @@ impl Door {
         })
     }
 
-    /// Whether it is still there: who removes us from the node removes it.
+    /// Whether the socket file still exists. Removing the agent from the node deletes it.
     pub fn is_there(&self) -> bool {
         self.path.exists()
     }
 
-    /// Answers whoever stands there.
+    /// Serves one pending connection, if any.
     pub fn answer(
         &mut self,
         state: &State,
@@ -162,7 +159,7 @@ impl Door {
 
 impl Drop for Door {
     fn drop(&mut self) {
-        // It may have gone with us from the node.
+        // The agent's folder may already have been removed.
         let _ = self.close();
     }
 }
@@ -188,18 +185,18 @@ fn take_from(folder: &Path, keep: &Keep) -> io::Result<Given> {
     receive(&door)
 }
 
-/// Takes away all that are kept on this node, and returns when they are gone.
+/// Detaches all kept probes on this node and waits until they are gone.
 pub fn end_all() {
     let Ok(entries) = own_folder().and_then(fs::read_dir) else {
         return;
     };
     for entry in entries.flatten() {
         let ended = knock(&entry.path(), END).and_then(|mut door| {
-            // Its end closes the connection.
+            // The owner closes the connection after detaching.
             door.read_to_end(&mut Vec::new())
         });
         if ended.is_err() {
-            // Nobody is behind it.
+            // A stale socket.
             let _ = remove(&entry.path());
         }
     }
@@ -294,7 +291,7 @@ mod tests {
         }
     }
 
-    /// Answers one visitor; what became of it.
+    /// Serves one connection. The thread returns whether the probe was given up.
     fn answer(mut door: Door, files: [fs::File; DESCRIPTORS]) -> thread::JoinHandle<bool> {
         thread::spawn(move || {
             door.listener.set_nonblocking(false).unwrap();

@@ -1,7 +1,8 @@
-//! Talking to the kernel: maps, programs, probes, the ring. Unsafe, as are [`crate::realtime`] and parts of
-//! [`crate::clock`], and nothing else of the agent.
+//! System calls for BPF maps, programs, uprobes and the ring buffer. The agent's only other unsafe code is in
+//! [`crate::realtime`] and [`crate::clock`].
 //!
-//! Source: bpf(2), perf_event_open(2), `include/uapi/linux/{bpf,perf_event}.h`, `Documentation/bpf/ringbuf.rst`.
+//! Source: bpf(2), perf_event_open(2), `include/uapi/linux/{bpf,perf_event}.h`,
+//! `Documentation/bpf/ringbuf.rst`.
 #![expect(
     unsafe_code,
     reason = "bpf(2), perf_event_open(2) and the ring's shared memory have no safe wrapper"
@@ -32,22 +33,22 @@ const ATTACH_UPROBE_MULTI: u32 = 48;
 const PERF_FLAG_FD_CLOEXEC: c_long = 8;
 const PERF_IOC_ENABLE: libc::Ioctl = 0x2400;
 const PERF_IOC_SET_BPF: libc::Ioctl = 0x4004_2408;
-/// Bit of `perf_event_attr`: made, but not running yet.
+/// Flag of `perf_event_attr`: create the event disabled.
 const PERF_DISABLED: u64 = 1;
 const PERF_ATTR_BYTES: u32 = 112;
 
-/// Bytes of the ring's data; a power of two. Room for one report of each of the most sites.
+/// Size of the ring's data, a power of two. Holds one report per site at the maximum number of sites.
 const RING_BYTES: u32 = 2 * 1024 * 1024;
 const RING_BUSY: u32 = 1 << 31;
 const RING_DISCARDED: u32 = 1 << 30;
 /// Bytes before each report in the ring.
 const RING_HEAD_BYTES: u64 = 8;
-/// Bytes of what the verifier says, at most.
+/// Size of the buffer for the verifier's log.
 const LOG_BYTES: usize = 64 * 1024;
-/// Of our own code, which calls no helper that asks for another one.
+/// The BPF program calls no GPL-only helper.
 const LICENCE: &CStr = c"Apache-2.0";
 
-/// The structs begin as the kernel's `union bpf_attr` does for each command; what is left out is zero for it.
+/// This and the next structs are prefixes of `union bpf_attr`. The kernel treats omitted fields as zero.
 #[repr(C)]
 #[derive(Default)]
 struct MapCreate {
@@ -131,8 +132,8 @@ struct PerfAttr {
 const _: () = assert!(size_of::<PerfAttr>() == PERF_ATTR_BYTES as usize);
 
 fn bpf<T>(command: c_long, attr: &mut T) -> io::Result<i32> {
-    // SAFETY: `attr` is a live struct of that many bytes, laid out as the kernel documents for this command; each address in it
-    // was taken by the caller from something that outlives the call and is as long as the struct says.
+    // SAFETY: `attr` is a live struct of the given size, with the kernel's layout for this command. Callers
+    // fill its pointers from buffers that outlive the call and have the stated lengths.
     let result = unsafe {
         libc::syscall(
             libc::SYS_bpf,
@@ -147,9 +148,9 @@ fn bpf<T>(command: c_long, attr: &mut T) -> io::Result<i32> {
     i32::try_from(result).map_err(io::Error::other)
 }
 
-/// Wraps a descriptor that a system call has just given.
+/// Takes ownership of a descriptor that a system call has just returned.
 fn owned(descriptor: i32) -> OwnedFd {
-    // SAFETY: the kernel gave it to us a moment ago, and nobody else knows it.
+    // SAFETY: the descriptor is newly created and has no other owner.
     unsafe { OwnedFd::from_raw_fd(descriptor) }
 }
 
@@ -176,7 +177,7 @@ impl Counters {
         bpf(MAP_CREATE, &mut attr).map(|descriptor| Self(owned(descriptor)))
     }
 
-    /// Those that somebody else made.
+    /// Wraps a map handed over by another agent.
     pub fn of(descriptor: OwnedFd) -> Self {
         Self(descriptor)
     }
@@ -198,7 +199,7 @@ impl Counters {
     }
 }
 
-/// Loads a program; `multi` for many probes at once. What the verifier says is in the error.
+/// Loads a program, with `multi` for a multi-uprobe link. An error includes the end of the verifier's log.
 pub fn load(code: &[[u8; 8]], multi: bool) -> io::Result<OwnedFd> {
     let mut attr = ProgLoad {
         prog_type: PROG_TYPE_KPROBE,
@@ -213,7 +214,7 @@ pub fn load(code: &[[u8; 8]], multi: bool) -> io::Result<OwnedFd> {
         Ok(descriptor) => return Ok(owned(descriptor)),
         Err(error) => error,
     };
-    // Only an error of the verifier has more to say.
+    // Only verifier errors produce a log.
     if !matches!(first.raw_os_error(), Some(libc::EINVAL | libc::EACCES)) {
         return Err(first);
     }
@@ -232,13 +233,13 @@ pub fn load(code: &[[u8; 8]], multi: bool) -> io::Result<OwnedFd> {
             let last: Vec<&str> = said.lines().rev().take(4).collect();
             Err(io::Error::new(
                 error.kind(),
-                format!("{error}; the verifier says: {}", last.join(" | ")),
+                format!("{error}; verifier log: {}", last.join(" | ")),
             ))
         }
     }
 }
 
-/// Attaches a program to many places of a file at once; cookies count on from the first one's.
+/// Attaches a program to many offsets of a file. Cookies count up from `first_cookie`.
 pub fn attach_multi(
     program: &OwnedFd,
     path: &CStr,
@@ -258,7 +259,7 @@ pub fn attach_multi(
     bpf(LINK_CREATE, &mut attr).map(owned)
 }
 
-/// A probe at one place, not running yet and without a program.
+/// Opens a disabled uprobe without a program.
 pub fn open_probe(pmu: u32, path: &CStr, offset: u64) -> io::Result<OwnedFd> {
     let attr = PerfAttr {
         pmu,
@@ -275,7 +276,7 @@ pub fn open_probe(pmu: u32, path: &CStr, offset: u64) -> io::Result<OwnedFd> {
         rest: [0; 5],
     };
     let (every_process, first_cpu, no_group): (c_long, c_long, c_long) = (-1, 0, -1);
-    // SAFETY: `attr` lives through the call and says its own size; `path` is a C string that outlives it.
+    // SAFETY: `attr` outlives the call and states its own size; `path` is a C string that outlives it.
     let result = unsafe {
         libc::syscall(
             libc::SYS_perf_event_open,
@@ -292,13 +293,13 @@ pub fn open_probe(pmu: u32, path: &CStr, offset: u64) -> io::Result<OwnedFd> {
     i32::try_from(result).map(owned).map_err(io::Error::other)
 }
 
-/// Gives a probe its program and lets it run.
+/// Attaches the program and enables the probe.
 pub fn start_probe(probe: &OwnedFd, program: &OwnedFd) -> io::Result<()> {
     control(probe, PERF_IOC_SET_BPF, program.as_raw_fd())?;
     control(probe, PERF_IOC_ENABLE, 0)
 }
 
-/// The same with a cookie (Linux 5.15); the link holds them together.
+/// Like `start_probe`, with a cookie (Linux 5.15). Dropping the returned link detaches the program.
 pub fn start_probe_with(probe: &OwnedFd, program: &OwnedFd, cookie: u64) -> io::Result<OwnedFd> {
     let mut attr = LinkPerf {
         program: number(program),
@@ -313,7 +314,7 @@ pub fn start_probe_with(probe: &OwnedFd, program: &OwnedFd, cookie: u64) -> io::
 }
 
 fn control(probe: &OwnedFd, request: libc::Ioctl, argument: i32) -> io::Result<()> {
-    // SAFETY: both requests take a number and no address.
+    // SAFETY: both ioctls take an integer, not a pointer.
     let result = unsafe { libc::ioctl(probe.as_raw_fd(), request, argument) };
     if result < 0 {
         return Err(io::Error::last_os_error());
@@ -331,7 +332,7 @@ impl Mapping {
     fn new(of: &OwnedFd, bytes: usize, writable: bool, from: usize) -> io::Result<Self> {
         let protection = libc::PROT_READ | if writable { libc::PROT_WRITE } else { 0 };
         let from = libc::off_t::try_from(from).map_err(io::Error::other)?;
-        // SAFETY: a new mapping at a place of the kernel's choice; it overlaps nothing of ours.
+        // SAFETY: the kernel chooses the address, so the new mapping overlaps no existing one.
         let start = unsafe {
             libc::mmap(
                 ptr::null_mut(),
@@ -359,9 +360,9 @@ impl Drop for Mapping {
 /// The ring that programs report through.
 pub struct Ring {
     descriptor: OwnedFd,
-    /// One page, ours to write: how far we have read.
+    /// One writable page with the read position.
     consumer: Mapping,
-    /// One page: how far was written; then the data, twice in a row, so that a report is never split.
+    /// One page with the write position, then the data mapped twice, so that no report wraps around.
     producer: Mapping,
     page_bytes: usize,
 }
@@ -376,7 +377,7 @@ impl Ring {
         Self::of(bpf(MAP_CREATE, &mut attr).map(owned)?)
     }
 
-    /// One that somebody else made, and has read so far as its memory says; there is one reader at a time.
+    /// Maps an existing ring and resumes at its read position. There must be only one reader at a time.
     pub fn of(descriptor: OwnedFd) -> io::Result<Self> {
         let page_bytes = rustix::param::page_size();
         Ok(Self {
@@ -392,11 +393,13 @@ impl Ring {
         })
     }
 
-    /// The next report; none if none is there.
+    /// Returns the next report without blocking.
     pub fn take(&mut self) -> Option<[u8; EVENT_BYTES]> {
-        // SAFETY: the page's first word is the position that only we write; it is aligned and lives as long as the mapping.
+        // SAFETY: the page's first word is the position that only we write; it is aligned and lives as long
+        // as the mapping.
         let consumer = unsafe { AtomicU64::from_ptr(self.consumer.start.cast()) };
-        // SAFETY: likewise for the kernel's, which we only read.
+        // SAFETY: the kernel's position is also aligned and lives as long as its mapping. It is only read
+        // here.
         let producer = unsafe { &*self.producer.start.cast::<AtomicU64>() };
         loop {
             let at = consumer.load(Ordering::Relaxed);
@@ -404,8 +407,8 @@ impl Ring {
                 return None;
             }
             let skip = self.page_bytes + (at & u64::from(RING_BYTES - 1)) as usize;
-            // SAFETY: `skip` lies in the first copy of the data, so a head and a report of at most the ring's size behind it lie in
-            // the two copies; positions are multiples of eight, so the head is aligned.
+            // SAFETY: `skip` is within the first copy of the data, so the header and its report lie within
+            // the two copies. Positions are multiples of eight, so the header is aligned.
             let head = unsafe { &*self.producer.start.byte_add(skip).cast::<AtomicU32>() };
             let head = head.load(Ordering::Acquire);
             if head & RING_BUSY != 0 {
@@ -415,7 +418,7 @@ impl Ring {
             let mut event = [0; EVENT_BYTES];
             let whole = head & RING_DISCARDED == 0 && length == EVENT_BYTES as u64;
             if whole {
-                // SAFETY: the kernel has written `length` bytes behind the head and leaves them until we move on.
+                // SAFETY: the `length` bytes after the header stay valid until the read position advances.
                 unsafe {
                     let data = self
                         .producer

@@ -1,11 +1,12 @@
-//! Probes on functions of a program: armed for one stream, gone with it, or kept for a while when its channel is lost ([`kept`]).
+//! Uprobes on a program's functions. They last as long as their stream, unless they are [`kept`].
 //!
-//! Laws:
-//! - a hit counts only in the agent's own pid namespace, which is the node's: containers of one image share the program's
-//!   inode, and a probe on an inode is hit in all of them;
-//! - the file that was opened is the file that is probed, and its bytes are compared with what was resolved, first;
-//! - the probes are taken away before the counters are read, so the end is exact; if the agent dies, the kernel takes them away;
-//! - what is not permitted is refused with what to grant.
+//! Invariants:
+//! - a hit counts only in the agent's own pid namespace, which is the node's: containers of one image share
+//!   the program's inode, and a probe on an inode is hit in all of them;
+//! - the file is opened once, and its bytes are checked against the resolved sites before it is probed;
+//! - probes are detached before the counters are read, so the final counts are exact;
+//! - if the agent dies, the kernel detaches the probes;
+//! - a permission error names the capabilities to grant.
 
 mod attach;
 pub mod kept;
@@ -43,14 +44,14 @@ use kept::{Answer, Door, Given, State};
 use kernel::{Counters, Ring};
 use program::{Event, Plan};
 
-/// Reports that wait for the controller, at most; then they wait in the ring.
+/// Maximum reports queued for the controller. Further ones stay in the ring.
 const MAX_WAITING: usize = 4096;
-/// What the node's monotonic clock is ahead of the kernel's, in a time namespace.
+/// Holds the clock offsets of the node's time namespace.
 const TIME_OFFSETS: &str = "/proc/self/timens_offsets";
-/// The kernel's own error number for what it has not implemented; it has no name outside of it.
+/// A kernel-internal errno that libc does not define.
 const ENOTSUPP: i32 = 524;
 
-/// Arms the probes, reports, and takes them away when the controller says so or is gone.
+/// Arms the probes and streams their hits until the controller closes the stream or disconnects.
 pub fn run(stream: &Stream, request: &ProbeRequest) {
     let kept = request.keep.as_ref().and_then(kept::take);
     let armed = match kept {
@@ -66,7 +67,7 @@ pub fn run(stream: &Stream, request: &ProbeRequest) {
     }
 }
 
-/// What could not be done, in words that name the mend.
+/// Describes the error, with a remedy if one is known.
 fn failure(what: &str, error: &io::Error) -> Failure {
     let mend = match error.raw_os_error() {
         Some(libc::EPERM | libc::EACCES) => {
@@ -95,9 +96,8 @@ fn refuse(errno: Errno, message: String) -> Failure {
     }
 }
 
-/// Probes that stand.
 struct Armed {
-    /// Dropped first: what is attached.
+    /// Declared first, so that the probes are detached first on drop.
     probes: Vec<OwnedFd>,
     ring: Ring,
     counters: Counters,
@@ -109,17 +109,17 @@ struct Armed {
     waiting_lines: usize,
     /// The hit that fired, if it has.
     fired: Option<ProbeHit>,
-    /// Where the next agent asks for it, if it is to be kept.
+    /// The handover socket, if the probe is to be kept.
     door: Option<Door>,
-    /// Dropped last: whoever waits until it is gone.
+    /// Dropped last, because the peer waits on this connection until the probe is released.
     visitor: Option<UnixStream>,
 }
 
-/// How often one who keeps a probe looks whether it still is to.
+/// Interval for checking that a kept probe's socket still exists.
 const KEEP_LOOK_EVERY: Duration = Duration::from_millis(200);
 
 impl Armed {
-    /// Goes on with a probe that another agent kept.
+    /// Resumes a probe that another agent kept.
     fn go_on(given: Given, request: &ProbeRequest) -> Result<Self, Failure> {
         let Given { descriptors, state } = given;
         let [probe, program, ring, counters] = descriptors;
@@ -159,11 +159,11 @@ impl Armed {
             return Err(refuse(Errno::INVAL, message));
         }
         let file = check_file(request)?;
-        let ring = Ring::new().map_err(|error| failure("make the ring of reports", &error))?;
+        let ring = Ring::new().map_err(|error| failure("create the ring buffer", &error))?;
         let counters =
-            Counters::new(sites + 2).map_err(|error| failure("make the counters", &error))?;
+            Counters::new(sites + 2).map_err(|error| failure("create the counters", &error))?;
         let namespace =
-            pid_namespace().map_err(|error| failure("look at the pid namespace", &error))?;
+            pid_namespace().map_err(|error| failure("identify the pid namespace", &error))?;
         let plan = Plan {
             namespace,
             counters: counters.descriptor(),
@@ -202,7 +202,7 @@ impl Armed {
 
     fn serve(mut self, stream: &Stream) -> io::Result<ProbeEnd> {
         self.queue(&ProbeReport::Armed(self.said.clone()));
-        // It may not have been told when it happened.
+        // The original report may have been lost with the previous channel.
         if let Some(fired) = self.fired {
             self.queue(&ProbeReport::Hit(fired));
         }
@@ -236,7 +236,7 @@ impl Armed {
                 Ok(_) | Err(Errno::INTR) => stream.clear_wake(),
                 Err(error) => return Err(error.into()),
             }
-            // Its channel may be lost without our knowing yet.
+            // A new agent may request the probe before this one notices that its channel is lost.
             if self.is_gone()? {
                 return Err(Errno::CANCELED.into());
             }
@@ -254,7 +254,7 @@ impl Armed {
         })
     }
 
-    /// Goes on without a channel, until somebody asks for it or its time is over.
+    /// Keeps the probe armed without a channel, until it is handed over or expires.
     fn keep(&mut self) -> io::Result<()> {
         let Some(limit) = self.door.as_ref().map(|door| door.limit) else {
             return Ok(());
@@ -279,7 +279,7 @@ impl Armed {
         }
     }
 
-    /// Hands it over to whoever stands at its door; whether it is ours no more.
+    /// Serves a pending handover request. Returns whether this agent has given up the probe.
     fn is_gone(&mut self) -> io::Result<bool> {
         let (Some(mut door), [probe, program]) = (self.door.take(), &self.probes[..]) else {
             return Ok(false);
@@ -303,7 +303,7 @@ impl Armed {
         Ok(self.visitor.is_some())
     }
 
-    /// Sends what is in the ring and what waits, until both are empty.
+    /// Sends all reports from the ring and the queue.
     fn flush(&mut self, stream: &Stream) -> io::Result<()> {
         loop {
             self.take_reports();
@@ -349,7 +349,7 @@ impl Armed {
     }
 
     fn queue(&mut self, report: &ProbeReport) {
-        // A report is numbers and names of fields; it can always be written.
+        // Serializing a report cannot fail.
         if let Ok(line) = serde_json::to_vec(report) {
             self.waiting.extend(line);
             self.waiting.push_back(b'\n');
@@ -357,7 +357,7 @@ impl Armed {
         }
     }
 
-    /// Sends some of what waits; gives whether anything moved.
+    /// Sends queued reports, up to the available credit. Returns whether it made progress.
     fn send(&mut self, stream: &Stream) -> bool {
         let room = stream
             .credit_bytes()
@@ -373,7 +373,7 @@ impl Armed {
     }
 }
 
-/// Its door, if it is to be kept.
+/// Opens the handover socket if the probe is to be kept.
 fn door(request: &ProbeRequest) -> Result<Option<Door>, Failure> {
     let Some(keep) = &request.keep else {
         return Ok(None);
@@ -382,11 +382,11 @@ fn door(request: &ProbeRequest) -> Result<Option<Door>, Failure> {
         let message = "only a probe of one function can be kept".into();
         return Err(refuse(Errno::INVAL, message));
     }
-    let opened = Door::open(keep).map_err(|error| failure("open the probe's door", &error))?;
+    let opened = Door::open(keep).map_err(|error| failure("open the probe's handover socket", &error))?;
     Ok(Some(opened))
 }
 
-/// Opens the file and holds its bytes against the request's.
+/// Opens the file and checks that each site has the bytes that the request expects.
 fn check_file(request: &ProbeRequest) -> Result<File, Failure> {
     let file = File::open(&request.path)
         .map_err(|error| failure(&format!("open {}", request.path), &error))?;
@@ -395,7 +395,7 @@ fn check_file(request: &ProbeRequest) -> Result<File, Failure> {
         let read = file.read_exact_at(&mut entry, site.offset);
         if read.is_err() || u64::from_le_bytes(entry) != site.entry {
             let message = format!(
-                "{} at byte {} is not what was resolved: it is another file (mend: resolve the names in this node's own)",
+                "{} at byte {} is not what was resolved: it is another file (mend: resolve the names in this node's copy of the file)",
                 request.path, site.offset
             );
             return Err(refuse(Errno::STALE, message));
@@ -414,7 +414,7 @@ fn pid_namespace() -> io::Result<(u64, u64)> {
     Ok((u64::from(major) << 20 | u64::from(minor), stat.st_ino))
 }
 
-/// Seconds and nanoseconds in the line `monotonic SECONDS NANOSECONDS`; none outside of a time namespace.
+/// Parses the line `monotonic SECONDS NANOSECONDS`. Returns 0 outside a time namespace.
 fn monotonic_offset_ns() -> i64 {
     let text = fs::read_to_string(TIME_OFFSETS).unwrap_or_default();
     text.lines()

@@ -1,4 +1,4 @@
-//! The program that the kernel runs at each hit, as instructions. Pure.
+//! Assembles the BPF program that runs at each probe hit. No I/O.
 //!
 //! ```text
 //! not this pid namespace → elsewhere += 1, done
@@ -8,8 +8,8 @@
 //! no room for a report  → lost += 1
 //! ```
 //!
-//! Laws: no loop, no helper that wants a GPL licence, nothing read of the process but its instruction pointer; the report
-//! is made after the signal is sent and before the process runs on, so it always leaves.
+//! The program has no loops, calls no GPL-only helper, and reads only the process's instruction pointer. It
+//! writes the report after sending the signal but before the process resumes, so even SIGKILL is reported.
 //!
 //! Source: Linux' `Documentation/bpf/standardization/instruction-set.rst` and `include/uapi/linux/bpf.h`.
 
@@ -18,7 +18,7 @@ use harness_core::frame::probe::{Fire, ProbeSignal};
 /// Bytes of one report in the ring.
 pub const EVENT_BYTES: usize = 48;
 
-/// Where fields lie in a report.
+/// Field offsets in a report.
 const AT_TIME: usize = 0;
 const AT_HIT: usize = 8;
 const AT_IP: usize = 16;
@@ -28,7 +28,7 @@ const AT_SITE: usize = 32;
 const AT_FIRED: usize = 36;
 const AT_RESULT: usize = 40;
 
-/// Where the instruction pointer lies in `pt_regs` of x86-64.
+/// Offset of the instruction pointer in the x86-64 `pt_regs`.
 const PT_REGS_IP: i16 = 128;
 
 /// Helpers, by number.
@@ -44,7 +44,6 @@ mod helper {
 const SIGKILL: i32 = 9;
 const SIGSTOP: i32 = 19;
 
-/// What a program is made for.
 pub struct Plan {
     /// The pid namespace's device as the kernel numbers it, and its inode.
     pub namespace: (u64, u64),
@@ -56,9 +55,9 @@ pub struct Plan {
     pub sites: u32,
     /// Whether the site's number is the probe's cookie; otherwise there is just one.
     pub cookies: bool,
-    /// Reported hits of each site, from its first on.
+    /// How many of each site's first hits are reported.
     pub report_hits: u64,
-    /// What happens at a certain hit.
+    /// The action at the nth hit.
     pub fire: Option<Fire>,
 }
 
@@ -67,23 +66,22 @@ pub struct Plan {
 pub struct Event {
     /// The kernel's monotonic clock in nanoseconds.
     pub time_ns: u64,
-    /// The how-manieth hit of its site.
+    /// The number of this hit at its site, from 1.
     pub hit: u64,
     /// The instruction's address.
     pub ip: u64,
-    /// Process, as its namespace numbers it.
+    /// Process id in the node's pid namespace.
     pub pid: u32,
-    /// Thread, likewise.
+    /// Thread id in the node's pid namespace.
     pub tid: u32,
     pub site: u32,
     /// Whether it is the hit that fires.
     pub fired: bool,
-    /// What sending the signal gave: 0 or a negative error number.
+    /// The result of sending the signal: 0 or a negative errno.
     pub result: i64,
 }
 
 impl Event {
-    /// Reads it.
     pub fn parse(bytes: &[u8; EVENT_BYTES]) -> Self {
         let word = |at: usize| {
             let bytes = bytes[at..].first_chunk().copied();
@@ -106,7 +104,7 @@ impl Event {
     }
 }
 
-/// Where an event's field lies below the frame pointer.
+/// The stack offset of a report's field, relative to the frame pointer.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_possible_wrap,
@@ -116,7 +114,7 @@ const fn slot(at: usize) -> i16 {
     at as i16 - EVENT_BYTES as i16
 }
 
-/// The key of a counter lies behind the event.
+/// The stack slot for a counter's key, below the report.
 const KEY: i16 = slot(0) - 4;
 
 /// Registers.
@@ -129,7 +127,6 @@ const CONTEXT: u8 = 6;
 const HIT: u8 = 8;
 const FRAME: u8 = 10;
 
-/// Places that are jumped to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Label {
     Elsewhere,
@@ -202,7 +199,7 @@ impl Code {
         self.push(0x7a, FRAME, 0, slot, value);
     }
 
-    /// Adds a register to a counter; with `fetch` the register then holds what was there before.
+    /// Adds a register to a counter. With `fetch`, the register receives the old value.
     fn add_atomically(&mut self, at: u8, amount: u8, fetch: bool) {
         self.push(0xdb, at, amount, 0, i32::from(fetch));
     }
@@ -240,7 +237,7 @@ impl Code {
         self.labels.push((label, self.bytes.len()));
     }
 
-    /// The counter at [`KEY`], or the way out.
+    /// Emits a lookup of the counter at [`KEY`] into R0, which exits if there is none.
     fn look_up(&mut self, counters: i32) {
         self.set_map(R1, counters);
         self.address_of(R2, KEY);
@@ -259,7 +256,6 @@ impl Code {
     }
 }
 
-/// The program.
 pub fn assemble(plan: &Plan) -> Vec<[u8; 8]> {
     let mut code = Code::default();
     code.copy(CONTEXT, R1);

@@ -1,12 +1,12 @@
-//! Globs of paths: `*` and `?` within a name, `**` for any folders, none included.
+//! Path globs: `*` and `?` match within a component, `**` matches zero or more components.
 
-/// A glob from `/` on.
+/// An absolute glob.
 pub(super) struct Glob {
     names: Vec<String>,
 }
 
 impl Glob {
-    /// None if it does not begin with `/`, or names nothing.
+    /// `None` if the glob is relative or has no components.
     pub(super) fn new(text: &str) -> Option<Self> {
         let names = text.strip_prefix('/')?.split('/');
         let names: Vec<String> = names
@@ -16,17 +16,17 @@ impl Glob {
         (!names.is_empty()).then_some(Self { names })
     }
 
-    /// Whether it means that path, given as its names.
+    /// Matches a path given as its components.
     pub(super) fn matches(&self, path: &[&str]) -> bool {
         whole(&self.names, path)
     }
 
-    /// Whether something in that folder, or deeper, can be meant.
+    /// Whether a path below `folder` can match.
     pub(super) fn leads_through(&self, folder: &[&str]) -> bool {
         leads(&self.names, folder)
     }
 
-    /// Whether the glob's name there has no signs: then a link is followed.
+    /// Whether the first `depth` components have no wildcards. Symlinks are followed only there.
     pub(super) fn is_literal(&self, depth: usize) -> bool {
         let literal = |name: &String| !name.contains(['*', '?']);
         self.names.iter().take(depth).all(literal)
@@ -56,12 +56,12 @@ fn leads(names: &[String], folder: &[&str]) -> bool {
     }
 }
 
-/// One name against one pattern.
+/// Matches one path component.
 fn one(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<char>, Vec<char>) =
         (pattern.chars().collect(), name.chars().collect());
     let (mut at, mut to) = (0, 0);
-    // Where to go on if it fails: after the last star, one letter later.
+    // Backtracking point: the last `*` consumes one more character.
     let mut star: Option<(usize, usize)> = None;
     while to < name.len() {
         match pattern.get(at) {

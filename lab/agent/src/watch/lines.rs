@@ -1,4 +1,4 @@
-//! Following logs: lines that are appended, across renaming, removing, cutting and making anew.
+//! Follows log files like `tail -F`, across rename, removal, truncation and re-creation.
 
 use std::{
     fs::{self, File},
@@ -16,22 +16,19 @@ use rustix::fs::inotify::{ReadFlags, WatchFlags};
 
 use super::{Event, Notifier, failure, refuse};
 
-/// Bytes that are read in one go.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Files that are followed.
 pub(super) struct Lines {
     followed: Vec<Followed>,
     pattern: Regex,
 }
 
-/// One file.
 struct Followed {
     path: PathBuf,
-    /// The file that was found under that name last: it may have been renamed since, and written to still.
+    /// The file last opened at `path`. It may have been renamed and still be written to.
     open: Option<File>,
     offset: u64,
-    /// The beginning of a line whose end is not there yet.
+    /// An incomplete last line.
     begun: Vec<u8>,
 }
 
@@ -46,7 +43,7 @@ impl Lines {
             return Err(refuse(message));
         }
         let pattern = Regex::new(pattern)
-            .map_err(|error| refuse(format!("{pattern:?} is no regular expression: {error}")))?;
+            .map_err(|error| refuse(format!("{pattern:?} is not a regular expression: {error}")))?;
         let mut lines = Self {
             followed: paths.iter().map(|path| Followed::new(path)).collect(),
             pattern,
@@ -124,7 +121,7 @@ impl Followed {
         Ok(())
     }
 
-    /// Takes what was appended since, of whatever has stood under the name since.
+    /// Reads new lines from the open file, then from any file that has replaced it.
     fn read(&mut self, line: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         loop {
             self.read_open(line)?;
@@ -183,7 +180,7 @@ impl Followed {
     }
 }
 
-/// None for what is not there.
+/// Maps "no such file" to `None`.
 fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(found) => Ok(Some(found)),

@@ -1,9 +1,8 @@
-//! Watching logs and files by inotify, for one stream, gone with it.
+//! Watches logs and files with inotify for the lifetime of a stream.
 //!
-//! Laws:
-//! - only folders are watched, so that files that come, go or are made anew are noticed, and folders on the way to them as well;
-//! - a watch stands before what is there is looked at: what happens in between is seen twice rather than not at all, and counts once;
-//! - what the kernel dropped is said, as an end: nobody can tell what was in it.
+//! - Watches are on directories and their ancestors, so they notice files that appear or are replaced.
+//! - A watch is added before its directory is read. A change in between is seen twice and counted once.
+//! - An overflow of the kernel's queue fails the stream, since the lost events are unknown.
 
 mod glob;
 mod lines;
@@ -27,10 +26,9 @@ use crate::{
     stream::{Inbound, Stream},
 };
 
-/// Bytes of events that are read in one go.
 const EVENT_BYTES: usize = 16 * 1024;
 
-/// Watches until the time that was asked for, or until the controller says so or is gone.
+/// Watches until the nth match, or until the controller closes the stream or disconnects.
 pub fn run(stream: &Stream, request: &WatchRequest) {
     match serve(stream, request) {
         Ok(end) => stream.end(&End::Watched(end)),
@@ -38,14 +36,12 @@ pub fn run(stream: &Stream, request: &WatchRequest) {
     }
 }
 
-/// Something that happened to what a folder holds.
 struct Event {
     folder: i32,
     flags: ReadFlags,
     name: OsString,
 }
 
-/// What is watched.
 enum Watched {
     Lines(Lines),
     Tree(Tree),
@@ -61,7 +57,7 @@ impl Watched {
         }
     }
 
-    /// Tells each time that was seen: path and text.
+    /// Calls `seen` with the path and text of each match.
     fn look(
         &mut self,
         notifier: &Notifier,
@@ -77,7 +73,7 @@ impl Watched {
 
 fn serve(stream: &Stream, request: &WatchRequest) -> Result<WatchEnd, Failure> {
     if request.nth == 0 {
-        return Err(refuse("it is counted from 1, so there is no time 0"));
+        return Err(refuse("matches are counted from 1, so there is no match 0"));
     }
     let notifier = Notifier::new()?;
     let mut watched = Watched::new(&notifier, &request.what)?;
@@ -127,7 +123,7 @@ fn hit(path: &Path, text: &str) -> WatchHit {
     }
 }
 
-/// The kernel's notifications.
+/// An inotify instance.
 struct Notifier(OwnedFd);
 
 impl Notifier {
@@ -138,7 +134,7 @@ impl Notifier {
             .map_err(|error| failure("watch files", &error.into()))
     }
 
-    /// Watches a folder; none if there is no such folder.
+    /// Returns the watch descriptor, or `None` if the folder does not exist.
     fn add(&self, folder: &Path, flags: WatchFlags) -> Result<Option<i32>, Failure> {
         let flags = flags | WatchFlags::ONLYDIR | WatchFlags::MASK_ADD;
         match inotify::add_watch(&self.0, folder, flags) {
@@ -151,7 +147,7 @@ impl Notifier {
         }
     }
 
-    /// What happened since the last call; empty if nothing did.
+    /// Reads pending events without blocking.
     fn take(&self) -> Result<Vec<Event>, Failure> {
         let mut buffer = [MaybeUninit::uninit(); EVENT_BYTES];
         let mut reader = inotify::Reader::new(&self.0, &mut buffer);
@@ -165,7 +161,7 @@ impl Notifier {
             };
             if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
                 return Err(refuse(
-                    "more happened than the kernel keeps (fs.inotify.max_queued_events), and some of it was lost",
+                    "the inotify queue overflowed (fs.inotify.max_queued_events), and events were lost",
                 ));
             }
             let name = event.file_name().map(|name| name.to_bytes().to_vec());
@@ -182,7 +178,7 @@ impl Notifier {
     }
 }
 
-/// What could not be done, in words that name the mend.
+/// Describes the error, with a remedy if one is known.
 fn failure(what: &str, error: &io::Error) -> Failure {
     let mend = match error.raw_os_error() {
         Some(libc::EMFILE) => " (mend: raise fs.inotify.max_user_instances)",

@@ -1,4 +1,4 @@
-//! Files that match a glob: created, changed, removed.
+//! Watches for the creation, change or removal of files that match a glob.
 
 use std::{
     collections::HashMap,
@@ -15,30 +15,30 @@ use rustix::fs::inotify::{ReadFlags, WatchFlags};
 
 use super::{Event, Notifier, failure, glob::Glob, refuse};
 
-/// How long what a listing found may be told once more by its folder's watch: events wait in a queue, and a busy machine reads them
-/// in several goes.
+/// How long an event for a file that a listing already reported counts as a duplicate. On a busy machine,
+/// it may arrive several reads later.
 const TOLD_AGAIN: Duration = Duration::from_secs(2);
 
-/// Folders that the glob leads through.
+/// The watched folders that can contain matches.
 pub(super) struct Tree {
     glob: Glob,
     event: FileEvent,
     folders: HashMap<i32, PathBuf>,
-    /// What was listed when its folder came to be, and is told; and when that was.
+    /// Paths reported from the listing of a new folder, and when.
     listed: HashMap<PathBuf, Instant>,
 }
 
 impl Tree {
     pub(super) fn new(notifier: &Notifier, glob: &str, event: FileEvent) -> Result<Self, Failure> {
         let parsed =
-            Glob::new(glob).ok_or_else(|| refuse(format!("{glob:?} is no glob from / on")))?;
+            Glob::new(glob).ok_or_else(|| refuse(format!("{glob:?} is not an absolute glob")))?;
         let mut tree = Self {
             glob: parsed,
             event,
             folders: HashMap::new(),
             listed: HashMap::new(),
         };
-        // What is there already does not count.
+        // Existing files do not count.
         tree.enter(notifier, Path::new("/"), &mut |_, _| {})?;
         Ok(tree)
     }
@@ -52,8 +52,8 @@ impl Tree {
         }
     }
 
-    /// Watches a folder and those in it that the glob leads through, and tells what it finds there: for a folder that has just come
-    /// to be, that was created.
+    /// Watches a folder and its relevant subfolders. When watching for creation, reports their matching
+    /// files.
     fn enter(
         &mut self,
         notifier: &Notifier,
@@ -66,7 +66,7 @@ impl Tree {
         self.folders.insert(number, folder.to_owned());
         if self.folders.len() > MAX_FOLDERS {
             return Err(refuse(format!(
-                "the glob leads through more than {MAX_FOLDERS} folders (mend: a narrower one)"
+                "the glob leads through more than {MAX_FOLDERS} folders (mend: use a narrower glob)"
             )));
         }
         let at = |error: io::Error| failure(&format!("list {}", folder.display()), &error);
@@ -134,7 +134,7 @@ impl Tree {
             let path = folder.join(&event.name);
             let is_folder = event.flags.contains(ReadFlags::ISDIR);
             if is_folder && event.flags.contains(ReadFlags::MOVED_FROM) {
-                // What it holds is under another name from now on.
+                // The paths of the watches below it are stale.
                 self.folders.retain(|_, folder| !folder.starts_with(&path));
             }
             let came = event

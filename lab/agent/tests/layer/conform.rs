@@ -1,4 +1,4 @@
-//! What programs do in a folder, so that what comes of it can be compared.
+//! File system operations whose results must be the same with and without the layer.
 
 use std::{
     fs,
@@ -16,14 +16,14 @@ pub fn errno<T>(result: std::io::Result<T>) -> Option<i32> {
     result.err().and_then(|error| error.raw_os_error())
 }
 
-/// Bytes at an address that direct I/O takes.
+/// A buffer and an offset into it that is aligned for direct I/O.
 pub fn aligned(fill: u8, count: usize) -> (Vec<u8>, usize) {
     let bytes = vec![fill; count + 4096];
     let from = bytes.as_ptr().align_offset(4096);
     (bytes, from)
 }
 
-/// Does what programs do in a folder; what came of each.
+/// Runs the operations in `folder` and returns their results.
 pub fn conform(folder: &Path) -> Vec<String> {
     let mut came = Vec::new();
     let mut note = |what: &str, of: String| came.push(format!("{what}: {of}"));
@@ -156,7 +156,7 @@ pub fn conform(folder: &Path) -> Vec<String> {
     let mapped = open(&at("mapped"), OFlags::empty()).unwrap();
     mapped.set_len(8192).unwrap();
     #[expect(unsafe_code, reason = "a file can be mapped in no other way")]
-    // SAFETY: nobody else has this file of the test's own folder.
+    // SAFETY: no other process uses this file in the test's private folder.
     let mut map = unsafe { memmap2::MmapMut::map_mut(&mapped) }.unwrap();
     map[5000] = 42;
     map.flush().unwrap();

@@ -1,4 +1,4 @@
-//! A layer of a test: over a folder of its own, gone with it.
+//! Test fixture: a layer over a temporary folder, unmounted on drop.
 
 pub mod conform;
 
@@ -14,11 +14,11 @@ use std::{
 use rustix::fs::OFlags;
 
 pub const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// `O_DSYNC`; what rustix calls so has the bit of `O_SYNC` as well.
+/// `O_DSYNC` alone. Rustix's `DSYNC` also has the bit of `O_SYNC`.
 pub const DSYNC: OFlags = OFlags::from_bits_retain(libc::O_DSYNC.cast_unsigned());
-/// A user without rights.
+/// An unprivileged user.
 pub const NOBODY: u32 = 65_534;
-/// Time in which something shows that is to happen soon.
+/// Timeout for an expected event.
 const SOON: Duration = Duration::from_secs(10);
 
 /// A folder with a layer over it.
@@ -34,7 +34,7 @@ impl Layer {
         layer
     }
 
-    /// Without a layer as yet.
+    /// The folder only, not yet mounted.
     pub fn bare() -> Self {
         let whole = tempfile::tempdir().unwrap();
         let folder = whole.path().join("data");
@@ -61,7 +61,7 @@ impl Layer {
         assert!(output.status.success(), "{output:?}");
     }
 
-    /// What the layer answers.
+    /// Sends a control command and returns the reply.
     pub fn tell(&self, words: &str) -> String {
         let mut arguments = vec!["layer-tell", &self.text];
         arguments.extend(words.split(' '));
@@ -70,7 +70,8 @@ impl Layer {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Loses what was not synced: the files that were changed by it, each with bytes put back, bytes cut off and its length.
+    /// Rolls back unsynced writes. Returns each changed file's name, restored bytes, truncated bytes and
+    /// length.
     pub fn lose(&self) -> Vec<(String, u64, i64, u64)> {
         let said = self.tell("lose");
         let lost = said.lines().filter_map(|line| line.strip_prefix("lost "));
@@ -112,7 +113,7 @@ impl Layer {
 
 impl Drop for Layer {
     fn drop(&mut self) {
-        // A test that failed may have left it dead, or open.
+        // A failed test may leave stale or busy mounts.
         for _ in 0..4 {
             let _ = Command::new("umount").arg("-l").arg(self.folder()).output();
         }
@@ -123,7 +124,7 @@ pub fn agent(arguments: &[&str]) -> Output {
     Command::new(AGENT).args(arguments).output().unwrap()
 }
 
-/// Opens to read and write, made if it is not there.
+/// Opens or creates the file for reading and writing.
 pub fn open(path: &Path, flags: OFlags) -> io::Result<fs::File> {
     fs::OpenOptions::new()
         .read(true)

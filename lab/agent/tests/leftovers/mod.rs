@@ -1,5 +1,5 @@
-//! Whoever a test started, found by a variable of its environment that every descendant inherits, also one that
-//! left its group, its session or its parent; so that a test that fails leaves as little as one that passes.
+//! Kills the processes that a test started, even if it fails. They are found by an inherited environment
+//! variable, which also covers descendants that left their group, session or parent.
 
 use std::{
     fs, thread,
@@ -20,7 +20,7 @@ impl Mark {
     /// The variable's name.
     pub const NAME: &str = "HARNESS_TEST_MARK";
 
-    /// A mark for a test that calls itself so; the name must be unique within this process.
+    /// `unique` must be unique within this process.
     pub fn new(unique: &str) -> Self {
         let assignment = format!("{}={}-{unique}", Self::NAME, std::process::id());
         Self { assignment }
@@ -31,7 +31,7 @@ impl Mark {
         &self.assignment
     }
 
-    /// Processes that have it; one that was killed has no environment any more.
+    /// The live marked processes. Zombies have no environment.
     pub fn processes(&self) -> Vec<Pid> {
         let Ok(folder) = fs::read_dir("/proc") else {
             return Vec::new();
@@ -44,7 +44,7 @@ impl Mark {
     }
 
     fn is_on(&self, number: i32) -> bool {
-        // A process of somebody else, or one that has just ended, cannot be read, and is not ours.
+        // Processes of other users and those that just exited are unreadable, and are skipped.
         let environment = fs::read(format!("/proc/{number}/environ")).unwrap_or_default();
         environment
             .split(|byte| *byte == 0)
@@ -55,7 +55,7 @@ impl Mark {
 impl Drop for Mark {
     fn drop(&mut self) {
         let begun = Instant::now();
-        // More than one look: what is killed may have forked meanwhile.
+        // Repeat, because a process may fork before it is killed.
         while begun.elapsed() < PATIENCE {
             let processes = self.processes();
             if processes.is_empty() {

@@ -1,4 +1,4 @@
-//! What is broken in what operations were answered.
+//! Mutations of the results of operations.
 
 use super::*;
 
@@ -64,7 +64,7 @@ pub(super) fn burnt_name(run: &mut Run) -> bool {
     })
 }
 
-/// n10 is left in some sources from its join on until it is joined anew, wiped, after a removal that did not find it.
+/// Leaves n10 in some sources from its join until it is wiped and rejoined. A remove does not find it.
 fn not_found(run: &mut Run, which: impl Fn(&View) -> bool) -> bool {
     let of = |event: &&Event, f: &str| &*event.f == f && event.value["member"] == "n10";
     let begin = |f| {

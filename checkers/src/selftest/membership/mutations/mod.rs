@@ -1,4 +1,4 @@
-//! One broken thing each, and the invariants that must fail because of it: exactly these, no other.
+//! Mutations that plant one bug each, with the exact set of invariants that must fail.
 
 mod answers;
 mod places;
@@ -18,14 +18,11 @@ use super::{
 use answers::*;
 use places::*;
 
-/// A broken thing.
 pub struct Mutation {
-    /// What is broken.
     pub name: &'static str,
     pub layout: Layout,
-    /// What the run is made of.
     pub profile: Profile,
-    /// Breaks a run; false if this one has nothing to break.
+    /// Applies the mutation. Returns false if it does not apply to this run.
     pub breaks: fn(&mut Run) -> bool,
     /// The invariants that must fail, sorted.
     pub fails: &'static [&'static str],
@@ -46,7 +43,6 @@ const fn row(
     }
 }
 
-/// The table: mutation, invariants that must fail.
 #[rustfmt::skip]
 pub const TABLE: [Mutation; 40] = [
     row("the row of a joined member is gone", REPLICATED_TRUST, joined_row_gone, &["convergence-time", "no-lost", "ok-join-durable", "three-source-agreement"]),
@@ -96,7 +92,7 @@ fn is(member: &Member, node: usize) -> bool {
         || member.address.as_deref() == Some(&*address(node))
 }
 
-/// Changes readings from a time on; false if there was none.
+/// Changes the matching views from `from_ns` on. Returns false if there are none.
 pub fn edit(
     run: &mut Run,
     from_ns: u64,
@@ -136,7 +132,7 @@ fn lose(run: &mut Run, node: usize, which: impl Fn(&View) -> bool) -> bool {
     })
 }
 
-/// Somebody is in these readings from a time on, if he is not; false if there are none.
+/// Adds the node to the matching views from `from_ns` on, if absent. Returns false if none match.
 pub fn gain(
     run: &mut Run,
     node: usize,
@@ -173,7 +169,7 @@ fn began(run: &Run, node: usize) -> u64 {
     run.began[&name(node)]
 }
 
-/// Whether a change of the history ended shortly before: no quiet window.
+/// Matches views taken shortly after a membership change, outside any quiet window.
 fn moving(run: &Run) -> impl Fn(&View) -> bool + use<> {
     let ends: Vec<u64> = run
         .events
@@ -190,7 +186,7 @@ fn moving(run: &Run) -> impl Fn(&View) -> bool + use<> {
     }
 }
 
-/// Changes how operations ended; false if there is none such.
+/// Changes the outcome of the matching `ok` operations. Returns false if there are none.
 pub fn end_otherwise(
     run: &mut Run,
     event_type: EventType,
@@ -211,7 +207,7 @@ pub fn end_otherwise(
     any
 }
 
-/// Nothing of a member is ever seen.
+/// Removes a member from all views, and drops its own views.
 pub fn erase(run: &mut Run, node: usize) {
     for view in &mut run.views {
         if let Reading::Members(members) = &mut view.reading {

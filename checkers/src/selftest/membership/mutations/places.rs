@@ -1,4 +1,4 @@
-//! What is broken in what the places show.
+//! Mutations of the views of sources.
 
 use super::*;
 
@@ -17,7 +17,7 @@ pub(super) fn certificate_gone(run: &mut Run) -> bool {
 }
 
 pub(super) fn raft_gone_on_one(run: &mut Run) -> bool {
-    // Its socket only: a data folder would need a new index.
+    // Only the socket view: changing the disk view would need a new log index.
     lose(run, 4, |view| {
         view.label.as_deref() == Some("socket") && &*view.node == "n2"
     })
@@ -52,7 +52,7 @@ pub(super) fn removed_in_raft(run: &mut Run) -> bool {
 pub(super) fn stranger(run: &mut Run) -> bool {
     next_index(run);
     let from = run.final_ns;
-    // None of the lab's twelve.
+    // Not one of the lab's twelve nodes.
     gain(run, 77, from, MemberState::Active, |view| {
         view.source == Source::Raft
     })
@@ -69,8 +69,8 @@ pub(super) fn refused_remove_row(run: &mut Run) -> bool {
     lose(run, 6, |view| view.source == Source::Database)
 }
 
-/// From when to when the load's indeterminate operation on a member is the last word on it; none if the final phase was refused
-/// something that the places would have had to allow.
+/// The interval from the indeterminate operation on a member to its first retry. `None` if a retry was
+/// refused, since the mutated sources would make that refusal a second violation.
 fn in_doubt(run: &Run, node: usize) -> Option<std::ops::Range<u64>> {
     let retried = |event: &&Event| {
         event.f.starts_with("retry-") && event.value["member"] == json!(name(node))
@@ -150,7 +150,7 @@ fn last_leader(run: &Run) -> Option<String> {
     })
 }
 
-/// The leader and a stand-by have each other's role in all configurations there ever were; the leader goes on leading.
+/// Swaps the roles of the leader and a stand-by in all configurations. The leader stays leader.
 pub(super) fn leader_without_a_vote(run: &mut Run) -> bool {
     const STAND_BY: usize = 4;
     let Some(leader) = last_leader(run) else {
@@ -173,7 +173,7 @@ pub(super) fn leader_without_a_vote(run: &mut Run) -> bool {
 }
 
 pub(super) fn too_few_voters(run: &mut Run) -> bool {
-    // A leader that loses its vote is another matter.
+    // Demoting the leader would also violate `leader-is-voter`.
     if last_leader(run) == Some(address(3)) {
         return false;
     }
@@ -336,7 +336,7 @@ pub(super) fn two_configurations(run: &mut Run) -> bool {
     false
 }
 
-/// As a ledger tells it that does not record whether a fault keeps its node down.
+/// Like `most_down`, with a ledger that does not record whether a fault keeps its node down.
 pub(super) fn most_cut_off_from_power(run: &mut Run) -> bool {
     let kind = "lose-writes".to_owned();
     let intend = Step::Intend(Intent {
@@ -359,7 +359,7 @@ pub(super) fn most_down(run: &mut Run) -> bool {
     let fault = &mut run.faults[0];
     fault.nodes = (1..=3).map(name).collect();
     let down = fault.observed_ns.unwrap()..fault.heal_asked_ns.unwrap();
-    // Who does not run does not answer.
+    // A stopped node does not answer.
     for view in &mut run.views {
         let is_down =
             (1..=3).any(|node| *view.node == *name(node)) && down.contains(&view.start_ns);
