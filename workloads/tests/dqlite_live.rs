@@ -1,12 +1,11 @@
-//! Membership of dqlite on real nodes: joins, removes, and what every place where it is kept says of them.
+//! Joins and removes on real dqlite, checked in every source. Needs root and `lab/install`.
 //!
-//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live` only. The lab is the
-//! one of `HARNESS_LAB` (five nodes or more) if that is set, so that suite, bridge and subnet can be chosen; its state is a
-//! folder of its own. Images are those of the machine, and built if missing.
+//! `HARNESS_LAB` may name a lab of at least five nodes, to choose suite, bridge and subnet. The test has
+//! its own state folder and shares the machine's images.
 
 #![expect(
     clippy::unwrap_used,
-    reason = "helpers of tests, which clippy does not take for tests"
+    reason = "test helpers may panic"
 )]
 
 mod reading_cost;
@@ -126,7 +125,7 @@ impl Fixture {
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        panic!("nobody leads");
+        panic!("no leader");
     }
 
     async fn read(&self, node: &str, place: &Place) -> Vec<PlaceReading> {
@@ -145,8 +144,8 @@ impl Fixture {
             .collect()
     }
 
-    /// Waits until every place on every one of these nodes lists just them, with the same ids everywhere, and with the same
-    /// roles but for the cache, which hears of a new role a period later.
+    /// Waits until every source on these nodes lists exactly them. Raft sources must also agree on ids and
+    /// roles; the cache learns of a new role one period later.
     async fn assert_agree(&self, names: &[&str]) {
         let (wanted, begun) = (self.addresses(names), Instant::now());
         let mut last = String::new();
@@ -182,7 +181,7 @@ impl Fixture {
 }
 
 impl Drop for Fixture {
-    /// A failed test must not leave what the next one trips over.
+    /// Takes the lab down after a failure, so that the next test can start.
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -255,7 +254,7 @@ async fn members_come_and_go_and_every_place_says_so() {
     dqlite.form(&on.lab.nodes[..3]).await.unwrap();
     for name in ["n4", "n5"] {
         dqlite.stand_by(on.node(name)).await.unwrap();
-        // What stands by is never started: it would bootstrap a cluster of its own.
+        // A node that waits to join is never started: it would bootstrap its own cluster.
         assert_eq!(dqlite.start(on.node(name)).await.unwrap().pid, None);
         assert!(!dqlite.is_running(on.node(name)).await.unwrap());
         for place in dqlite.places() {
@@ -270,13 +269,13 @@ async fn members_come_and_go_and_every_place_says_so() {
     }
     assert_eq!(on.list("n2").await, names(&["n1", "n2", "n3"]));
 
-    // The second one joins by a stand-by, which does not know who leads.
+    // n5 joins through a stand-by, which does not know the leader.
     on.join("n1", "n4").await.unwrap();
     on.join("n4", "n5").await.unwrap();
     let all = ["n1", "n2", "n3", "n4", "n5"];
     assert_eq!(on.list("n5").await, names(&all));
     on.assert_agree(&all).await;
-    assert_eq!(on.join("n1", "n5").await, Ok(()), "who is in is in");
+    assert_eq!(on.join("n1", "n5").await, Ok(()), "a join is idempotent");
 
     assert_positions(&on, &all).await;
     let nodes: Vec<&Node> = on.lab.nodes.iter().collect();
@@ -326,14 +325,14 @@ async fn members_come_and_go_and_every_place_says_so() {
     assert_eq!(dqlite.takes_part(on.node(&dead), READ).await, Ok(false));
     let rest: Vec<&str> = rest.into_iter().filter(|name| *name != dead).collect();
     on.assert_agree(&rest).await;
-    // Nobody told it. It comes back, and its own dqlite serves nobody.
+    // The node does not know that it was removed. It starts, but serves no requests.
     assert!(dqlite.start(on.node(&dead)).await.unwrap().pid.is_some());
     let part = dqlite.takes_part(on.node(&dead), READ).await;
     assert_eq!(part, Ok(false));
     assert_eq!(on.list(rest[0]).await, names(&rest));
     assert_eq!(kind(on.join(rest[0], &dead).await), "refused not-wiped");
 
-    // Both come back as somebody new.
+    // Both rejoin with new ids.
     for name in [&old_leader, &dead] {
         dqlite.stand_by(on.node(name)).await.unwrap();
         on.join(rest[0], name).await.unwrap();
@@ -341,7 +340,7 @@ async fn members_come_and_go_and_every_place_says_so() {
     on.assert_agree(&all).await;
     assert_ne!(own_id(&on, &old_leader).await, old_id);
 
-    // A restart needs nobody to join.
+    // A restart needs no join.
     dqlite.stop(on.node(&old_leader), None).await.unwrap();
     assert!(
         dqlite
@@ -365,7 +364,7 @@ async fn own_id(on: &Fixture, name: &str) -> u64 {
     me.unwrap().raft_id.unwrap()
 }
 
-/// Indices and terms: one configuration an index over all folders, one leader that says so itself.
+/// Asserts one configuration for each committed index across all nodes, and exactly one leader.
 async fn assert_positions(on: &Fixture, all: &[&str]) {
     let mut at_index = std::collections::BTreeMap::new();
     let (mut leaders, mut older) = (0, 0);
@@ -438,7 +437,7 @@ async fn refusals(on: &Fixture) {
         .find(|name| *name != leader)
         .unwrap();
     assert_eq!(kind(on.remove("n1", &leader, true).await), "refused leads");
-    // Its data are lost and nobody removed it: its address is burnt until somebody does.
+    // The address of a wiped member stays in use until the member is removed.
     dqlite.stand_by(on.node(ghost)).await.unwrap();
     assert_eq!(kind(on.join("n1", ghost).await), "refused address-in-use");
     assert!(!dqlite.is_running(on.node(ghost)).await.unwrap());
@@ -447,7 +446,7 @@ async fn refusals(on: &Fixture) {
         kind(on.remove("n1", ghost, true).await),
         "refused not-a-member"
     );
-    // Nobody answers there.
+    // The request goes to a node that is down.
     assert_eq!(
         kind(on.remove(ghost, "n1", true).await),
         "refused not-running"

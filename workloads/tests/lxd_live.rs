@@ -1,13 +1,11 @@
-//! LXD as a system, on real daemons: it forms, joins, removes, is killed and stopped, and each place of each node tells it.
+//! Joins, removes, kills and stops on real LXD, checked in every source. Needs root and `lab/install`.
 //!
-//! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live` only. The lab is the
-//! one that `HARNESS_LAB` and `HARNESS_STATE` name (left up, wiped), else one of its own of four nodes, which is taken down.
-//!
-//! One test: its parts build on each other, and a cluster of LXD daemons is no small thing to make.
+//! Uses the lab of `HARNESS_LAB` and `HARNESS_STATE` (wiped and left up), or else a temporary one of four
+//! nodes. It is one test because its steps build on each other and forming a cluster is slow.
 
 #![expect(
     clippy::unwrap_used,
-    reason = "helpers of tests, which clippy does not take for tests"
+    reason = "test helpers may panic"
 )]
 
 mod lxd_recovery;
@@ -46,7 +44,7 @@ const CHANGE: Duration = Duration::from_secs(45);
 const READ: Duration = Duration::from_secs(5);
 /// Nodes that the test uses.
 const NODES: usize = 4;
-/// How long one must lead until no other is expected to: longer than an election.
+/// How long a leader must last to count as stable: longer than an election.
 const STEADY: Duration = Duration::from_secs(8);
 
 struct Fixture {
@@ -56,7 +54,7 @@ struct Fixture {
 }
 
 impl Drop for Fixture {
-    /// A failed test must not leave what the next one trips over.
+    /// Takes the lab down after a failure, so that the next test can start.
     fn drop(&mut self) {
         if self.own.is_none() || !std::thread::panicking() {
             return;
@@ -133,7 +131,7 @@ fn names(nodes: &[&Node]) -> BTreeSet<String> {
     nodes.iter().map(|node| node.name.to_string()).collect()
 }
 
-/// Who a reading is about: by name where there is one, else by address.
+/// Returns a member's name, looked up by address if the source has no names.
 fn who(lxd: &Lxd, nodes: &[Node], member: &Member) -> String {
     if let Some(name) = &member.name {
         return name.clone();
@@ -143,7 +141,7 @@ fn who(lxd: &Lxd, nodes: &[Node], member: &Member) -> String {
     node.map_or_else(|| address.to_owned(), |node| node.name.to_string())
 }
 
-/// Why the places of these nodes do not all say these members; nothing if they do.
+/// Describes the first source on `members` that does not list exactly `members`.
 async fn disagreement(lxd: &Lxd, nodes: &[Node], members: &[&Node]) -> Option<String> {
     let wanted = names(members);
     for node in members {
@@ -163,7 +161,7 @@ async fn disagreement(lxd: &Lxd, nodes: &[Node], members: &[&Node]) -> Option<St
     None
 }
 
-/// Waits until all places of all members agree, for as long as the system says that they may differ.
+/// Waits up to the settle time until all sources of all members agree.
 async fn agree(lxd: &Lxd, nodes: &[Node], members: &[&Node], after: &str) {
     let begun = Instant::now();
     let settle = lxd.timing().unwrap().settle;
@@ -174,11 +172,10 @@ async fn agree(lxd: &Lxd, nodes: &[Node], members: &[&Node], after: &str) {
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    eprintln!("{after}: all places agree after {:?}", begun.elapsed());
+    eprintln!("{after}: all sources agree after {:?}", begun.elapsed());
 }
 
-/// A token. Seen was that LXD took all its members for offline for a moment, after leaders had changed and members had gone: it is
-/// asked again for as long as its places may differ.
+/// Requests a token. Retries because LXD may briefly consider all members offline after a leader change.
 async fn invite(lxd: &Lxd, via: &Node, member: &Node) -> Invitation {
     let begun = Instant::now();
     let settle = lxd.timing().unwrap().settle;
@@ -243,7 +240,7 @@ async fn refusals(lxd: &Lxd, nodes: &[Node]) {
         let said = word(lxd.remove(n1, n4, force, CHANGE).await);
         assert_eq!(said, "refused not-found", "force {force}");
     }
-    // Asked of a node that is in no cluster.
+    // n4 is not in a cluster.
     assert!(word(lxd.remove(n4, n1, false, CHANGE).await).starts_with("refused not-"));
     assert!(matches!(
         lxd.invite(n4, n1, CHANGE).await,
@@ -259,7 +256,7 @@ async fn refusals(lxd: &Lxd, nodes: &[Node]) {
     }
 }
 
-/// A token of which one field is another.
+/// Returns the token with one field corrupted.
 fn spoil(invitation: &Invitation, field: &str) -> String {
     use base64::{Engine as _, engine::general_purpose::STANDARD};
     let token = STANDARD.decode(invitation.token.as_ref().unwrap()).unwrap();
@@ -269,7 +266,7 @@ fn spoil(invitation: &Invitation, field: &str) -> String {
     STANDARD.encode(content.to_string())
 }
 
-/// A token for a name that is taken: given, refused late, and not without a trace.
+/// LXD issues a token for a name in use, refuses the join late, and keeps the joiner's certificate.
 async fn name_taken(lxd: &Lxd, nodes: &[Node]) {
     let [n1, n2, n3, n4] = nodes else { panic!() };
     lxd.stand_by(n4).await.unwrap();
@@ -279,7 +276,7 @@ async fn name_taken(lxd: &Lxd, nodes: &[Node]) {
     let why = disagreement(lxd, nodes, &[n1, n2, n3]).await;
     let why = why.expect("the joiner's certificate stays in the truststore");
     assert!(why.contains("Truststore"), "{why}");
-    // By LXD's own means: taken out of the table by SQL alone, it stays in each local database.
+    // Use LXD's command: deleting the row by SQL leaves the certificate in each local database.
     let global = harness_workloads::systems::lxd::rest::Database::Global;
     let newest = "SELECT fingerprint FROM certificates ORDER BY id DESC LIMIT 1";
     let rows = lxd.sql(n1, global, newest, READ).await.unwrap();
@@ -338,7 +335,7 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
     }
 }
 
-/// Readings of a node whose daemon does not run: what its files still say, and `stopped` for the rest.
+/// On a stopped node, sources in files are readable and the others report `stopped`.
 async fn stopped_reads(lxd: &Lxd, nodes: &[Node], node: &Node, members: &[&Node]) {
     for (place, reading) in all(lxd, node).await {
         match (place.source, place.label, reading) {
@@ -373,7 +370,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
     let leader = handles.leader.unwrap();
     let members: Vec<&Node> = nodes.iter().collect();
 
-    let led = leader.leader(nodes).await.expect("somebody leads");
+    let led = leader.leader(nodes).await.expect("a leader");
     assert_eq!(leader.voters(nodes).await.unwrap().len(), 3);
     let begun = Instant::now();
     let seen = stop.stop(&led, None).await.unwrap();
@@ -390,7 +387,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
         .await
         .is_none_or(|now| now.name == led.name)
     {
-        assert!(begun.elapsed() < CHANGE, "nobody leads");
+        assert!(begun.elapsed() < CHANGE, "no leader");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(!lxd.takes_part(&led, READ).await.unwrap());
@@ -432,7 +429,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
     agree(lxd, nodes, &members, "n2 was frozen and thawed").await;
 }
 
-/// Waits until nobody else has led for a while: a leader that was frozen steps down once it is thawed, and changes time out meanwhile.
+/// Waits for a stable leader. A paused leader steps down when it resumes, and changes time out meanwhile.
 async fn steady(lxd: &Lxd, nodes: &[Node]) {
     let leader = lxd.handles().leader.unwrap();
     let begun = Instant::now();
@@ -448,7 +445,7 @@ async fn steady(lxd: &Lxd, nodes: &[Node]) {
     eprintln!("{led:?} leads for good after {:?}", begun.elapsed());
 }
 
-/// Out by force while it runs: LXD does not tell it, and it takes part on the connections that it has. Not once started anew.
+/// LXD does not notify a member that is removed by force. It keeps using its connections until it restarts.
 async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
     let [n1, n2, n3, n4] = nodes else { panic!() };
     lxd.stand_by(n4).await.unwrap();
@@ -461,7 +458,7 @@ async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
     lxd.handles().start.unwrap().start(n4).await.unwrap();
     let begun = Instant::now();
     assert!(!lxd.takes_part(n4, READ * 3).await.unwrap());
-    eprintln!("started anew it is out: {:?}", begun.elapsed());
+    eprintln!("out after its restart: {:?}", begun.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -505,7 +502,6 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     lxd.stand_by(n4).await.unwrap();
     join(&lxd, n2, n4).await;
     agree(&lxd, nodes, &[n1, n2, n3, n4], "the second join of n4").await;
-    // Its token was used.
     let seen = lxd.read(n1, &lxd.places()[3], READ).await;
     let Reading::Members(servers) = &seen[0].reading else {
         panic!("{seen:?}")

@@ -1,4 +1,4 @@
-//! Laws of the membership workload's generator, over simulated outcomes: whatever comes of the operations, what is asked next is legal.
+//! Properties of the membership generator: after any simulated outcome, the next operation is legal.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -74,13 +74,12 @@ fn run(
     simulated
 }
 
-/// What the laws need of one change under way.
+/// A join or remove in progress.
 struct Open {
     member: String,
     join: bool,
 }
 
-/// What is known of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Known {
     In,
@@ -174,7 +173,7 @@ fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), 
         }
         *in_a_row.entry(member.clone()).or_default() += 1;
         if event.event_type == EventType::Info {
-            // In doubt for a new reason, it is worth new tries.
+            // A node that becomes in doubt gets a new budget of tries.
             if before != Known::InDoubt {
                 in_a_row.remove(&member);
             }
@@ -303,7 +302,7 @@ fn what_is_refused_again_and_again_is_left_alone() {
     let mut outcomes = vec![(EventType::Fail, 0); 400];
     outcomes[1] = (EventType::Info, 0);
     let simulated = run(&Parameters::default(), 5, 7, &outcomes);
-    // One join, then removes by force that are refused; below the floor nobody else may be removed.
+    // One join, then refused forced removals. The floor protects the other members.
     assert_eq!(count(&simulated.events, "join"), 1);
     assert_eq!(count(&simulated.events, "remove"), TRIES as usize);
 }

@@ -1,6 +1,7 @@
-//! What takes hours: every workload under every kind of fault, on every suite, 60 s each, and the membership of LXD likewise. Behind `./lab/test --full`.
+//! The tests of `./lab/test --full`: every workload under every process fault, on every suite.
 //!
-//! What dqlite and LXD do is not asserted here; that each run is judged is: faults seen and healed, a verdict with its proof, a clean lab.
+//! They do not assert that dqlite and LXD are correct. They assert that faults are observed and healed,
+//! that each verdict has a witness, and that the lab is left clean.
 #![cfg(feature = "full")]
 
 mod cores;
@@ -16,18 +17,15 @@ use cores::code;
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-/// Operations a second, the history written to disk included.
+/// Includes writing the history to disk.
 const OPS_PER_S_MIN: f64 = 200_000.0;
-/// Clients of the interpreter's bench.
 const CONCURRENCY: &str = "1024";
-/// Operations: their history is at least twice as large as the memory that is allowed.
+/// Enough operations for a history twice as large as the memory limit.
 const OPS: u64 = 3_000_000;
-/// Largest memory, in bytes.
 const MEMORY_BYTES_MAX: u64 = 200_000_000;
-/// Seconds of load of each run.
 const LOAD_S: &str = "60";
 
-/// Leaves a lab of that suite up.
+/// Replaces the lab with one of `suite`.
 fn lab_of(suite: &str) {
     let lab = |arguments: &[&str]| {
         harness()
@@ -103,7 +101,7 @@ fn lxd_under_faults_is_judged_on_bookworm_and_trixie() {
     all_right(&wrong);
 }
 
-/// An LXD of our own in a folder of its own, whose instances are nodes. Ends with it.
+/// A private LXD server whose instances are the nodes. Dropping it removes the server.
 struct Server {
     folder: tempfile::TempDir,
 }
@@ -120,7 +118,7 @@ impl Server {
         format!("{}/lxd/unix.socket", self.folder.path().display())
     }
 
-    /// As root, which a user's tests are not.
+    /// Runs `lab/lxd` as root.
     fn script(&self, command: &str) -> Output {
         let root = rustix::process::geteuid().is_root();
         let (program, arguments): (_, &[&str]) = if root {
@@ -145,7 +143,7 @@ impl Drop for Server {
     }
 }
 
-/// What is seen of a killed joiner in the built-in lab (`live_lxd`) is seen on instances of LXD as well.
+/// Repeats the test of `live_lxd` on provider `lxd`.
 #[test]
 fn a_killed_joiner_is_judged_on_instances_of_lxd_too() {
     expect_code(&harness().args(["lab", "down"]).output().expect("down"), 0);
@@ -162,7 +160,7 @@ fn a_killed_joiner_is_judged_on_instances_of_lxd_too() {
     all_right(&[]);
 }
 
-/// Prints how a run ended; what is wrong with it, if anything is: an hour of other runs is not thrown away for one.
+/// Prints a run's verdict and returns its problem, if any. Does not panic, so the remaining runs go on.
 fn told(what: &str, folder: &Folder, output: &Output) -> Option<String> {
     let Some(problem) = problem(folder, output) else {
         let verdict = folder.json("verdict.json");
@@ -182,7 +180,7 @@ fn told(what: &str, folder: &Folder, output: &Output) -> Option<String> {
     Some(format!("{what}: {problem}\n{}", stderr(output)))
 }
 
-/// What broke in the night is there in the morning: the run is copied to where cargo keeps what tests leave.
+/// Copies the run into cargo's temporary folder for later inspection.
 fn keep(what: &str, folder: &Folder) {
     let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).join("full");
     let to = kept.join(what.replace([' ', ','], "-"));
@@ -203,15 +201,15 @@ fn all_right(wrong: &[String]) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// What a run lacks of being judged.
+/// Returns the reason why a run does not count as judged.
 fn problem(folder: &Folder, output: &Output) -> Option<String> {
     if ![Some(0), Some(1), Some(2)].contains(&output.status.code()) {
         return Some(format!("exit {:?}", output.status.code()));
     }
     let verdict = folder.json("verdict.json");
     let faults = checker(&verdict, "faults");
-    // All members that are asked to stop at once, or more of the voters than can be spared, cannot hand over their roles, and dqlite-demo
-    // goes on trying for about 55 s: then no stop is seen to hold within the run, which is told.
+    // If a majority stops at once, the members cannot hand over their roles, and dqlite-demo retries for
+    // about 55 s. The run then ends before the stop is observed, and reports that.
     let told = faults.to_string();
     let too_many = ["fault 1 (stop all", "fault 1 (stop majority"];
     let outlasted = too_many.iter().any(|label| told.contains(label))
@@ -229,7 +227,7 @@ fn problem(folder: &Folder, output: &Output) -> Option<String> {
     unproven.or_else(|| unverified(folder, output.status.code()))
 }
 
-/// What the independent verifier does not find in what was recorded.
+/// Returns the verifier's output if it rejects a witness.
 fn unverified(folder: &Folder, code: Option<i32>) -> Option<String> {
     let again = harness()
         .args(["check", "--dry-run", "--verify"])
@@ -248,7 +246,7 @@ fn unverified(folder: &Folder, code: Option<i32>) -> Option<String> {
     })
 }
 
-/// What `cargo install --git` makes, without the folder that it was made from, does the main job in a folder that has nothing.
+/// The installed binary must not need the source tree.
 #[test]
 fn what_cargo_installs_works_in_any_folder() {
     let top = std::fs::canonicalize(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
@@ -269,16 +267,15 @@ fn what_cargo_installs_works_in_any_folder() {
         .arg(results.path())
         .current_dir(nowhere.path())
         .output()
-        .expect("what was installed starts");
+        .expect("the installed binary starts");
     assert_eq!(code(&results, &run), 0, "{}", stderr(&run));
     assert!(results.latest().join("report.html").exists());
 }
 
-/// As the issue of the main job demands.
 #[test]
 #[cfg_attr(
     debug_assertions,
-    ignore = "times of a debug build say nothing; ./lab/test --full has a release build of it"
+    ignore = "needs a release build; run ./lab/test --full"
 )]
 fn the_interpreter_is_fast_enough_and_its_memory_does_not_grow_with_the_history() {
     let output = harness()
@@ -288,11 +285,10 @@ fn the_interpreter_is_fast_enough_and_its_memory_does_not_grow_with_the_history(
         .expect("the binary starts");
     expect_code(&output, 0);
     let figures: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    // For whoever reads what the full tier printed.
     println!("{figures}");
     let number = |name: &str| figures[name].as_u64().expect("a number");
     assert!(number("bytes") > 2 * MEMORY_BYTES_MAX, "{figures}");
-    // 0 is a kernel that does not say.
+    // The value is 0 if the kernel does not report it.
     assert!(
         (1..=MEMORY_BYTES_MAX).contains(&number("vm_hwm_bytes")),
         "{figures}"

@@ -1,8 +1,8 @@
-//! Whole runs on real dqlite in the built-in lab. Needs root or `sudo -n`: fails, and never skips, where the lab cannot come up.
+//! Whole runs on real dqlite in the built-in lab. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "test helpers may panic"
 )]
 
 mod cores;
@@ -20,14 +20,13 @@ use process::{signal, worker};
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-/// How long something may take to show up in a run's folder.
+/// How long to wait for a step to appear in the ledger.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 fn lab(arguments: &[&str]) -> std::process::Output {
     harness().arg("lab").args(arguments).output().unwrap()
 }
 
-/// What a shell on a node says.
 fn on(node: &str, script: &str) -> String {
     stdout(&lab(&["exec", node, "--", "sh", "-c", script]))
 }
@@ -52,12 +51,12 @@ fn run_until(folder: &Folder, step: &str, arguments: &[&str]) -> Child {
         if ledger.is_ok_and(|text| text.contains(&format!("\"step\":\"{step}\""))) {
             return child;
         }
-        assert!(Instant::now() < until, "no fault came to {step}");
+        assert!(Instant::now() < until, "no fault reached step {step}");
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
-/// Whether every node reaches every other one, tried from each node.
+/// Tries a connection between each pair of nodes and returns the pairs that fail.
 fn unreachable_pairs() -> Vec<String> {
     let status: Value = serde_json::from_slice(&lab(&["status", "--json"]).stdout).unwrap();
     let nodes = status["lab"]["nodes"].as_array().unwrap().clone();
@@ -78,12 +77,11 @@ fn unreachable_pairs() -> Vec<String> {
     cut
 }
 
-/// A run of the bank workload: where it is the faults or the lab that are tested, all nodes are members all the time.
+/// Runs the bank workload, whose membership is fixed. Tests of faults and labs use it.
 fn bank(folder: &Folder, arguments: &[&str]) -> std::process::Output {
     folder.run(&[&["--workload", "bank"], arguments].concat())
 }
 
-/// All verdicts of a healthy system, without faults.
 #[test]
 fn every_workload_is_valid_without_faults() {
     let folder = Folder::new();
@@ -157,7 +155,7 @@ fn bank_under_partitions_is_judged_and_reported() {
     }
 }
 
-/// The default workload, without a word about it: members join and leave under partitions, and all of it is judged.
+/// Membership is the default workload.
 #[test]
 fn membership_under_partitions_is_judged() {
     let folder = Folder::new();
@@ -180,7 +178,7 @@ fn membership_under_partitions_is_judged() {
             "{name}: {verdict}"
         );
     }
-    // Whatever was found, it was not for want of looking.
+    // No checker may lack data.
     for result in verdict["results"].as_array().unwrap() {
         let known = result["verdict"] != "unknown" || result["checker"] == "crashes";
         assert!(known, "{result}");
@@ -191,15 +189,15 @@ fn membership_under_partitions_is_judged() {
     }
 }
 
-/// Two nodes join at the same time, and nothing is broken: both joins are under way at once, and every place has both members.
+/// Two joins overlap, and afterwards every source lists both members.
 #[test]
 fn members_that_join_at_once_are_judged() {
-    // A lab of five that another test left up is not asked for six.
+    // Another test may have left a lab of five nodes.
     expect_code(&lab(&["down"]), 0);
     let folder = Folder::new();
     // Initial members, two that join, the canary.
     let output = folder.run(&["--nodes", "6", "--parallel-join", "2", "--time-limit", "15"]);
-    // A change that hung for as long as it may take is dqlite's, and is judged: seen in two of five such runs.
+    // dqlite sometimes lets one of the changes time out, which makes the run invalid.
     let code = code(&folder, &output);
     assert!([0, 1].contains(&code), "{}", stderr(&output));
     let options = &folder.json("meta.json")["workload_options"];
@@ -224,7 +222,7 @@ fn members_that_join_at_once_are_judged() {
         assert_ne!(result["witnesses"], serde_json::json!([]), "{result}");
     }
     assert_eq!(invalid.count() > 0, code == 1, "{verdict}");
-    // Whatever hung: members are as all places say.
+    // Even then the sources must agree with the history.
     for name in ["no-ghost", "no-lost", "ok-join-durable"] {
         assert_ne!(
             checker(&verdict, name)["verdict"],
@@ -232,12 +230,12 @@ fn members_that_join_at_once_are_judged() {
             "{name}: {verdict}"
         );
     }
-    // Nor do the tests that follow want six.
+    // The next tests need five nodes.
     expect_code(&lab(&["down"]), 0);
 }
 
-/// Each process fault is seen to hold and to be healed, two lanes at once too. What the system makes of it is not asserted:
-/// the first node that is stopped gracefully within 30 s of forming and started again never takes a write (see `LONELY_RESTART`).
+/// Includes two overlapping lanes. The system's verdict is not asserted: a first node that is stopped
+/// gracefully within 30 s of forming never accepts a write after its restart (`LONELY_RESTART`).
 #[test]
 fn process_faults_take_hold_and_heal() {
     let nemesis = "kill:minority@at=2s,pause:leader@at=8s,stop:one@at=14s,partition:one@at=20s,kill:one@at=21s";
@@ -250,7 +248,6 @@ fn process_faults_take_hold_and_heal() {
     );
 }
 
-/// Every target of a partition can be resolved and is seen to hold on real nodes.
 #[test]
 fn every_partition_target_takes_hold() {
     let targets = [
@@ -270,7 +267,7 @@ fn every_partition_target_takes_hold() {
     bank_under(&nemesis.join(","), targets.len(), "54");
 }
 
-/// A run with faults at their times, 3 s each, all of which are seen to hold and to be healed; the system's verdict is free.
+/// Runs scheduled faults of 3 s each and asserts that all are observed and healed.
 fn bank_under(nemesis: &str, faults: usize, time_limit: &str) -> (Folder, Value) {
     let folder = Folder::new();
     let arguments = [
@@ -339,7 +336,7 @@ fn a_killed_harness_leaves_a_ledger_that_heals() {
         "the partition is still there"
     );
     expect_code(&lab(&["status"]), 3);
-    // Nothing new is broken before the old is mended.
+    // A new run is refused until the fault is healed.
     expect_code(&bank(&folder, &["--time-limit", "5"]), 254);
     let healed = lab(&["heal"]);
     expect_code(&healed, 0);
@@ -353,7 +350,7 @@ fn a_killed_harness_leaves_a_ledger_that_heals() {
 /// The same with killed and paused processes: the ledger's scripts bring them back.
 #[test]
 fn a_killed_harness_leaves_scripts_that_start_and_resume() {
-    // What was left is healed whatever other run's ledger is asked for.
+    // `--run` with another run's ledger must heal the active fault too.
     let mut earlier: Option<Folder> = None;
     for nemesis in ["kill:n2", "pause:n2"] {
         let folder = Folder::new();
@@ -385,7 +382,6 @@ fn a_killed_harness_leaves_scripts_that_start_and_resume() {
     }
 }
 
-/// One run at a time, and who holds the lab is said.
 #[test]
 fn a_second_run_is_refused_while_one_goes_on() {
     let folder = Folder::new();
@@ -406,7 +402,7 @@ fn a_second_run_is_refused_while_one_goes_on() {
             "the first run ended"
         );
     }
-    // A pipe that nobody reads would stop the run.
+    // A full pipe would block the run.
     std::thread::spawn(move || std::io::copy(&mut said, &mut std::io::sink()));
     let second = bank(&folder, &["--time-limit", "5"]);
     expect_code(&second, 254);
@@ -415,7 +411,7 @@ fn a_second_run_is_refused_while_one_goes_on() {
     assert_eq!(child.wait().unwrap().code(), Some(130));
 }
 
-/// A `lab.yaml` of the nodes that are recorded.
+/// Returns a `lab.yaml` for the recorded nodes.
 fn inventory_of(record: &Value) -> String {
     let mut text = "provider: ssh\nnodes:\n".to_owned();
     for node in record["nodes"].as_array().expect("nodes") {
@@ -432,7 +428,7 @@ fn inventory_of(record: &Value) -> String {
     text
 }
 
-/// The built-in lab's nodes as if they were strangers: an inventory, refused without consent, adopted with it.
+/// Uses the built-in lab's nodes through provider `ssh`, which requires `--adopt`.
 #[test]
 fn machines_of_an_inventory_are_adopted_and_run() {
     let folder = Folder::new();
@@ -440,7 +436,7 @@ fn machines_of_an_inventory_are_adopted_and_run() {
     let status: Value = serde_json::from_slice(&lab(&["status", "--json"]).stdout).unwrap();
     let file = folder.path().join("lab.yaml");
     std::fs::write(&file, inventory_of(&status["lab"]["record"])).unwrap();
-    // A state folder of its own: to it, these are machines that somebody lent us.
+    // With a separate state folder the harness does not know these nodes.
     let state = folder.path().join("state");
     let strange = |arguments: &[&str]| {
         let mut command = if rustix::process::geteuid().is_root() {
@@ -488,7 +484,7 @@ fn machines_of_an_inventory_are_adopted_and_run() {
     assert!([0, 1].contains(&code(&folder, &ran)), "{}", stderr(&ran));
     assert_eq!(folder.json("meta.json")["provider"], "ssh");
     expect_code(&strange(&["lab", "down"]), 0);
-    // What was adopted is given back as it was: without our marker, so the built-in lab is made anew.
+    // `lab down` removed the markers, so the built-in lab has to be created again.
     expect_code(&lab(&["down"]), 0);
     expect_code(&lab(&["up"]), 0);
 }

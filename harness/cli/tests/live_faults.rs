@@ -1,6 +1,6 @@
-//! Every fault on a node's conditions, in whole runs on real dqlite: seen from outside while it is in force, and gone afterwards, also
-//! where the controller was killed in the middle. What is not offered here is refused. Needs root or `sudo -n`: fails, and never
-//! skips, where the lab cannot come up.
+//! Network, disk, file, resource and clock faults in whole runs on real dqlite. Needs root or `sudo -n`.
+//!
+//! Each fault's effect is checked independently of the harness, while it is active and after healing.
 #![cfg(feature = "live")]
 
 #[cfg(feature = "full")]
@@ -17,9 +17,8 @@ use process::{signal, worker};
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-/// How long a fault may take to be seen to hold, with the cluster that is formed before.
+/// How long to wait until a fault is observed, including the time to form the cluster.
 const OBSERVE_LIMIT: Duration = Duration::from_secs(90);
-/// How long between two looks at the ledger.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 /// The options of every run here: one fault of six seconds.
 const RUN: [&str; 6] = [
@@ -30,7 +29,7 @@ const RUN: [&str; 6] = [
     "--interval",
     "6s/4s",
 ];
-/// The options of a run that is killed: its fault holds far longer than the node waits for a word.
+/// Options of a run whose controller is killed. Its fault lasts much longer than the node's lease.
 #[cfg(feature = "full")]
 const UNATTENDED: [&str; 8] = [
     "--workload",
@@ -42,7 +41,7 @@ const UNATTENDED: [&str; 8] = [
     "--agent-heals-after",
     "6s",
 ];
-/// How long after the controller's death a node has healed itself: its lease, and a start of the system.
+/// Time for a node to heal itself: the lease, plus a start of the system.
 #[cfg(feature = "full")]
 const HEALED_WITHIN: Duration = Duration::from_secs(30);
 /// A data folder that can be full.
@@ -51,7 +50,7 @@ const SMALL: [&str; 2] = ["--data-size", "64MiB"];
 /// A data folder that can fail.
 const LAYERED: [&str; 1] = ["--data-layer"];
 
-/// What only the run makes, and what a fault needs of it.
+/// Returns the run options that `fault` requires.
 fn needs(fault: &str) -> &'static [&'static str] {
     match fault {
         "disk-full" | "slow-io" => &SMALL,
@@ -60,7 +59,7 @@ fn needs(fault: &str) -> &'static [&'static str] {
     }
 }
 
-/// Faults that `live` and `live_nodes` look at.
+/// Faults that `live` and `live_nodes` test.
 const ELSEWHERE: [&str; 8] = [
     "partition",
     "kill",
@@ -72,25 +71,25 @@ const ELSEWHERE: [&str; 8] = [
     "leader-transfer",
 ];
 
-/// Shell for a node: succeeds while the fault is in force, seen without the notes that it keeps.
+/// Returns a script that succeeds on a node while `fault` is active.
 fn effect(fault: &str) -> &'static str {
     match fault {
         "loss" => "nft list tables | grep -q harness_loss_",
         "rate" => "tc qdisc show | grep -q 'htb 4841:'",
-        // What connecting to another node takes: what is sent waits 80 ms at least, or nothing does.
+        // The fault delays each packet by at least 80 ms, so even the fastest connection is slow.
         "slow" => {
             "own=$(ip -o -4 addr show dev eth0 | sed 's/.* inet \\([0-9.]*\\)\\/.*/\\1/'); peer=${own%.*}.11; [ $peer != $own ] || peer=${own%.*}.12; \
              least=9999; for n in 1 2 3 4 5; do a=$(date +%s%N); bash -c \"exec 3<>/dev/tcp/$peer/22\"; b=$(date +%s%N); \
              ms=$(((b - a) / 1000000)); [ $ms -ge $least ] || least=$ms; done; [ $least -ge 70 ]"
         }
-        // By the kernel's netem, or where it has none by a relay of the agent.
+        // The agent's relay replaces netem on kernels that lack it.
         "duplicate" | "reorder" | "corrupt" => {
             "tc qdisc show | grep -q netem || { nft list tables | grep -q harness_netem_ && pgrep -f '[n]etem-serve'; }"
         }
         "disk-full" => {
             "f=/srv/harness/dqlite/data/trial; dd if=/dev/zero of=$f bs=4k count=8 conv=fsync 2>&1 | grep -q 'No space left'; full=$?; rm -f $f; exit $full"
         }
-        // A busy machine is slow by itself: once nobody freezes the file system, only a write that hangs says that it is frozen.
+        // A busy machine is slow anyway. Once the freezer is gone, only a write that hangs counts.
         "slow-io" => {
             "f=/srv/harness/dqlite/data/trial; write() { timeout 20 dd if=/dev/zero of=$f bs=4k count=1 conv=fsync 2>/dev/null; }; \
              if ! grep -qs 'faults/[0-9]*/freeze' /proc/[0-9]*/cmdline; then write; ended=$?; rm -f $f; exit $((ended != 124)); fi; \
@@ -109,9 +108,8 @@ fn effect(fault: &str) -> &'static str {
             "find /sys/fs/cgroup -maxdepth 4 -name 'harness-[0-9]*' 2>/dev/null | grep -q ."
         }
         "bitflip" | "truncate" | "remove" => "[ -s /var/lib/harness/faults/1/done ]",
-        // The functions in its memory are other ones than in a process that was left alone.
-        // Compared with the shell's own, as a child that was just begun may be between two programs; where that cannot be read, it is
-        // never gone, and the test fails.
+        // Compares the process's vDSO with the shell's. A child of the shell might be in the middle of exec.
+        // If the shell's vDSO is unreadable, the fault appears active forever and the test fails.
         "clock" => {
             "vdso() { at=$(sed -n 's/-.*\\[vdso\\]$//p' /proc/$1/maps); dd if=/proc/$1/mem bs=4096 skip=$((0x$at / 4096)) count=2 2>/dev/null | cksum; }; \
              read -r pid start </srv/harness/dqlite/pid; own=$(vdso $$); is=$(vdso $pid); [ \"${own#* }\" = 8192 ] || exit 0; \
@@ -132,7 +130,7 @@ fn on(node: &str, script: &str) -> bool {
         .success()
 }
 
-/// The faults of the catalog with whether the lab offers them to a run with a small data folder.
+/// Lists the faults, and whether the lab supports each given the options of `needs`.
 fn catalog() -> Vec<(String, bool)> {
     expect_code(&harness().args(["lab", "up"]).output().expect("up"), 0);
     let output = harness()
@@ -147,7 +145,7 @@ fn catalog() -> Vec<(String, bool)> {
         .iter()
         .filter(|fault| !ELSEWHERE.contains(&name(fault).as_str()));
     ours.map(|fault| {
-        let offered = fault["offered"].as_bool().expect("asked");
+        let offered = fault["offered"].as_bool().expect("a boolean");
         assert_eq!(
             offered,
             fault["lacking"] == Value::Array(Vec::new()),
@@ -187,7 +185,7 @@ fn start(folder: &Folder, fault: &str, run: &[&str]) -> Child {
 }
 
 fn lines(folder: &Folder) -> Vec<Value> {
-    // Until a run has begun there is no folder of it.
+    // The folder does not exist until the run starts.
     let Ok(latest) = std::fs::canonicalize(folder.path().join("runs/latest")) else {
         return Vec::new();
     };
@@ -197,7 +195,7 @@ fn lines(folder: &Folder) -> Vec<Value> {
         .collect()
 }
 
-/// Waits until the run says that the fault holds; the node that it holds on.
+/// Waits until the fault is observed and returns its node.
 fn struck(folder: &Folder, fault: &str, child: &mut Child) -> String {
     let began = Instant::now();
     loop {
@@ -210,20 +208,20 @@ fn struck(folder: &Folder, fault: &str, child: &mut Child) -> String {
         let ended = child.try_wait().expect("our child");
         assert!(
             ended.is_none() && began.elapsed() < OBSERVE_LIMIT,
-            "{fault} was not seen to hold ({ended:?}): {lines:#?}"
+            "{fault} was not observed ({ended:?}): {lines:#?}"
         );
         std::thread::sleep(LOOK_PAUSE);
     }
 }
 
-/// Nothing of any fault is on any node.
+/// Asserts that no fault left anything on any node.
 fn assert_clean(fault: &str) {
     let left = "[ -z \"$(ls /var/lib/harness/faults 2>/dev/null)\" ] && ! nft list tables | grep harness && ! tc qdisc show | grep 4841: && ! pgrep -f '[n]etem-serve' \
         && ! find /sys/fs/cgroup -maxdepth 4 -name 'harness-*' | grep . && ! find /srv/harness -name '.harness-*' | grep .";
     assert!(on("all", left), "{fault} left something");
 }
 
-/// What is offered does what it says, and goes; a verdict is given, whatever it is.
+/// The system's verdict is not asserted.
 #[test]
 fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
     let offered: Vec<String> = catalog()
@@ -231,7 +229,7 @@ fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
         .filter(|(_, is)| *is)
         .map(|(name, _)| name)
         .collect();
-    // Fewer would mean that the lab lacks what every kernel of ours has had.
+    // Every supported kernel offers these.
     for least in [
         "clock",
         "loss",
@@ -284,10 +282,9 @@ fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
     }
 }
 
-/// What each fault's node undoes by itself once the controller is gone, and what of the fault stays all the same.
+/// For each fault: what the node undoes by itself after the controller dies, and what remains.
 ///
-/// A node and `lab heal` have the same scripts, so none of these waits for `lab heal` to be undone. What does wait for it is the ledger,
-/// which is the controller's: that the fault is over is written there when the nodes are asked what they did.
+/// The node runs the same scripts as `lab heal`. Only the controller's ledger waits for `lab heal`.
 #[cfg(feature = "full")]
 const ALONE: [(&str, &str, &str); 17] = [
     ("loss", "its table is removed", "nothing"),
@@ -297,26 +294,26 @@ const ALONE: [(&str, &str, &str); 17] = [
     ("reorder", "the queue or relay is removed", "nothing"),
     ("corrupt", "the queue or relay is removed", "nothing"),
     ("disk-full", "there is room, and the system runs", "nothing"),
-    ("slow-io", "nobody freezes the file system", "nothing"),
+    ("slow-io", "the file system is thawed", "nothing"),
     ("io-error", "nothing fails, and the system runs", "nothing"),
     (
         "lose-writes",
         "the system runs",
-        "what was lost: nobody kept it",
+        "the loss of the writes",
     ),
     ("fds", "the limit is as it was", "nothing"),
     ("memory", "the group is removed, the system runs", "nothing"),
     ("cpu", "the group is removed", "nothing"),
-    // To wipe a node and let it in anew takes a member that is asked: only a run that goes on does that.
+    // A node cannot wipe and rejoin itself: that needs a request to a member.
     ("bitflip", "the file is put back", CHANGED),
     ("truncate", "the file is put back", CHANGED),
     ("remove", "the file is put back", CHANGED),
     ("clock", "the functions are as they were", "nothing"),
 ];
-/// Putting it back would be damage of our own. `lab heal` has the others let the node in again.
+/// Restoring such a file would damage it. `lab heal` rejoins the node instead.
 #[cfg(feature = "full")]
 const CHANGED: &str = "a file that the system changed since";
-/// `lab status` where a ledger has a fault that nobody has closed.
+/// Exit code of `lab status` while the ledger has an unhealed fault.
 #[cfg(feature = "full")]
 const OPEN: i32 = 3;
 /// Faults after which the node starts the system.
@@ -331,7 +328,7 @@ const STARTS: [&str; 7] = [
     "remove",
 ];
 
-/// The controller is killed while the fault is in force: the node heals itself in time, and `lab heal` finishes the rest.
+/// The node heals itself in time, and `lab heal` closes the ledger.
 #[cfg(feature = "full")]
 #[test]
 fn every_fault_is_healed_after_the_controller_was_killed() {
@@ -353,7 +350,7 @@ fn every_fault_is_healed_after_the_controller_was_killed() {
             );
             std::thread::sleep(LOOK_PAUSE);
         }
-        // By itself, before anybody heals. The notes of a damaged file stay if the system has changed it since.
+        // Checked before `lab heal`. The state of a file fault remains if the system changed the file.
         if *stays != CHANGED {
             assert!(
                 !on(&node, effect(&fault)),
@@ -386,7 +383,6 @@ fn every_fault_is_healed_after_the_controller_was_killed() {
     }
 }
 
-/// What this kernel or these nodes lack is refused before the load, with the mend.
 #[test]
 fn what_is_not_offered_is_refused_with_the_mend() {
     let refused: Vec<String> = catalog()
@@ -394,7 +390,7 @@ fn what_is_not_offered_is_refused_with_the_mend() {
         .filter(|(_, is)| !is)
         .map(|(name, _)| name)
         .collect();
-    // Those need one and the same of the kernel.
+    // These need the same kernel feature.
     let netem = ["slow", "duplicate", "reorder", "corrupt"].map(str::to_owned);
     let lacking = netem.iter().filter(|fault| refused.contains(fault)).count();
     assert!([0, netem.len()].contains(&lacking), "{refused:?}");
@@ -421,7 +417,7 @@ fn what_is_not_offered_is_refused_with_the_mend() {
     }
 }
 
-/// A byte that the system does not write meanwhile is put back as it was.
+/// The system never writes `info.yaml`, so healing restores the flipped byte.
 #[test]
 fn a_file_that_nobody_changed_is_put_back() {
     expect_code(&harness().args(["lab", "up"]).output().expect("up"), 0);

@@ -1,5 +1,4 @@
-//! Faults that strike where a function of the system's unmodified program is entered, in whole runs on real dqlite. Needs root or
-//! `sudo -n`: fails, and never skips, where the lab cannot come up.
+//! Function triggers in whole runs on real dqlite. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 
 mod cores;
@@ -19,7 +18,7 @@ fn ledger(folder: &Folder) -> Vec<Value> {
         .collect()
 }
 
-/// The joiner dies at the instruction, is seen gone, and is started again; the report of the run names the function.
+/// The joiner dies at the function's entry and is started again. The ledger names the function.
 #[test]
 fn a_joiner_is_killed_where_it_asks_to_be_added() {
     let folder = Folder::new();
@@ -35,7 +34,7 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
         "--time-limit",
         "30",
     ]);
-    // What dqlite makes of it is not asserted here.
+    // The system's verdict is not asserted.
     let code = code(&folder, &output);
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
     let verdict = folder.json("verdict.json");
@@ -62,7 +61,7 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
         line.unwrap_or_else(|| panic!("no {step}: {ledger:?}"))
     };
     let node = of("intend")["nodes"][0].as_str().expect("a node");
-    let what = of("triggered")["what"].as_str().expect("what it was");
+    let what = of("triggered")["what"].as_str().expect("a description");
     assert!(
         what.starts_with(&format!("join of {node} invoked"))
             && what.contains("client.(*Client).Add entered, 1st time, pid "),
@@ -77,7 +76,7 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
         seen.contains("gone after SIGKILL at entry 1 of") && seen.contains(ADD),
         "{seen}"
     );
-    // It was killed while its join was under way, on one clock within the bound.
+    // The kill follows the join's invocation, within the clock's error bound.
     let fired_ns = of("triggered")["fired_ns"].as_u64().expect("a time");
     let history =
         std::fs::read_to_string(folder.latest().join("history.jsonl")).expect("a history");
@@ -99,7 +98,6 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
     assert!(expected, "{meta}");
 }
 
-/// What is not in the program is refused before the load, with names that are.
 #[test]
 fn a_function_that_is_not_there_is_refused_with_the_nearest_names() {
     let folder = Folder::new();

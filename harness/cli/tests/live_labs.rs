@@ -1,9 +1,9 @@
-//! Labs: which gives way to which, and machines of a `lab.yaml`: what `harness doctor` says of them, and a first file with a mistake that is
-//! corrected. The machines are the built-in lab's containers, as a state folder of its own sees them.
+//! Replacing labs, `harness doctor --lab`, and correcting a wrong `lab.yaml`.
+//! The machines are the built-in lab's containers, used with a separate state folder.
 #![cfg(feature = "live")]
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "test helpers may panic"
 )]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
@@ -27,7 +27,7 @@ fn on(node: &str, script: &str) -> String {
     stdout(&output)
 }
 
-/// Three containers that are somebody's machines: they know a key of ours, and have no marker.
+/// Three containers that stand for a user's machines: they accept our key and have no marker.
 struct Machines {
     folder: Folder,
     addresses: Vec<String>,
@@ -57,7 +57,7 @@ impl Machines {
         let key = std::fs::read_to_string(machines.at("id.pub")).unwrap();
         for node in ["n1", "n2", "n3"] {
             on(node, &format!("echo '{key}' >>/root/.ssh/authorized_keys"));
-            // From here on only the machines' own view of it counts.
+            // Must come last: `lab exec` refuses a node without the marker.
             on(node, "rm /etc/harness-node");
         }
         machines
@@ -83,7 +83,7 @@ impl Machines {
         file.to_str().unwrap().to_owned()
     }
 
-    /// `harness` as somebody who has nothing but that file.
+    /// Runs `harness` without the built-in lab's state and without an SSH agent.
     fn harness(&self, arguments: &[&str]) -> Output {
         let mut command = harness();
         command
@@ -115,7 +115,7 @@ impl Drop for Machines {
 #[test]
 fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
     let machines = Machines::new();
-    // Each lacks something else; the firewall of the third is closed to the others' database.
+    // Each machine has a different problem. The third one's firewall blocks the database port.
     let lacking = ["", ", port: 2222", ""];
     let file = machines.file("id", lacking);
     let firewall = "nft 'add table inet own; add chain inet own in { type filter hook input priority 0; }; add rule inet own in tcp dport 9001 drop'";
@@ -161,7 +161,7 @@ fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
     }
     ssh(0, "mv /usr/bin/hidden /usr/bin/dqlite-demo");
 
-    // A wrong key, then the right one: nothing is in its way, and the wrong one is forgotten.
+    // A failed attempt with a wrong key must not block the corrected file.
     let wrong = machines.file("other", [""; 3]);
     let refused = machines.harness(&["lab", "up", "--lab", &wrong, "--adopt"]);
     expect_code(&refused, 254);
@@ -183,7 +183,7 @@ fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
     );
     expect_code(&machines.harness(&["lab", "status"]), 0);
 
-    // The key is another one now. The lab stays the same one, and needs no consent again.
+    // A changed key path does not make it another lab, so `--adopt` is not needed again.
     std::fs::rename(machines.at("id"), machines.at("moved")).unwrap();
     let kept = machines.harness(&["lab", "down"]);
     expect_code(&kept, 255);
@@ -195,7 +195,7 @@ fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
     for index in 0..3 {
         assert!(
             machines.is_untouched(index),
-            "what was adopted is given back"
+            "an adopted machine is left unchanged"
         );
     }
 }
@@ -225,7 +225,7 @@ fn a_lab_that_a_run_made_gives_way_and_one_that_was_asked_for_stays() {
         "{said}"
     );
 
-    // Whoever leaves the system running, or brings the lab up, wants to keep it.
+    // `--leave-running` and `lab up` both mean that the user wants to keep the lab.
     run(&["--leave-running"]);
     for asked_for in ["left running", "brought up"] {
         let refused = run(&["--nodes", "2"]);

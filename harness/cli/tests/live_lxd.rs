@@ -1,4 +1,4 @@
-//! Whole runs on real LXD in the built-in lab: members join and leave, and the places where membership is kept are judged.
+//! Membership runs on real LXD in the built-in lab.
 #![cfg(feature = "live")]
 
 mod joiner;
@@ -28,8 +28,8 @@ fn run(folder: &Folder, arguments: &[&str]) -> (Output, Value) {
     (output, verdict)
 }
 
-/// One change after the other and no faults: every place was read, and what is not valid comes with its proof. Stock LXD is not
-/// asserted to be right in every place: seen was a removed member's certificate that stayed in one member's local truststore.
+/// Without faults, every source is read and each invalid result has a witness. Not all invariants are
+/// asserted: LXD sometimes keeps a removed member's certificate in one local truststore.
 #[test]
 fn joins_and_removes_one_after_the_other_are_judged() {
     let _lab = Lab::new();
@@ -37,7 +37,7 @@ fn joins_and_removes_one_after_the_other_are_judged() {
     let (output, verdict) = run(&folder, &["--changes", "rejoin", "--time-limit", "25"]);
     for result in verdict["results"].as_array().expect("results") {
         let name = result["checker"].as_str().expect("a name");
-        // What sudo takes away is not LXD's fault.
+        // sudo disables core dumps.
         let looked = result["verdict"] != "unknown" || name == "crashes";
         assert!(looked, "{name}: {result}\n{}", stderr(&output));
         let proven = !result["witnesses"]
@@ -72,7 +72,6 @@ fn joins_and_removes_one_after_the_other_are_judged() {
     }
 }
 
-/// The joiner is killed where its join is half done, every time: what is left of it is found in each place, and named.
 #[test]
 fn a_joiner_that_is_killed_is_seen_and_judged() {
     let _lab = Lab::new();

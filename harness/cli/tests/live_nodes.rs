@@ -1,9 +1,8 @@
-//! Faults of nodes on real dqlite in the built-in lab, and nodes that heal themselves. Needs root or `sudo -n`: fails, and never
-//! skips, where the lab cannot come up.
+//! Node faults and self-healing on real dqlite in the built-in lab. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "test helpers may panic"
 )]
 
 mod cores;
@@ -20,18 +19,17 @@ use cores::code;
 use process::{signal, worker};
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-/// How long something may take to show up in a run's folder.
+/// How long to wait for a step to appear in the ledger.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// The lease of the nodes' guards in these tests.
 const LEASE: &str = "6s";
-/// How long after the harness' death every guard has done its work and ended: the lease, and a start of the system.
+/// Time for every guard to heal its node and exit: the lease, plus a start of the system.
 const HEALED_WITHIN: Duration = Duration::from_secs(30);
 
 fn lab(arguments: &[&str]) -> std::process::Output {
     harness().arg("lab").args(arguments).output().unwrap()
 }
 
-/// What a shell on a node says.
 fn on(node: &str, script: &str) -> String {
     let said = lab(&["exec", node, "--", "sh", "-c", script]);
     stdout(&said).trim().to_owned()
@@ -49,7 +47,7 @@ fn run(folder: &Folder, nemesis: &str, more: &[&str]) -> std::process::Output {
     folder.run(&[&usual, more].concat())
 }
 
-/// Starts a run and returns once its ledger has a line with that step.
+/// Starts a run and returns once a fault is observed.
 fn begin(folder: &Folder, nemesis: &str, more: &[&str]) -> Child {
     let child = harness()
         .args(["run", "--workload", "bank", "--op-timeout", "2s"])
@@ -73,7 +71,7 @@ fn ledger(folder: &Folder) -> String {
     std::fs::read_to_string(folder.path().join("runs/latest/ledger.jsonl")).unwrap_or_default()
 }
 
-/// Each is seen to hold by what it alone does, and to be healed.
+/// The ledger has evidence that is specific to each fault and to its heal.
 #[test]
 fn faults_of_nodes_take_hold_and_heal() {
     let one_by_one =
@@ -160,7 +158,7 @@ fn nodes_heal_themselves_when_the_harness_was_killed() {
             assert!(Instant::now() < until, "{nemesis}: its guard lives");
             std::thread::sleep(Duration::from_millis(500));
         }
-        // By itself, before anybody heals.
+        // Checked before `lab heal`.
         let runs = !["T", "gone"].contains(&on("n2", state).as_str());
         assert_eq!(runs, goes_on, "{nemesis}");
         assert_eq!(
@@ -207,7 +205,7 @@ fn nodes_heal_themselves_when_the_harness_was_killed() {
     assert_eq!(left, "0\n0");
 }
 
-/// A firewall of the site's own closes SSH's port between nodes, as behind a bastion. The controller's address ends with 1.
+/// Closes the SSH port between nodes, as behind a bastion. The controller's address ends in `.1`.
 const SITE_FIREWALL: &str = "own=$(ip -o -4 addr show dev eth0 | sed 's/.* inet \\([0-9.]*\\)\\/.*/\\1/'); \
     nft \"add table inet site; add chain inet site in { type filter hook input priority 0; }; add rule inet site in ip saddr != ${own%.*}.1 tcp dport 22 drop\"";
 
@@ -230,7 +228,7 @@ fn a_partition_heals_where_nodes_do_not_reach_each_other_by_ssh() {
     );
 }
 
-/// Too many nodes have damaged data to be let in again by the others: what is left is named, and goes as it is said to.
+/// With all nodes damaged, none can rejoin. `lab heal` reports that, and its remedy works.
 #[test]
 fn damage_that_a_killed_run_left_is_named_and_goes_with_the_next_run() {
     let folder = Folder::new();
@@ -279,10 +277,10 @@ fn what_a_node_healed_by_itself_earns_no_coverage() {
         std::thread::sleep(Duration::from_millis(500));
     }
     signal(worker, "CONT");
-    // A sudo in between has stopped with it, and does not go on by itself.
+    // A parent sudo stops with its child and does not continue by itself.
     signal(child.id(), "CONT");
     let output = child.wait_with_output().unwrap();
-    // That clients were kept from their deadlines is a failure of the harness itself, and told as that.
+    // Clients that miss their deadlines are reported as a failure of the harness.
     let code = output.status.code();
     assert!(matches!(code, Some(1 | 2 | 255)), "{code:?}");
     assert!(ledger(&folder).contains("\"step\":\"self-healed\""));
@@ -295,7 +293,7 @@ fn what_a_node_healed_by_itself_earns_no_coverage() {
     expect_code(&lab(&["status"]), 0);
 }
 
-/// A workload that keeps its own account of the members would not know who was let in again.
+/// The membership workload tracks members itself and would miss the rejoin.
 #[test]
 fn a_wipe_among_changes_of_the_membership_is_refused() {
     let folder = Folder::new();
@@ -306,10 +304,10 @@ fn a_wipe_among_changes_of_the_membership_is_refused() {
         "{}",
         stderr(&output)
     );
-    assert!(!folder.path().join("runs").exists(), "nothing was begun");
+    assert!(!folder.path().join("runs").exists(), "a run was started");
 }
 
-/// Ends a container of the built-in lab as a power cut ends a machine, as root if need be.
+/// Kills a container of the built-in lab, like a power cut.
 fn cut_power(node: &str) {
     let state = std::env::var("HARNESS_STATE").unwrap_or_else(|_| "/var/lib/harness".to_owned());
     let stop = [
@@ -330,7 +328,7 @@ fn cut_power(node: &str) {
     assert!(stopped.success(), "{words:?}");
 }
 
-/// A machine dies for good during the load: it is named while the load goes on and first in the verdict, and the system is not blamed.
+/// The dead node is reported during the load and first in the verdict. The system is not blamed.
 #[test]
 fn a_machine_that_dies_makes_the_run_unknown() {
     let folder = Folder::new();
@@ -357,7 +355,7 @@ fn a_machine_that_dies_makes_the_run_unknown() {
     cut_power("n2");
     let named = said("n2 has not answered for").expect("the run goes on");
     assert!(named.starts_with("n2 "), "only after the load: {named}");
-    // A pipe that nobody reads would stop the run.
+    // A full pipe would block the run.
     std::thread::spawn(move || lines.map_while(Result::ok).for_each(drop));
     let output = child.wait_with_output().unwrap();
     expect_code(&output, 2);
@@ -390,6 +388,6 @@ fn a_machine_that_dies_makes_the_run_unknown() {
         .unwrap();
     expect_code(&again, 2);
     assert_eq!(folder.json("verdict.json")["verdict"], "unknown");
-    // The tests that follow want all machines.
+    // The next tests need all nodes.
     expect_code(&lab(&["down"]), 0);
 }

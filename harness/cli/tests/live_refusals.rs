@@ -1,4 +1,4 @@
-//! What a run does when it cannot be done: nodes that are not ours, a cluster that does not form. On real nodes.
+//! Runs that cannot start on real nodes: a missing marker, a cluster that does not form.
 #![cfg(feature = "live")]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
@@ -18,7 +18,7 @@ fn on(node: &str, script: &str) {
     expect_code(&lab(&["exec", node, "--", "sh", "-c", script]), 0);
 }
 
-/// A fresh lab, taken down again also if the test fails: what it breaks must not meet the next one.
+/// A fresh lab that a test may damage. Dropping it takes it down.
 struct BrokenLab;
 
 impl BrokenLab {
@@ -35,7 +35,7 @@ impl Drop for BrokenLab {
     }
 }
 
-/// Nothing is done to any node while one lacks the marker: no run is begun, and the message says who and how to mend it.
+/// No run starts, and the message names the node and a remedy.
 #[test]
 fn a_node_without_our_marker_is_refused() {
     let _lab = BrokenLab::new();
@@ -46,7 +46,7 @@ fn a_node_without_our_marker_is_refused() {
     let said = stderr(&output);
     assert!(said.contains("n3 has no marker file"), "{said}");
     assert!(said.contains("remedy"), "{said}");
-    assert!(!folder.path().join("runs").exists(), "a run was begun");
+    assert!(!folder.path().join("runs").exists(), "a run was started");
     expect_code(&lab(&["down"]), 0);
     expect_code(&lab(&["up"]), 0);
     on("n3", "test -e /etc/harness-node");

@@ -1,5 +1,4 @@
-//! A sweep of three points on real LXD, interrupted and gone on with, points within the revert of joins that fail, and a trace of one join. Needs root or `sudo -n` and a lab with LXD: fails, and never
-//! skips, where the lab cannot come up.
+//! Sweeps and traces on real LXD. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 
 mod lab;
@@ -20,19 +19,19 @@ use support::{harness, stderr};
 
 /// Between the leader's acceptance and raft's add: the joiner dies with its row pending.
 const JOIN: &str = "github.com/lxc/lxd/lxd/cluster.Join";
-/// The leader lets the joiner in, asked by it.
+/// The leader accepts the joiner.
 const POST_ACCEPT: &str = "main.internalClusterPostAccept";
-/// Before anything is asked of the cluster.
+/// The joiner has not contacted the cluster yet.
 const PUT_JOIN: &str = "main.clusterPutJoin";
-/// What a join that fails runs through on the joiner to take back what it did: the closure that the reverter was given.
+/// The closure that reverts a failed join on the joiner.
 const REVERT: &str = "main.clusterPutJoin.func3.1";
 /// The joiner asks to be accepted.
 const ACCEPT: &str = "main.clusterAcceptMember";
 /// Entered by no join.
 const NEVER: &str = "main.clusterNodeDelete";
-/// How long the first point may take, the lab's coming up and forming included.
+/// Timeout of the first point, including starting the lab and forming the cluster.
 const FIRST_POINT_LIMIT: Duration = Duration::from_secs(600);
-/// How long the obstacle of a join may take to be seen once its cluster is formed or kept.
+/// How long to wait for the obstacle that makes a join fail.
 const OBSTACLE_LIMIT: Duration = FIRST_POINT_LIMIT;
 /// How long an interrupted sweep may take to end.
 const END_LIMIT: Duration = Duration::from_secs(180);
@@ -154,7 +153,7 @@ fn three_points_are_swept_with_an_interruption_between_and_each_leaves_what_is_k
     assert_eq!(lines(&journal, "point").len(), 3);
 }
 
-/// A sweep of failed joins of one point, with nothing tried to mend what it leaves.
+/// Returns the command that sweeps one point of a failed join, without repairs.
 fn fails(by: &str, point: &str, folder: &Path) -> Command {
     let points = folder.join("points");
     std::fs::write(&points, point).expect("written");
@@ -176,7 +175,7 @@ fn on_joiner(test: &str) -> bool {
     output.expect("the binary starts").status.success()
 }
 
-/// Whether nothing is in the joiner's way: neither what was put up nor the way back.
+/// Whether the joiner has neither an obstacle nor the state to undo one.
 fn is_way_free() -> bool {
     on_joiner(
         "PATH=\"$PATH:/usr/sbin\"; [ ! -e /var/lib/harness/faults/join ] && \
@@ -184,17 +183,17 @@ fn is_way_free() -> bool {
     )
 }
 
-/// Of joins that fail for two reasons the joiner is killed as it begins to take back what it did; of one for the third, the
-/// controller, while the joiner is cut off.
+/// For two causes of failure the joiner is killed as its revert starts. For the third, the controller is
+/// killed while the joiner is cut off.
 #[test]
 fn joins_that_fail_are_struck_in_their_revert_and_nothing_stays_in_their_way() {
     let _lab = Lab::new();
     let folder = tempfile::tempdir().expect("a temporary folder");
-    // By a clash of names the joiner's certificate stays under the name of a member; by an address that is taken, under its own.
+    // After a name clash the joiner's certificate remains under a member's name, otherwise under its own.
     for (by, under_anothers) in [("name-clash", true), ("refused-address", false)] {
         let output = fails(by, REVERT, folder.path()).output();
         let output = output.expect("the binary starts");
-        // What stays is proven wrong.
+        // The leftover certificate makes the point invalid.
         assert_eq!(output.status.code(), Some(1), "{by}: {}", stderr(&output));
         let sweep: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(sweep["fail_by"], by);
@@ -234,14 +233,14 @@ fn joins_that_fail_are_struck_in_their_revert_and_nothing_stays_in_their_way() {
     });
     signal(worker(&child), "KILL");
     child.wait().expect("waited");
-    assert!(!is_way_free(), "nobody was there to clear it");
+    assert!(!is_way_free(), "the obstacle outlives the controller");
     let healed = harness().args(["lab", "heal"]).output();
     let healed = healed.expect("the binary starts");
     assert_eq!(healed.status.code(), Some(0), "{}", stderr(&healed));
     assert!(is_way_free());
 }
 
-/// The joiner asks, the leader accepts, the joiner goes on: in order of time over two nodes, with no entry of an idle cluster.
+/// Entries of joiner and leader are merged in order of time.
 #[test]
 fn a_join_is_traced_on_every_node_in_order_of_time() {
     let _lab = Lab::new();
@@ -286,7 +285,7 @@ fn a_join_is_traced_on_every_node_in_order_of_time() {
         .map(|one| one["at_ms"].as_f64().expect("a time"))
         .collect();
     assert!(times.is_sorted() && times.iter().all(|time| *time <= took));
-    // What is entered all the time is no part of a join.
+    // Functions that an idle cluster enters are left out.
     assert!(head["head"]["idle"].as_u64() > Some(0), "{head}");
     let heartbeat = entered.iter().find(|one| {
         one["function"]

@@ -1,5 +1,4 @@
-//! What faults wait for, on real dqlite: a log's line, a file, a query, an answer, a view, a time, and each other. Needs root or
-//! `sudo -n`: fails, and never skips, where the lab cannot come up.
+//! Triggers on real dqlite: log, file, query, HTTP, view, time and other lanes. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
@@ -8,7 +7,7 @@ mod support;
 use harness_core::fault::{FaultRecord, decode, fold};
 use support::{Folder, harness, stderr, stdout};
 
-/// One lane for each, so far apart that none is in another's way.
+/// One lane for each trigger, spaced so that they do not interfere.
 const LANES: &str = r#"
 lanes:
   - name: query
@@ -102,7 +101,7 @@ fn each_trigger_fires_on_real_dqlite() {
         if let Some(node) = target {
             assert_eq!(fault.nodes, [node], "{what}");
         }
-        // It says how late it was, if it took hold: what is down already cannot be struck again.
+        // Only an observed fault has a delay. A node that is already down cannot be killed again.
         assert_eq!(fault.late_ns().is_some(), fault.observed_ns.is_some());
     }
     let held = faults.iter().filter(|fault| fault.took_hold()).count();
@@ -112,7 +111,7 @@ fn each_trigger_fires_on_real_dqlite() {
         report.contains("waited for raft (socket) of"),
         "the report says what it waited for"
     );
-    // The run's folder has all that repeats it, also after it was moved and the file of lanes is gone.
+    // The run can be repeated after its folder was moved and the lane file deleted.
     std::fs::remove_file(&file).unwrap();
     let moved = folder.path().join("moved");
     std::fs::rename(folder.latest(), &moved).unwrap();

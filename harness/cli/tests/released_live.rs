@@ -1,4 +1,4 @@
-//! Keys of `--json` where the released binary needed a lab, or takes long: see `released`.
+//! The part of test `released` that needs a lab or takes long: keys of `--json`.
 #![cfg(feature = "live")]
 
 #[path = "released/frozen.rs"]
@@ -14,7 +14,7 @@ use harness_lab::state::{DEFAULT_STATE, IMAGES_VARIABLE, STATE_VARIABLE};
 
 #[test]
 fn no_key_is_gone_and_none_has_another_type() {
-    // The lab of all tests.
+    // Use the same lab as the other tests.
     let variables = [
         (STATE_VARIABLE, Some(DEFAULT_STATE)),
         (IMAGES_VARIABLE, None),

@@ -1,5 +1,5 @@
-//! A process's wall clock, shifted on real processes: seen by the process itself, no other clock with it, byte by byte as it was
-//! afterwards. They read the clock as C does; `clock_go_live` has one that does as Go does.
+//! Shifts the wall clock of real processes. No other clock may change, and healing must restore the vDSO
+//! byte for byte. These processes read the clock through libc; `clock_go_live` covers Go.
 #![cfg(target_arch = "x86_64")]
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -36,7 +36,7 @@ fn each_way_is_felt_by_the_process_and_by_nobody_else() {
     each_way(&mut teller);
 }
 
-/// Threads that do nothing but read clocks are in the functions nearly always when those are rewritten.
+/// Busy readers are almost always inside the vDSO while it is rewritten.
 #[test]
 fn threads_that_read_the_clock_all_the_time_survive_two_hundred_rounds() {
     rounds(&mut Teller::new("clock-rounds", 8), 200);
@@ -69,8 +69,7 @@ fn what_is_gone_or_another_one_has_nothing_to_be_undone() {
     assert!(teller.look().contains("has ended"));
     assert!(teller.restore().contains("is gone, and its clock with it"));
 
-    // The number is another process's now. The kernel tells when each began in hundredths of a second, and these two can be
-    // so quick that they began in the same one; a number comes back only after all others.
+    // Simulates a reused pid. Start times have a resolution of 10 ms, so wait to make them differ.
     thread::sleep(Duration::from_millis(20));
     let other = Teller::new("clock-another", 0);
     let pid = |teller: &Teller| format!("\"pid\":{},", teller.child.id());
@@ -114,7 +113,7 @@ fn it_is_tried_on_a_child_and_refused_where_it_is_not_allowed() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
-    // A copy, since nobody else may come to the test's own.
+    // Other users may not be able to reach the build folder.
     let program = teller.folder.path().join("agent");
     let copied = Command::new("cp")
         .args([Path::new(AGENT), &program])

@@ -1,4 +1,4 @@
-//! A process's wall clock, shifted on a program that this machine's Go builds. Fails without Go.
+//! Shifts the wall clock of a Go program. Fails if Go is not installed.
 #![cfg(target_arch = "x86_64")]
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
@@ -20,7 +20,7 @@ fn a_program_in_go_feels_it_and_survives_it() {
         .current_dir(folder.path())
         .env("GOPROXY", "off")
         .output()
-        .expect("go (mend: install Go)");
+        .expect("Go is installed");
     let said = String::from_utf8_lossy(&built.stderr);
     assert!(built.status.success(), "{said}");
     let start = |unique: &str, readers: &str| {

@@ -1,4 +1,4 @@
-//! The ways out that LXD gives to operators, on members that can do nothing else.
+//! LXD's recovery commands on real daemons.
 
 use std::{
     collections::BTreeSet,
@@ -21,13 +21,12 @@ use crate::{CHANGE, READ, agree, join, names, shell, who};
 /// How long between two tries.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Members that one place of a node has, by name.
+/// Returns the names of the members in one source of a node.
 async fn has(lxd: &Lxd, nodes: &[Node], node: &Node, source: Source) -> BTreeSet<String> {
     let found = listed(lxd, node, source).await;
     found.iter().map(|member| who(lxd, nodes, member)).collect()
 }
 
-/// What one place of a node lists.
 async fn listed(lxd: &Lxd, node: &Node, source: Source) -> Vec<Member> {
     let mut places = lxd.places().iter();
     let place = places.find(|place| place.source == source).unwrap();
@@ -48,10 +47,10 @@ pub async fn taken_out_of_raft(lxd: &Lxd, nodes: &[Node]) {
     let address = lxd.address(n4);
     let members = [n1, n2, n3];
     let led = lxd.handles().leader.unwrap().leader(nodes).await;
-    let led = led.expect("somebody leads");
+    let led = led.expect("a leader");
     let follower = members.iter().find(|node| node.name != led.name).unwrap();
     let refused = lxd.remove_raft_node(follower, &address).await;
-    let said = refused.expect_err("only who leads does it").to_string();
+    let said = refused.expect_err("only the leader removes").to_string();
     assert!(said.contains("Not leader"), "{said}");
     lxd.remove_raft_node(&led, &address).await.unwrap();
     assert_eq!(
@@ -88,7 +87,7 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
     lxd.recover_from_quorum_loss(n3).await.unwrap();
     let begun = Instant::now();
     handles.start.unwrap().start(n3).await.unwrap();
-    // As its users would: `lxd sql` fails until the daemon answers.
+    // `lxd sql` fails until the daemon answers.
     let command =
         format!("LXD_DIR=/srv/harness/lxd/data timeout 10 lxd sql global \"{write}\" 2>&1 || true");
     loop {
@@ -107,7 +106,7 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
     let rows = lxd.sql(n3, Database::Global, read, READ).await.unwrap();
     assert_eq!(rows, [[json!("recovered")]]);
     assert_eq!(lxd.list_database(n3).await.unwrap(), [lxd.address(n3)]);
-    // Seen: within 3 s of the start, members that the database still has are in raft again, as spares.
+    // LXD soon adds the members of the database to raft again, as spares.
     let mut voters = listed(lxd, n3, Source::Raft).await;
     voters.retain(|member| member.role == Some(Role::Voter));
     let voters: BTreeSet<String> = voters.iter().map(|one| who(lxd, nodes, one)).collect();

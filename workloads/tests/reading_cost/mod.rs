@@ -1,4 +1,4 @@
-//! Processor time that reading the sources of membership costs the nodes, less what they use when idle.
+//! Measures the CPU time that reading the sources costs the nodes, beyond their idle use.
 //!
 //! Other work on the machine lengthens that time, so only the full tier measures it, with nothing beside it.
 
@@ -14,16 +14,16 @@ use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN};
 const ALONE: &str = "HARNESS_TEST_ALONE";
 /// Rounds of reading in one measurement.
 const ROUNDS: u32 = 20;
-/// Measurements, of which the cheapest counts: what else happens on a node only adds to one.
+/// The lowest measurement counts, because other activity can only add time.
 const MEASUREMENTS: usize = 2;
-/// How long the nodes are looked at while nobody reads: as long as a heartbeat of LXD's.
+/// Duration of the idle measurement: one LXD heartbeat.
 const IDLE: Duration = Duration::from_secs(10);
 /// How long one reading may take.
 const READ: Duration = Duration::from_secs(10);
 /// Clock ticks in a second of `/proc`, on every architecture that we know.
 const TICKS_PER_S: f64 = 100.0;
 
-/// Seconds of processors that these nodes have used, with what their ended children used.
+/// Returns the CPU seconds that the nodes' processes and their exited children have used.
 async fn used_s(nodes: &[&Node]) -> f64 {
     let script = "cat /proc/[0-9]*/stat 2>/dev/null | sed 's/.*) //' | awk '{ sum += $12 + $13 + $14 + $15 } END { print sum }'";
     let mut ticks = 0.0;
@@ -35,7 +35,7 @@ async fn used_s(nodes: &[&Node]) -> f64 {
     ticks / TICKS_PER_S
 }
 
-/// Seconds of processors that a round takes, with the costly places or without.
+/// Returns the CPU seconds of one round, with or without the costly sources.
 async fn round_s(sources: &dyn Sources, nodes: &[&Node], costly: bool, idle: f64) -> f64 {
     let (before, begun) = (used_s(nodes).await, Instant::now());
     for _ in 0..ROUNDS {
@@ -52,7 +52,7 @@ async fn round_s(sources: &dyn Sources, nodes: &[&Node], costly: bool, idle: f64
     ((used_s - idle * took_s) / f64::from(ROUNDS)).max(0.0)
 }
 
-/// Measures what rounds cost as the sampler does them, and that it is within the limit with this interval between them.
+/// Asserts that sampling at `interval` stays within the CPU limit.
 pub async fn assert_within_limit(
     system: &str,
     sources: &dyn Sources,
@@ -75,7 +75,7 @@ pub async fn assert_within_limit(
         let usual = ((one_in - 1.0) * cheap + full) / one_in;
         let share = usual / interval.as_secs_f64();
         eprintln!(
-            "{system}: a round on {} nodes takes {:.1} ms of CPU, {:.1} ms with the costly places; every {interval:?} that is {:.2} % of a core (idle {:.1} %)",
+            "{system}: a round on {} nodes takes {:.1} ms of CPU, {:.1} ms with the costly sources; every {interval:?} that is {:.2} % of a core (idle {:.1} %)",
             nodes.len(),
             cheap * 1000.0,
             full * 1000.0,

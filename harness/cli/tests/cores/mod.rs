@@ -1,14 +1,14 @@
-//! What a run comes to where core dumps cannot be seen.
+//! Exit codes on machines where core dumps are disabled.
 
 use std::process::Output;
 
 use crate::support::{Folder, checker, stderr};
 
-/// The exit code, and 0 where all that is unknown is what core dumps would have said: sudo takes them away, and on a machine whose root
-/// lacks `CAP_SYS_RESOURCE` nobody can give them back.
+/// Returns the exit code, or 0 if only `crashes` is unknown because core dumps are disabled.
+/// sudo disables them, and root cannot enable them again without `CAP_SYS_RESOURCE`.
 #[track_caller]
 pub fn code(folder: &Folder, output: &Output) -> i32 {
-    let code = output.status.code().expect("it ended by itself");
+    let code = output.status.code().expect("an exit code");
     assert!(
         [0, 1, 2].contains(&code),
         "{code}, and no verdict: {}",

@@ -1,4 +1,4 @@
-//! A joiner of LXD that dies half way.
+//! Kills an LXD joiner in the middle of its join.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,8 @@ use crate::support::{Folder, checker, stderr};
 /// Initial members, those that join, and the canary.
 const NODES: &str = "5";
 
-/// Kills joiners where they enter LXD's `cluster.Join`, on the lab that `arguments` name: what is left of each is found in each place,
-/// and named.
+/// Kills joiners as they enter `cluster.Join`, and asserts that the witnesses name each of them.
+/// `arguments` select the lab.
 #[track_caller]
 pub fn is_killed_and_judged(folder: &Folder, arguments: &[&str]) {
     let usual = [

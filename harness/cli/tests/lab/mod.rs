@@ -1,8 +1,8 @@
-//! A lab of a test's own.
+//! A lab for one test.
 
 use crate::support::harness;
 
-/// A fresh lab, taken down again also if the test fails: other tests want one with another image.
+/// Takes the lab down before and after a test, because other tests need another image.
 pub struct Lab;
 
 impl Lab {

@@ -1,8 +1,8 @@
-//! Signals to a harness that a test has started, also where it has become root.
+//! Sends signals to a harness that a test started, also under sudo.
 
 use std::process::{Child, Command};
 
-/// The process that does the work: under sudo it is a child of what was started.
+/// Returns the pid of the harness itself, which under sudo is a descendant of `child`.
 pub fn worker(child: &Child) -> u32 {
     let mut pid = child.id();
     loop {

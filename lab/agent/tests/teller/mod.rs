@@ -1,4 +1,4 @@
-//! Processes that tell their clocks, for tests that shift them.
+//! Processes that print their clocks, for tests that shift them.
 
 use std::{
     fs,
@@ -16,9 +16,9 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::leftovers::Mark;
 
 pub const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
-/// Set for a run of the test program itself that tells its clocks: how many threads read them besides.
+/// Makes the test binary print its clocks. The value is the number of additional reader threads.
 pub const TELLER: &str = "HARNESS_TEST_CLOCK_TELLER";
-/// How far two readings may be apart that should be the same.
+/// Tolerance between two readings that should be equal.
 const NEAR_MS: i64 = 40;
 
 fn wall_ns() -> i64 {
@@ -31,7 +31,7 @@ fn monotonic_ns() -> i64 {
     now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
-/// A process that tells `WALL MONOTONIC` again and again while others of its threads do nothing but read clocks.
+/// A process that prints `WALL MONOTONIC` in a loop while its other threads read the clocks.
 pub struct Teller {
     pub child: Child,
     lines: BufReader<ChildStdout>,
@@ -64,7 +64,7 @@ impl Teller {
             folder: tempfile::tempdir().unwrap(),
             _mark: mark,
         };
-        // What the test's own frame prints comes first.
+        // Skip the test runner's own output.
         while teller.reading().is_none() {}
         teller
     }
@@ -73,7 +73,7 @@ impl Teller {
         self.folder.path().join("notes")
     }
 
-    /// How far its wall clock is off, by the clock that is not shifted, and that one: milliseconds.
+    /// Returns the wall clock's offset and the monotonic time, in milliseconds.
     fn reading(&mut self) -> Option<(i64, i64)> {
         let mut line = String::new();
         assert!(self.lines.read_line(&mut line).unwrap() > 0, "it ended");
@@ -84,12 +84,12 @@ impl Teller {
         Some((off_ms, monotonic / 1_000_000))
     }
 
-    /// What it tells from now on, for so many lines. What waits in the pipe is of before.
+    /// Returns the next `count` readings, skipping older ones that are buffered in the pipe.
     fn readings(&mut self, count: usize) -> Vec<(i64, i64)> {
         let now_ms = monotonic_ns() / 1_000_000;
         let mut readings = Vec::new();
         while readings.len() < count {
-            // The test's own frame says after a minute that it still runs.
+            // The test runner prints a notice after 60 s.
             let Some(reading) = self.reading() else {
                 continue;
             };
@@ -112,7 +112,7 @@ impl Teller {
         }
     }
 
-    /// A command of the agent that must succeed; what it said.
+    /// Runs an agent command that must succeed and returns its output.
     #[track_caller]
     fn agent(&self, arguments: &[&str]) -> String {
         let (done, said) = agent(arguments);
@@ -173,7 +173,7 @@ pub fn agent(arguments: &[&str]) -> (bool, String) {
     (output.status.success(), said)
 }
 
-/// Tells its clocks for ever; its other threads end it if their monotonic clock goes backwards.
+/// Prints the clocks forever. The reader threads exit the process if the monotonic clock goes backwards.
 pub fn tell(threads: u32) -> ! {
     static LATEST_WALL_NS: AtomicI64 = AtomicI64::new(0);
     for _ in 0..threads {
@@ -198,7 +198,7 @@ pub fn tell(threads: u32) -> ! {
     }
 }
 
-/// What each way is seen to do, by the process and by whoever looks, and that it is gone byte by byte.
+/// Checks jump, skew and strobe from inside and outside the process, and that each is undone.
 pub fn each_way(teller: &mut Teller) {
     let own = teller.vdso();
     for by_ms in [60_000, -250, -86_400_000] {
