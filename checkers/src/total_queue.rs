@@ -277,9 +277,7 @@ impl TotalQueue {
         }
         for (value, fate, early) in unexpected.iter().take(WITNESSES_PER_KIND) {
             let why = match fate.failed {
-                _ if fate.first_try.is_some() => {
-                    "its enqueue was invoked only later".to_owned()
-                }
+                _ if fate.first_try.is_some() => "its enqueue was invoked only later".to_owned(),
                 Some(failed) => format!(
                     "process {} had tried to enqueue it, and that enqueue failed",
                     failed.process

@@ -113,7 +113,10 @@ fn a_history_that_begins_with_zero_is_judged_as_one_that_begins_with_nothing() {
                         .collect()
                 };
                 assert_eq!(kinds(&assumed), kinds(&same), "{context}");
-                assert!(assumed.summary.contains("assumed to start with"), "{context}");
+                assert!(
+                    assumed.summary.contains("assumed to start with"),
+                    "{context}"
+                );
                 assert!(!same.summary.contains("assumed to start with"), "{context}");
                 counted[usize::from(same.verdict == Verdict::Invalid)] += 1;
             }

@@ -37,10 +37,7 @@ pub enum LabError {
     #[error(
         "another lab is up ({up}), but this command needs {asked} (remedy: harness lab down, then this command again)"
     )]
-    Different {
-        up: String,
-        asked: String,
-    },
+    Different { up: String, asked: String },
     /// The subnet is in use.
     #[error(
         "subnet {subnet} collides with the route to {route}{through} (remedy: set another `subnet` in a lab.yaml, and pass it with --lab)"
@@ -117,9 +114,7 @@ pub enum LabError {
         inventory: String,
     },
     /// A machine could not be reached for its checks.
-    #[error(
-        "{detail} (remedy: harness doctor --lab {inventory} checks every machine)"
-    )]
+    #[error("{detail} (remedy: harness doctor --lab {inventory} checks every machine)")]
     Away {
         /// The machine and the cause.
         detail: String,
@@ -149,24 +144,15 @@ pub enum LabError {
     #[error(
         "{node} keeps what the harness put there: {detail} (remedy: correct lab.yaml, run harness lab up --lab lab.yaml, then harness lab down; to leave it as it is, harness lab down --forget)"
     )]
-    Kept {
-        node: String,
-        detail: String,
-    },
+    Kept { node: String, detail: String },
     /// Cleanup failed on a machine.
     #[error(
         "what harness put on {node} could not be removed: {detail} (remedy: remove table inet harness and /etc/harness-node there, then harness lab down)"
     )]
-    Restore {
-        node: String,
-        detail: String,
-    },
+    Restore { node: String, detail: String },
     /// Two nodes of an inventory are one machine.
     #[error("{first} and {second} are the same machine (remedy: list each machine once)")]
-    SameMachine {
-        first: String,
-        second: String,
-    },
+    SameMachine { first: String, second: String },
     #[error("a task of the lab panicked ({0}); this is a defect of the harness")]
     Panicked(String),
 }
@@ -184,19 +170,13 @@ pub enum ServerError {
     },
     /// TLS could not be set up.
     #[error("no TLS session with {server}: {detail}")]
-    Tls {
-        server: String,
-        detail: String,
-    },
+    Tls { server: String, detail: String },
     /// Our certificate or its key cannot be used.
     #[error(
         "{} cannot be used to log in: {detail} (remedy: fields `certificate` and `key` of lab.yaml name a PEM certificate and its key)",
         .path.display()
     )]
-    ClientCertificate {
-        path: PathBuf,
-        detail: String,
-    },
+    ClientCertificate { path: PathBuf, detail: String },
     /// The server's certificate is not the pinned one.
     #[error(
         "{server} shows a certificate with fingerprint {found}, expected {expected} (remedy: if it is the right server, correct `fingerprint` in lab.yaml)"

@@ -66,10 +66,7 @@ pub enum ProbeError {
     /// The connection to the agent, or the agent itself, is gone, and the probe with it; it may or may not
     /// have fired.
     #[error("the probe on {node} was lost ({detail})")]
-    Lost {
-        node: String,
-        detail: String,
-    },
+    Lost { node: String, detail: String },
     /// It was disarmed first: it did not fire.
     #[error("the probe on {node} was disarmed after {hits} hits, and had not fired")]
     NotFired {

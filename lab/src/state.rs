@@ -68,10 +68,7 @@ pub enum StateError {
     },
     /// A newer harness wrote it.
     #[error("{} has format version {found}, this harness knows {STATE_FORMAT_VERSION}; use the harness that wrote it", .path.display())]
-    Version {
-        path: PathBuf,
-        found: u32,
-    },
+    Version { path: PathBuf, found: u32 },
     /// Another process holds the lock.
     #[error("the lab is in use by {holder}, which holds {}; wait for it or stop it", .path.display())]
     Locked {
@@ -81,10 +78,7 @@ pub enum StateError {
     },
     /// The folder cannot be used.
     #[error("state folder {} cannot be used: {reason}; set {STATE_VARIABLE} to another one", .path.display())]
-    Unusable {
-        path: PathBuf,
-        reason: &'static str,
-    },
+    Unusable { path: PathBuf, reason: &'static str },
 }
 
 /// An inaccessible state folder usually belongs to root.

@@ -201,10 +201,7 @@ pub enum TransportError {
     },
     /// The connection broke during a request, which may or may not have taken effect.
     #[error("the connection to {node} was lost ({detail})")]
-    Lost {
-        node: String,
-        detail: String,
-    },
+    Lost { node: String, detail: String },
     /// A system call on the node failed, for example with `ENOENT` or `ECONNREFUSED`.
     #[error("{node}: {what}")]
     Refused {
@@ -224,16 +221,10 @@ pub enum TransportError {
     },
     /// No answer within the timeout.
     #[error("{node} did not answer within {} ms", .timeout.as_millis())]
-    TimedOut {
-        node: String,
-        timeout: Duration,
-    },
+    TimedOut { node: String, timeout: Duration },
     /// The agent violated the protocol.
     #[error("{node}'s agent broke the protocol ({detail})")]
-    Protocol {
-        node: String,
-        detail: String,
-    },
+    Protocol { node: String, detail: String },
     /// The node lacks our marker file.
     #[error(
         "{node} has no marker file {marker}, so it is not ours to touch (remedy: harness lab down, then harness lab up; for machines of a lab.yaml, harness lab up --lab lab.yaml --adopt)"

@@ -50,7 +50,9 @@ pub enum PrepareError {
     #[error("{node} cannot be rebooted ({detail}); leave reboot out, or use other nodes")]
     NoReboot { node: String, detail: String },
     /// A node's guard does not answer.
-    #[error("the guard of {node} cannot be reset ({detail}); `harness lab heal --purge` removes it")]
+    #[error(
+        "the guard of {node} cannot be reset ({detail}); `harness lab heal --purge` removes it"
+    )]
     NoGuard { node: String, detail: String },
     /// The workload tracks the members itself and would miss the rejoin.
     #[error(

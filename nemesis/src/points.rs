@@ -33,10 +33,7 @@ pub enum PointError {
     Transport(#[from] TransportError),
     /// There is no such program on the node.
     #[error("{node} has no {program} (mend: name it by its path)")]
-    NoProgram {
-        node: String,
-        program: String,
-    },
+    NoProgram { node: String, program: String },
     /// The name or the file is not usable.
     #[error("{program} of {node}: {source}")]
     Symbol {
@@ -48,17 +45,13 @@ pub enum PointError {
     },
     /// More functions than can be probed at once.
     #[error("{count} functions, and {MAX_SITES} can be probed at once (mend: a narrower --match)")]
-    TooMany {
-        count: usize,
-    },
+    TooMany { count: usize },
     /// No function to trace.
     #[error("no function to probe (mend: a wider --match)")]
     Nothing,
     /// The transport to this node cannot arm probes.
     #[error("{node} uses a transport that cannot arm probes (mend: SSH)")]
-    NoProbes {
-        node: String,
-    },
+    NoProbes { node: String },
     /// The program could not be copied to the controller.
     #[error("keep a copy of {program}")]
     Local {

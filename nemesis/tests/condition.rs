@@ -54,10 +54,7 @@ async fn what_is_not_seen_to_hold_earns_nothing_and_is_undone() {
     sim.mood(1, Mood::IgnoresRules);
     let outcome = run(&sim, vec![planned(1, 0, "cpu:n2", 1, 30)]).await;
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
-    assert!(
-        sim.reason(1)
-            .contains("n2: not observed: it does not hold")
-    );
+    assert!(sim.reason(1).contains("n2: not observed: it does not hold"));
     assert!(sim.world().nodes[1].notes.is_empty());
 }
 

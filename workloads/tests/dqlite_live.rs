@@ -3,10 +3,7 @@
 //! `HARNESS_LAB` may name a lab of at least five nodes, to choose suite, bridge and subnet. The test has
 //! its own state folder and shares the machine's images.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "test helpers may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod reading_cost;
 

@@ -3,10 +3,7 @@
 //! Uses the lab of `HARNESS_LAB` and `HARNESS_STATE` (wiped and left up), or else a temporary one of four
 //! nodes. It is one test because its steps build on each other and forming a cluster is slow.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "test helpers may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod lxd_recovery;
 mod reading_cost;

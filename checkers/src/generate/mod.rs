@@ -178,9 +178,7 @@ pub enum GenerateError {
     #[error("{what} must be at most {LIMIT}")]
     Large { what: &'static str },
     #[error("the share of {what} must be between 0 and 1")]
-    Share {
-        what: &'static str,
-    },
+    Share { what: &'static str },
     #[error("the smallest number of micro-operations of a transaction is above the largest")]
     Transaction,
     #[error("this anomaly cannot be planted in this workload")]
@@ -348,7 +346,10 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
         (parameters.processes, "processes"),
         (parameters.keys, "keys"),
         (parameters.appends_per_key, "appends per key"),
-        (parameters.transaction_min, "micro-operations per transaction"),
+        (
+            parameters.transaction_min,
+            "micro-operations per transaction",
+        ),
     ] {
         if number == 0 {
             return Err(GenerateError::Zero { what });
@@ -358,7 +359,10 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
         (parameters.processes, "processes"),
         (parameters.keys, "keys"),
         (parameters.nodes, "nodes"),
-        (parameters.transaction_max, "micro-operations per transaction"),
+        (
+            parameters.transaction_max,
+            "micro-operations per transaction",
+        ),
     ] {
         if number > LIMIT {
             return Err(GenerateError::Large { what });

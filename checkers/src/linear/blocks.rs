@@ -257,9 +257,7 @@ pub(super) fn stuck(until: usize) -> Stuck {
         step: until - 1,
         states: Vec::new(),
         order: Vec::new(),
-        because: Some(
-            "no order of the operations that lead to this value allows it".to_owned(),
-        ),
+        because: Some("no order of the operations that lead to this value allows it".to_owned()),
     }
 }
 

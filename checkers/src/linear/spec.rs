@@ -37,9 +37,7 @@ pub enum Placement<Op> {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum ModelError {
     #[error("{f:?} is not an operation of this model")]
-    Unknown {
-        f: String,
-    },
+    Unknown { f: String },
     #[error("{f}: expected {expected}, found {found}")]
     Shape {
         f: String,

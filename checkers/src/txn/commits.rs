@@ -320,7 +320,8 @@ fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
             .first()
             .map_or_else(String::new, |first| name(first));
         match steps.first().map(|step| step.why) {
-            None => "A dependency cycle exists, but the search for a short one reached its limit.".to_owned(),
+            None => "A dependency cycle exists, but the search for a short one reached its limit."
+                .to_owned(),
             Some(Why::Missed(_)) => format!(
                 "{}. But {}. So {culprit} missed a write that it depends on.",
                 reasons[0],

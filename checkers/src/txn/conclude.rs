@@ -114,10 +114,7 @@ impl Transactional {
         let kinds = kinds.join(", ");
         match verdict {
             Verdict::Valid if counts.is_empty() => {
-                format!(
-                    "{transactions}: no violation of {}",
-                    self.model.name()
-                )
+                format!("{transactions}: no violation of {}", self.model.name())
             }
             Verdict::Valid => format!(
                 "{transactions}: no violation of {}, but {kinds}: not {}",

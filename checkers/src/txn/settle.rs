@@ -188,9 +188,7 @@ fn weigh(
     }
     let reason = match split {
         Some(_) => "the search for a version order reached its work limit",
-        None => {
-            "the order of values is only partly known, and no stronger model could be proven"
-        }
+        None => "the order of values is only partly known, and no stronger model could be proven",
     };
     Ok(Some(reason.to_owned()))
 }

@@ -115,7 +115,10 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
                     && had < got
                     && got < released(one)
             });
-            Finding::of(overlap, "no two of its owners certainly held the lock at once")
+            Finding::of(
+                overlap,
+                "no two of its owners certainly held the lock at once",
+            )
         }
         "not-owner" => {
             let bad = culprits(input, witness);

@@ -55,11 +55,17 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
         return Finding::NotTried(format!("the model {model} is unknown to the verifier"));
     };
     if let Some(strange) = counted.iter().find(|one| !kinds.contains(&&*one.f)) {
-        return Finding::NotTried(format!("{} is not an operation of the verifier's {model} model", strange.f));
+        return Finding::NotTried(format!(
+            "{} is not an operation of the verifier's {model} model",
+            strange.f
+        ));
     }
     let acts = acts(options, model, counted, culprit);
     if let Some(strange) = acts.iter().find(|act| !order::fits(model, act)) {
-        return Finding::NotTried(format!("{} is not a possible result of {model}", strange.result));
+        return Finding::NotTried(format!(
+            "{} is not a possible result of {model}",
+            strange.result
+        ));
     }
     let Some(target) = acts.iter().find(|act| act.operation.index == culprit.index) else {
         return Finding::Refuted("the culprit is not among its key's operations".to_owned());

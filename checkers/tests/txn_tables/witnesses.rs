@@ -57,8 +57,7 @@ fn the_order_of_unread_appends_is_not_made_up() {
          T0 read y as empty and missed the 1 that T1 appended; T1 read z as empty and missed the 1 that T0 appended."
     );
     let result = check("append", &json!({"model": "update-atomic"}), &one_key);
-    let told =
-        "the verdict depends on which of T0 and T1 appended to x first, and neither append was read";
+    let told = "the verdict depends on which of T0 and T1 appended to x first, and neither append was read";
     assert!(
         result
             .notes

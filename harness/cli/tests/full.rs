@@ -213,7 +213,7 @@ fn problem(folder: &Folder, output: &Output) -> Option<String> {
     let told = faults.to_string();
     let too_many = ["fault 1 (stop all", "fault 1 (stop majority"];
     let outlasted = too_many.iter().any(|label| told.contains(label))
-        && told.contains("interrupted before it was seen to hold");
+        && told.contains("interrupted before the fault was observed");
     if faults["verdict"] != "valid" && !outlasted {
         return Some(format!("faults: {faults}"));
     }

@@ -1,9 +1,6 @@
 //! Whole runs on real dqlite in the built-in lab. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
-#![expect(
-    clippy::unwrap_used,
-    reason = "test helpers may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod cores;
 mod process;

@@ -296,11 +296,7 @@ const ALONE: [(&str, &str, &str); 17] = [
     ("disk-full", "there is room, and the system runs", "nothing"),
     ("slow-io", "the file system is thawed", "nothing"),
     ("io-error", "nothing fails, and the system runs", "nothing"),
-    (
-        "lose-writes",
-        "the system runs",
-        "the loss of the writes",
-    ),
+    ("lose-writes", "the system runs", "the loss of the writes"),
     ("fds", "the limit is as it was", "nothing"),
     ("memory", "the group is removed, the system runs", "nothing"),
     ("cpu", "the group is removed", "nothing"),
@@ -406,7 +402,7 @@ fn what_is_not_offered_is_refused_with_the_mend() {
         expect_code(&output, 254);
         let said = stderr(&output);
         assert!(
-            said.contains(&format!("{fault} cannot be had on n")),
+            said.contains(&format!("{fault} is not supported on n")),
             "{said}"
         );
         let mends = ["take ", "give the run --data-"];

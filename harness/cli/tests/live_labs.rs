@@ -1,10 +1,7 @@
 //! Replacing labs, `harness doctor --lab`, and correcting a wrong `lab.yaml`.
 //! The machines are the built-in lab's containers, used with a separate state folder.
 #![cfg(feature = "live")]
-#![expect(
-    clippy::unwrap_used,
-    reason = "test helpers may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;

@@ -1,9 +1,6 @@
 //! Node faults and self-healing on real dqlite in the built-in lab. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
-#![expect(
-    clippy::unwrap_used,
-    reason = "test helpers may panic"
-)]
+#![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 mod cores;
 mod process;
@@ -83,7 +80,7 @@ fn faults_of_nodes_take_hold_and_heal() {
             "3s/4s",
             &[
                 ("; then process", "was running"),
-                (" leads (", "nothing is to be undone"),
+                (" leads (", "nothing to heal"),
                 ("after the instant that was set", "runs"),
                 ("in state T after SIGSTOP", "after SIGCONT"),
             ][..],
@@ -92,13 +89,13 @@ fn faults_of_nodes_take_hold_and_heal() {
             "wipe:one",
             "16",
             "6s/4s",
-            &[("its data are removed", "joined anew through")],
+            &[("its data are removed", "rejoined through")],
         ),
         (
             "partition:n2,reboot:n2",
             "16",
             "6s/4s",
-            &[("booted anew", "table inet harness is gone")],
+            &[("rebooted, back", "table inet harness is gone")],
         ),
     ] {
         let folder = Folder::new();
@@ -173,7 +170,7 @@ fn nodes_heal_themselves_when_the_harness_was_killed() {
         expect_code(&healed, 0);
         let told = stderr(&healed);
         assert_eq!(
-            told.contains("joined anew through"),
+            told.contains("rejoined through"),
             !goes_on,
             "{nemesis}: {told}"
         );

@@ -108,17 +108,13 @@ pub enum Step {
     /// Injection was requested.
     Asked,
     /// The fault took effect.
-    Observed {
-        evidence: Vec<Evidence>,
-    },
+    Observed { evidence: Vec<Evidence> },
     /// Injection failed, had no observable effect, or the effect was gone before the heal.
     NotObserved { reason: String },
     /// The heal was requested.
     HealAsked,
     /// The heal was confirmed.
-    Healed {
-        evidence: Vec<Evidence>,
-    },
+    Healed { evidence: Vec<Evidence> },
     /// Undoing failed; the lab is dirty until another heal succeeds.
     HealFailed {
         reason: String,
@@ -127,9 +123,7 @@ pub enum Step {
         only_data: bool,
     },
     /// A node healed the fault by itself after losing contact with the controller.
-    SelfHealed {
-        evidence: Vec<Evidence>,
-    },
+    SelfHealed { evidence: Vec<Evidence> },
 }
 
 /// One line of the ledger.

@@ -201,14 +201,10 @@ pub enum FrameError {
     },
     /// A credit frame whose payload is not a number.
     #[error("a credit frame with {length_bytes} bytes instead of 4")]
-    BadCredit {
-        length_bytes: usize,
-    },
+    BadCredit { length_bytes: usize },
     /// No [`MAGIC`] within the bytes that a login may print.
     #[error("no agent answered within the first {limit_bytes} bytes")]
-    NoMagic {
-        limit_bytes: usize,
-    },
+    NoMagic { limit_bytes: usize },
 }
 
 /// Incremental frame decoder.

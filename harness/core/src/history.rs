@@ -112,9 +112,7 @@ pub enum HistoryError {
     },
     /// The version is not ours.
     #[error("line 1: format_version {found}, but this harness reads {FORMAT_VERSION}")]
-    Version {
-        found: u64,
-    },
+    Version { found: u64 },
     /// The first line is not a header.
     #[error("line 1: expected {{\"format_version\":{FORMAT_VERSION}}}")]
     Header,

@@ -93,9 +93,7 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextErro
     let text: Result<String, _> = char::decode_utf16(units).collect();
     match text {
         Ok(text) if whole => Ok(text),
-        _ => Err(nowhere(
-            "this is malformed UTF-16; save it as UTF-8",
-        )),
+        _ => Err(nowhere("this is malformed UTF-16; save it as UTF-8")),
     }
 }
 

@@ -251,9 +251,7 @@ pub enum ViewError {
     Header,
     /// The version is not ours.
     #[error("line 1: format_version {found}, but this harness reads {FORMAT_VERSION}")]
-    Version {
-        found: u64,
-    },
+    Version { found: u64 },
     /// A line is not a view.
     #[error("line {line}, column {column}: not a view: {detail}")]
     Line {

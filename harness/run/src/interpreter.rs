@@ -101,9 +101,7 @@ pub struct RunSummary {
 pub enum InterpreterError {
     /// No threads, or too many.
     #[error("concurrency {found} is not between 1 and {CONCURRENCY_LIMIT}")]
-    Concurrency {
-        found: usize,
-    },
+    Concurrency { found: usize },
 }
 
 pub struct Interpreter {

@@ -39,9 +39,7 @@ pub const STDIN: &str = "-";
 /// All of these are errors in the user's input.
 #[derive(Debug, Error)]
 pub enum JudgeError {
-    #[error(
-        "options: a run is judged by several checkers; add --checker NAME to select one"
-    )]
+    #[error("options: a run is judged by several checkers; add --checker NAME to select one")]
     OptionsWithoutChecker,
     #[error("{}: a history file does not say how it is to be judged; add --checker NAME (one of {})", path.display(), registry::names().join(", "))]
     FileWithoutChecker { path: PathBuf },

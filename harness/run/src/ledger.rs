@@ -22,10 +22,7 @@ use crate::files::{Owner, folder_of, make_folder, sync_folder, write_atomic};
 #[non_exhaustive]
 pub enum LedgerOpenError {
     #[error("open the ledger {}", path.display())]
-    Io {
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     /// The active ledger is malformed; its faults may still be active.
     #[error("the active ledger {} cannot be read", path.display())]
     Broken {
@@ -37,10 +34,7 @@ pub enum LedgerOpenError {
         "an earlier run left {count} unhealed faults ({}); `harness lab heal` heals them",
         path.display()
     )]
-    NotHealed {
-        path: PathBuf,
-        count: usize,
-    },
+    NotHealed { path: PathBuf, count: usize },
 }
 
 /// One or two ledger files, written together.

@@ -43,27 +43,16 @@ pub enum LoadError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("{} has no meta.json", path.display())]
-    NoMeta {
-        path: PathBuf,
-    },
+    NoMeta { path: PathBuf },
     /// The history is malformed or exceeds the budget.
     #[error("read {}", path.display())]
-    History {
-        path: PathBuf,
-        source: FormatError,
-    },
+    History { path: PathBuf, source: FormatError },
     /// The ledger is malformed.
     #[error("read {}", path.display())]
-    Ledger {
-        path: PathBuf,
-        source: LedgerError,
-    },
+    Ledger { path: PathBuf, source: LedgerError },
     /// The membership views are malformed.
     #[error("read {}", path.display())]
-    Views {
-        path: PathBuf,
-        source: ViewError,
-    },
+    Views { path: PathBuf, source: ViewError },
 }
 
 /// A log of a node.

@@ -44,15 +44,10 @@ const PHASES_KEPT: usize = 4096;
 pub enum RecordError {
     /// The file cannot be created.
     #[error("create {path}: {detail}")]
-    Create {
-        path: String,
-        detail: String,
-    },
+    Create { path: String, detail: String },
     /// A write or an fsync failed: events were lost.
     #[error("write the history: {detail}")]
-    Write {
-        detail: String,
-    },
+    Write { detail: String },
     /// The writer is gone.
     #[error("the history's writer panicked")]
     Panicked,

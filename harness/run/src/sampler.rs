@@ -53,10 +53,7 @@ const REQUEST_LIMIT: usize = 8;
 pub enum SampleError {
     /// The file, or the thread that writes it, cannot be created.
     #[error("create {path}: {detail}")]
-    Create {
-        path: String,
-        detail: String,
-    },
+    Create { path: String, detail: String },
     /// Views were lost.
     #[error("write the views: {0}")]
     Write(String),

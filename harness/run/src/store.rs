@@ -56,10 +56,7 @@ pub enum StoreError {
     },
     /// There is no such run.
     #[error("no run {which:?} in {}", root.display())]
-    NotFound {
-        which: String,
-        root: PathBuf,
-    },
+    NotFound { which: String, root: PathBuf },
     /// Several runs match.
     #[error("{which:?} may be {}", .candidates.join(" or "))]
     Ambiguous {
@@ -69,9 +66,7 @@ pub enum StoreError {
     },
     /// Every name tried already exists.
     #[error("found no free name for a run in {}", path.display())]
-    NoName {
-        path: PathBuf,
-    },
+    NoName { path: PathBuf },
 }
 
 pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {

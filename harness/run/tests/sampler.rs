@@ -1,8 +1,5 @@
 //! Tests the sampler with fake readers: slow, dead, costly and panicking.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic fails the test"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -335,7 +335,10 @@ impl Folder {
                     let _ = kill_process_group(group, Signal::KILL);
                 }
                 child.wait()?;
-                return Ok(Some(format!("timed out after {} s", SCRIPT_LIMIT.as_secs())));
+                return Ok(Some(format!(
+                    "timed out after {} s",
+                    SCRIPT_LIMIT.as_secs()
+                )));
             }
             thread::sleep(POLL);
         };

@@ -142,6 +142,9 @@ fn commands_that_make_no_sense_are_refused() {
         &["clock-look"],
     ] {
         let (done, said) = agent(arguments);
-        assert!(!done && said.contains("no command about a clock"), "{said}");
+        assert!(
+            !done && said.contains("invalid arguments for a clock command"),
+            "{said}"
+        );
     }
 }

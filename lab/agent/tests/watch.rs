@@ -248,7 +248,11 @@ fn what_makes_no_sense_is_refused() {
     for (what, nth, fragment) in [
         (log(some, "("), 1, "not a regular expression"),
         (log(some, "x"), 0, "counted from 1"),
-        (file(Path::new("x/*"), FileEvent::Created), 1, "not an absolute glob"),
+        (
+            file(Path::new("x/*"), FileEvent::Created),
+            1,
+            "not an absolute glob",
+        ),
         (
             WatchTarget::Log {
                 paths: Vec::new(),

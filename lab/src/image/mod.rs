@@ -69,9 +69,7 @@ pub enum ImageError {
     #[error(
         "debootstrap knows neither {suite} nor sid (remedy: apt-get install debootstrap, a newer one)"
     )]
-    Script {
-        suite: Suite,
-    },
+    Script { suite: Suite },
     #[error(
         "the {suite} image could not be built; is the mirror reachable, and are all packages in {suite}?"
     )]
@@ -82,23 +80,14 @@ pub enum ImageError {
     },
     /// Timed out waiting for another build of the same recipe.
     #[error("another process has been building {name} for more than {} minutes; stop it and try again", WAIT_FOR_OTHER.as_secs() / 60)]
-    Waited {
-        name: String,
-    },
+    Waited { name: String },
     #[error("there is no image {name}; `harness lab image list` shows the cached images")]
-    NotFound {
-        name: String,
-    },
+    NotFound { name: String },
     /// A node uses the image.
     #[error("image {name} is in use by a lab; take that down first: harness lab down")]
-    InUse {
-        name: String,
-    },
+    InUse { name: String },
     #[error("{} has {free_mib} MiB free and an image needs {}; free some, or set {} to another disk", .folder.display(), BUILD_SPACE_BYTES >> 20, state::IMAGES_VARIABLE)]
-    Space {
-        folder: PathBuf,
-        free_mib: u64,
-    },
+    Space { folder: PathBuf, free_mib: u64 },
 }
 
 /// Build settings that are not part of the recipe.

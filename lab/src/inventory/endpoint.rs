@@ -104,7 +104,9 @@ impl<'de> Visitor<'de> for HostTextVisitor {
         let first: Option<String> = items.next_element()?;
         match (first, items.next_element::<String>()?) {
             (Some(host), None) => Ok(HostText(format!("[{host}]"))),
-            _ => Err(A::Error::custom("a list is not allowed here; write one host")),
+            _ => Err(A::Error::custom(
+                "a list is not allowed here; write one host",
+            )),
         }
     }
 }
@@ -117,12 +119,7 @@ pub(super) fn look_up(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
             .map(|all| all.map(|address| address.ip()).collect())
             .map_err(|error| error.to_string())
     });
-    let late = || {
-        Err(format!(
-            "no answer within {} s",
-            LOOKUP_LIMIT.as_secs()
-        ))
-    };
+    let late = || Err(format!("no answer within {} s", LOOKUP_LIMIT.as_secs()));
     found
         .into_iter()
         .map(|found| found.unwrap_or_else(late))

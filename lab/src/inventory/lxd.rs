@@ -79,10 +79,9 @@ impl Reader<'_> {
                 ("packages", raw.packages.is_some()),
             ] {
                 if given {
-                    return Err(self.at(
-                        field,
-                        "cannot be combined with `image`; remove one of them",
-                    ));
+                    return Err(
+                        self.at(field, "cannot be combined with `image`; remove one of them")
+                    );
                 }
             }
         }

@@ -52,9 +52,7 @@ impl Agent for SshTransport {
     }
 
     async fn reboot(&self) -> Result<(), TransportError> {
-        let (call, end) = self
-            .ask("reboot", REBOOT_TIMEOUT, Request::Reboot)
-            .await?;
+        let (call, end) = self.ask("reboot", REBOOT_TIMEOUT, Request::Reboot).await?;
         match end {
             Event::Lost(_) => {
                 // The bulk session is dead too, but would notice only on its next use.

@@ -121,10 +121,7 @@ async fn follow(
 }
 
 fn unanswered(after: Duration) -> String {
-    format!(
-        "the agent did not disarm it within {} s",
-        after.as_secs()
-    )
+    format!("the agent did not disarm it within {} s", after.as_secs())
 }
 
 /// Splits the stream into JSON lines.

@@ -357,7 +357,10 @@ impl Processes {
         match timeout(ACTION_LIMIT, action).await {
             Ok(Some(Ok(seen))) => Ok(seen.detail),
             Ok(Some(Err(error))) => Err(Trouble::capability(name, &error)),
-            Ok(None) => Err(Trouble::lab(name, "the system lacks the capability to recover the node")),
+            Ok(None) => Err(Trouble::lab(
+                name,
+                "the system lacks the capability to recover the node",
+            )),
             Err(_) => Err(Trouble::lab(
                 name,
                 format!("not started or resumed within {} s", ACTION_LIMIT.as_secs()),

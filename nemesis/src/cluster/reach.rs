@@ -168,9 +168,7 @@ pub(crate) fn pairs_of(nodes: &[usize]) -> Vec<(usize, usize)> {
 /// Adds evidence about the pairs that a heal does not wait for.
 pub(crate) fn note_unconnected(nodes: &[Node], apart: &[(usize, usize)], undone: &mut Undone) {
     for (from, peers) in by_node(nodes, apart.iter().copied().map(Way::by_ssh)) {
-        let text = format!(
-            "did not connect to {peers} before the load, so this was not checked"
-        );
+        let text = format!("did not connect to {peers} before the load, so this was not checked");
         undone.saw(nodes[from].name.as_str(), text);
     }
 }

@@ -172,7 +172,10 @@ impl Processes {
         let node = &self.nodes[at];
         let name = node.name.as_str();
         let Some(membership) = &self.can.membership else {
-            return Err(Trouble::lab(name, "the system lacks the capability to recover the node"));
+            return Err(Trouble::lab(
+                name,
+                "the system lacks the capability to recover the node",
+            ));
         };
         loop {
             match self.remove_and_join(node, membership, deadline).await {

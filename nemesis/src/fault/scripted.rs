@@ -197,7 +197,9 @@ fn claim(fault: &Injection, at: usize, held: &mut Conditions) -> Result<(), Stri
     if let Some(part) = fault.kind.exclusive {
         let owner = *held.owners.entry(part).or_insert(fault.id);
         if owner != fault.id {
-            return Err(format!("fault {owner} has it already; the two faults cannot overlap on a node"));
+            return Err(format!(
+                "fault {owner} has it already; the two faults cannot overlap on a node"
+            ));
         }
     }
     held.begun.entry(fault.id).or_insert(processes.wipings(at));

@@ -29,13 +29,8 @@ pub static FAULT: Fault = Fault {
             "jump",
             "jump once, jump back and forth, or drift",
         ),
-        option(
-            "by",
-            Shape::Shift,
-            "+60s",
-            "size and direction of the jump",
-        )
-        .only_with("how", &["jump", "strobe"]),
+        option("by", Shape::Shift, "+60s", "size and direction of the jump")
+            .only_with("how", &["jump", "strobe"]),
         option(
             "period",
             Shape::Time,

@@ -9,12 +9,7 @@ use crate::fault::{
 
 pub static FAULT: Fault = Fault {
     summary: "flips a bit in some packets to other nodes; most of them fail their checksum and are dropped",
-    options: &[option(
-        "share",
-        Shape::Share,
-        "10%",
-        "share of the packets",
-    )],
+    options: &[option("share", Shape::Share, "10%", "share of the packets")],
     ..netem::fault("corrupt", &SCRIPTS)
 };
 

@@ -9,12 +9,7 @@ use crate::fault::{
 
 pub static FAULT: Fault = Fault {
     summary: "duplicates some packets to other nodes",
-    options: &[option(
-        "share",
-        Shape::Share,
-        "10%",
-        "share of the packets",
-    )],
+    options: &[option("share", Shape::Share, "10%", "share of the packets")],
     ..netem::fault("duplicate", &SCRIPTS)
 };
 

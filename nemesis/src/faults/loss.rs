@@ -22,12 +22,7 @@ pub static FAULT: Fault = Fault {
         traffic: true,
         ..Needs::NOTHING
     },
-    options: &[option(
-        "share",
-        Shape::Share,
-        "30%",
-        "share of the packets",
-    )],
+    options: &[option("share", Shape::Share, "30%", "share of the packets")],
     ..Fault::new("loss", &SCRIPTS)
 };
 

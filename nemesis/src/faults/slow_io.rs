@@ -22,13 +22,13 @@ pub static FAULT: Fault = Fault {
         ..Needs::system(&[Capability::DataFolder])
     },
     options: &[
+        option("stall", Shape::Time, "400ms", "duration of each freeze"),
         option(
-            "stall",
+            "every",
             Shape::Time,
-            "400ms",
-            "duration of each freeze",
+            "1s",
+            "time from one freeze to the next",
         ),
-        option("every", Shape::Time, "1s", "time from one freeze to the next"),
     ],
     exclusive: Some(MOUNT),
     ..Fault::new("slow-io", &SCRIPTS)

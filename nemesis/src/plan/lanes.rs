@@ -283,7 +283,8 @@ impl Reader<'_> {
             return Err(self.wrong("trigger", "a time belongs in start, as in start: 12s"));
         }
         if matches!(start, Start::With(_)) && lane.trigger.is_some() {
-            let reason = "the lane already starts with another fault (start); use only one of the two";
+            let reason =
+                "the lane already starts with another fault (start); use only one of the two";
             return Err(self.wrong("trigger", reason));
         }
         let end = raw.end.as_ref().map(|end| self.with("end", end));

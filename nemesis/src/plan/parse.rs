@@ -80,16 +80,10 @@ pub enum ParseError {
     },
     /// More than [`MAX_LANES`] parts.
     #[error("the nemesis has {parts} parts, and at most {MAX_LANES} are possible")]
-    TooMany {
-        parts: usize,
-    },
+    TooMany { parts: usize },
     /// `none` and something else.
-    #[error(
-        "the nemesis {value:?} combines none with faults; write `none` alone, or leave it out"
-    )]
-    NoneAndSome {
-        value: String,
-    },
+    #[error("the nemesis {value:?} combines none with faults; write `none` alone, or leave it out")]
+    NoneAndSome { value: String },
     /// A kind that does not exist.
     #[error("no fault is called {word:?} (in {part:?}){hint}; there are {possible}")]
     UnknownKind {

@@ -69,9 +69,8 @@ fn delay_ms(text: &str) -> Result<u64, String> {
     if !text.contains(|letter: char| letter.is_ascii_alphabetic()) {
         return Err(format!("the delay {text:?} has no unit, ms or s"));
     }
-    let delay = length::parse(text).ok_or_else(|| {
-        format!("the delay {text:?} is not a duration; write 300ms, 2s or 1m30s")
-    })?;
+    let delay = length::parse(text)
+        .ok_or_else(|| format!("the delay {text:?} is not a duration; write 300ms, 2s or 1m30s"))?;
     match u64::try_from(delay.as_millis()) {
         Ok(ms) if ms <= MAX_DELAY_MS => Ok(ms),
         _ => Err(format!("a delay is {MAX_DELAY_MS} ms at most")),

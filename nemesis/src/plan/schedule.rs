@@ -92,9 +92,7 @@ pub enum ScheduleError {
     },
     /// Less than [`MIN_ON_MS`].
     #[error("faults that are on for {} s cannot be observed; at least {} s are needed", seconds(*.on_ms), seconds(MIN_ON_MS))]
-    OnTooShort {
-        on_ms: u64,
-    },
+    OnTooShort { on_ms: u64 },
     /// More than [`MAX_FAULTS`].
     #[error(
         "these times make more than {MAX_FAULTS} faults; let them be on or off for longer, or shorten the time limit"

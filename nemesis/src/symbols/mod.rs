@@ -89,9 +89,7 @@ pub struct Function {
 pub enum SymbolError {
     /// Not a supported ELF file.
     #[error("cannot parse the program: {detail}")]
-    NotElf {
-        detail: String,
-    },
+    NotElf { detail: String },
     /// Built for another architecture.
     #[error("the program is for {machine}; only x86-64 is understood (mend: nodes of that kind)")]
     WrongMachine {
@@ -117,16 +115,10 @@ pub enum SymbolError {
     },
     /// Several functions have this name.
     #[error("{} functions are called {name}: choose one: {}", .addresses.len(), places(.name, .addresses))]
-    Ambiguous {
-        name: String,
-        addresses: Vec<u64>,
-    },
+    Ambiguous { name: String, addresses: Vec<u64> },
     /// The function exists, but its address could not be verified.
     #[error("{name} is in the program, but its address is not proven: {reason}")]
-    Unproven {
-        name: String,
-        reason: String,
-    },
+    Unproven { name: String, reason: String },
 }
 
 /// The functions of one program or library.

@@ -236,9 +236,8 @@ impl<'a> Table<'a> {
         if gaps < MIN_GAPS {
             return Some(format!("only {gaps} gaps between functions to look at"));
         }
-        (odd * 1000 > gaps * ODD_GAPS_PER_MILLE).then(|| {
-            format!("{odd} of {gaps} gaps between functions are not padding")
-        })
+        (odd * 1000 > gaps * ODD_GAPS_PER_MILLE)
+            .then(|| format!("{odd} of {gaps} gaps between functions are not padding"))
     }
 
     /// Whether padding fills the gap after a function; `None` without a gap or a known end of the code.

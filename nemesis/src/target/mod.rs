@@ -280,9 +280,7 @@ impl Selector {
                 "the current leader against all others; a voter, with a note, if no leader is known"
             }
             Self::All => "leaves no node for the other side",
-            Self::Subject => {
-                "the subject of the trigger (see @), against all others"
-            }
+            Self::Subject => "the subject of the trigger (see @), against all others",
             Self::Other => {
                 "a member without an active fault, drawn from the seed, against all others"
             }
@@ -295,18 +293,10 @@ impl Selector {
             Self::One => "one node, drawn from the seed",
             Self::Minority(Count::Voters) => "the largest minority of the voters",
             Self::Majority(Count::Voters) => "the smallest majority of the voters",
-            Self::Minority(Count::Nodes) => {
-                "the largest minority of all nodes, voters or not"
-            }
-            Self::Majority(Count::Nodes) => {
-                "the smallest majority of all nodes, voters or not"
-            }
-            Self::MinorityThird => {
-                "just under a third of the nodes, at least one"
-            }
-            Self::Leader => {
-                "the current leader; a voter, with a note, if no leader is known"
-            }
+            Self::Minority(Count::Nodes) => "the largest minority of all nodes, voters or not",
+            Self::Majority(Count::Nodes) => "the smallest majority of all nodes, voters or not",
+            Self::MinorityThird => "just under a third of the nodes, at least one",
+            Self::Leader => "the current leader; a voter, with a note, if no leader is known",
             Self::All => "every node, at once",
             Self::Subject => "the subject of the trigger (see @), such as the joining node",
             Self::Other => "a member without an active fault, drawn from the seed",

@@ -43,10 +43,7 @@ pub enum ResolveError {
     Nobody { target: String, detail: String },
     /// The plan's permutation does not match the nodes.
     #[error("the plan was made for {planned} nodes, and there are {nodes}")]
-    OtherNodes {
-        planned: usize,
-        nodes: usize,
-    },
+    OtherNodes { planned: usize, nodes: usize },
     #[error("no node is called {0:?}")]
     NoSuchNode(String),
     /// `random` must be replaced during scheduling.

@@ -194,7 +194,8 @@ impl SqlClient {
             .await
             .map_err(|error| {
                 let OpError { kind, message } = op_error(&error);
-                let message = format!("opening the database, before the operation was sent: {message}");
+                let message =
+                    format!("opening the database, before the operation was sent: {message}");
                 OpError { kind, message }
             })?;
         self.connection = Some(leader.connection);

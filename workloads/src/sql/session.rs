@@ -31,7 +31,10 @@ impl SqlError {
     #[must_use]
     pub fn malformed(invocation: &Invocation<'_>) -> Self {
         let Invocation { f, value, .. } = invocation;
-        Self::Declined("malformed", format!("{f} with value {value} is not an operation of this workload"))
+        Self::Declined(
+            "malformed",
+            format!("{f} with value {value} is not an operation of this workload"),
+        )
     }
 }
 

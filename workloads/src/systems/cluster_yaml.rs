@@ -37,12 +37,10 @@ fn parse(text: &str) -> Result<Vec<Member>, String> {
     let member = |known: Known| {
         let role = match known.role {
             None => None,
-            Some(code) => Some(WireRole::from_wire_code(code).ok_or_else(|| {
-                format!(
-                    "{} has the unknown role {code}",
-                    known.address
-                )
-            })?),
+            Some(code) => Some(
+                WireRole::from_wire_code(code)
+                    .ok_or_else(|| format!("{} has the unknown role {code}", known.address))?,
+            ),
         };
         let mut member = raft_disk::member(known.id, &known.address, role);
         if known.id == 0 {

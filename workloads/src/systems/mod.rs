@@ -105,9 +105,7 @@ pub enum SystemError {
         detail: String,
     },
     #[error("the workload's data could not be set up: {detail}")]
-    NotPrepared {
-        detail: String,
-    },
+    NotPrepared { detail: String },
 }
 
 /// Parses `PACKAGE VERSION` lines. A package without a version is not installed.

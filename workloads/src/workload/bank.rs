@@ -101,8 +101,9 @@ async fn read_balance(transaction: &mut Transaction<'_>, account: i64) -> Result
     let select = "SELECT balance FROM accounts WHERE id = ?";
     let rows = transaction.query(select, &[Sql::Integer(account)]).await?;
     let balance = rows.first().and_then(|row| integer(row, 0));
-    balance
-        .ok_or_else(|| SqlError::Declined("no-account", format!("account {account} does not exist")))
+    balance.ok_or_else(|| {
+        SqlError::Declined("no-account", format!("account {account} does not exist"))
+    })
 }
 
 #[async_trait]

@@ -64,7 +64,8 @@ fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witn
     let reasons: Vec<&str> = told.iter().map(|edge| &*edge.words).collect();
     let mut witness = witness_of(kind, title, &sessions.txns, &numbers, |_, _| {
         if edges.is_empty() {
-            return "A dependency cycle exists, but the search for a short one reached its limit.".to_owned();
+            return "A dependency cycle exists, but the search for a short one reached its limit."
+                .to_owned();
         }
         format!(
             "{}. So {} must each come before the next, which is a cycle.",

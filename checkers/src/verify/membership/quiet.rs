@@ -49,7 +49,10 @@ pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
         "pending" => said.iter().any(|(_, members)| members.iter().any(waits)),
         _ => roles(world, &said, &name, at_ns).len() > 1,
     };
-    Finding::of(proved, "the sources do not show that for the member at its end")
+    Finding::of(
+        proved,
+        "the sources do not show that for the member at its end",
+    )
 }
 
 /// Verifies that the sources contradict the outcome of a member's last change.

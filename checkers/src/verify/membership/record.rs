@@ -247,7 +247,10 @@ pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
         claim.within(view.start_ns, view.end_ns)
             && claim.witness.nodes.iter().any(|node| **node == *view.node)
     });
-    Finding::of(views.any(doubled), "no view of those nodes has such a duplicate")
+    Finding::of(
+        views.any(doubled),
+        "no view of those nodes has such a duplicate",
+    )
 }
 
 /// The sources did not converge in the undisturbed interval after a change or fault.

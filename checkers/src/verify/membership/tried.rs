@@ -402,7 +402,10 @@ pub(super) fn not_restored(claim: &Claim<'_, '_>) -> Finding {
             && long
             && !wrote
     });
-    Finding::of(proved, "a write succeeded, or two members were not down as claimed")
+    Finding::of(
+        proved,
+        "a write succeeded, or two members were not down as claimed",
+    )
 }
 
 /// An operation timed out although no fault had been active since one settle time before it.

@@ -94,7 +94,10 @@ fn witnesses(
             };
             match told {
                 Ok(false) => {
-                    return Finding::NotTried(format!("{} with too many transactions or orders", witness.kind));
+                    return Finding::NotTried(format!(
+                        "{} with too many transactions or orders",
+                        witness.kind
+                    ));
                 }
                 told => told,
             }

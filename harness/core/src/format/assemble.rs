@@ -382,7 +382,9 @@ fn of_others(events: u64, names: &BTreeSet<String>) -> String {
 
 /// The remark that some events have no time.
 pub(crate) fn without_time(without: u64, of: u64) -> String {
-    format!("{without} of {of} events have no time: their position in the file is used as nanoseconds")
+    format!(
+        "{without} of {of} events have no time: their position in the file is used as nanoseconds"
+    )
 }
 
 /// Jepsen's times are integers; some JSON writers made floats of them.

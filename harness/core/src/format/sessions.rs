@@ -20,7 +20,8 @@ use crate::event::{Event, EventType, Process};
 
 const TORN: &str = "the last line is torn and was left out; its transaction may be incomplete";
 /// The remark for an AWDIT file without a final newline, whose last number may be truncated.
-const UNENDED: &str = "the last line has no newline and is read as it is; its last number may be truncated";
+const UNENDED: &str =
+    "the last line has no newline and is read as it is; its last number may be truncated";
 
 pub const WITHOUT_TIMES: &str = "the format has no times: only the order within sessions means anything; sessions are read one after the other";
 

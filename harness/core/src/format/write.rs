@@ -34,7 +34,8 @@ const NO_REGISTER: &str =
     "it is not a read, write or compare-and-set of one register of whole numbers, without a key";
 const NO_KEY_VALUE: &str = "it is not a get, put or append of a key and a text or a whole number";
 const QUOTED: &str = "its text has a quote, a backslash or a line end";
-const ABORTED: &str = "it failed with writes, which the format cannot represent (plume and dbcop can)";
+const ABORTED: &str =
+    "it failed with writes, which the format cannot represent (plume and dbcop can)";
 const INITIAL: &str =
     "it read the initial value, which the format cannot represent (plume and dbcop can)";
 const ZERO: &str = "it writes 0, which stands for the initial value";

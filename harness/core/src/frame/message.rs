@@ -74,14 +74,9 @@ pub enum Request {
         mode: u32,
     },
     /// Calls `lstat`; ends with [`End::Stat`].
-    Stat {
-        path: String,
-    },
+    Stat { path: String },
     /// Connects; then [`super::Kind::Opened`] and data both ways; ends with [`End::Closed`].
-    Connect {
-        target: Target,
-        timeout_ms: u64,
-    },
+    Connect { target: Target, timeout_ms: u64 },
     /// Reads the clocks; ends with [`End::Clock`].
     Clock,
     /// Watches functions of a program until the controller sends `Eof`; ends with [`End::Probed`]. See

@@ -143,7 +143,8 @@ impl Cell {
         match report.is_clean() || report.only_data_left() {
             true => Ok(()),
             false => Err(broken(
-                "the faults of an earlier point cannot be healed; run `harness lab heal`".to_owned(),
+                "the faults of an earlier point cannot be healed; run `harness lab heal`"
+                    .to_owned(),
             )),
         }
     }

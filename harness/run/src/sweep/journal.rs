@@ -23,10 +23,7 @@ pub enum JournalError {
     },
     /// The journal is malformed.
     #[error("{}: {detail}", path.display())]
-    Broken {
-        path: PathBuf,
-        detail: String,
-    },
+    Broken { path: PathBuf, detail: String },
 }
 
 /// A sweep's journal, open for appending.

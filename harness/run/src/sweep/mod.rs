@@ -118,10 +118,7 @@ pub enum SweepError {
     Journal(#[from] JournalError),
     /// The active ledger is malformed or has faults that cannot be healed.
     #[error("{}: {detail}", path.display())]
-    Ledger {
-        path: PathBuf,
-        detail: String,
-    },
+    Ledger { path: PathBuf, detail: String },
     /// A node cannot be reached.
     #[error(transparent)]
     Transport(#[from] harness_lab::TransportError),
@@ -147,10 +144,7 @@ pub enum Told {
         left: Duration,
     },
     /// A point could not be run and stays unfinished.
-    Open {
-        point: CrashPoint,
-        why: String,
-    },
+    Open { point: CrashPoint, why: String },
 }
 
 /// The progress callback.

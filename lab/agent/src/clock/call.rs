@@ -26,7 +26,9 @@ impl Copy {
     /// Mapping fails, or the recorded code is not what this agent generates.
     pub fn of(image: &[u8], notes: &Notes) -> io::Result<Option<Self>> {
         if !notes.are_ours() {
-            return Err(io::Error::other("the notes file does not match this agent's code"));
+            return Err(io::Error::other(
+                "the notes file does not match this agent's code",
+            ));
         }
         let mut all = std::iter::once(&notes.cave).chain(&notes.jumps);
         if !all.all(|patch| patch.is_in(image)) {

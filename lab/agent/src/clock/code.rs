@@ -39,9 +39,7 @@ const CLOCK_TAI: u8 = 11;
 #[serde(rename_all = "kebab-case", tag = "how")]
 pub enum Shift {
     /// A constant offset.
-    Jump {
-        by_ns: i64,
-    },
+    Jump { by_ns: i64 },
     /// Alternates between `by_ns` and no offset, one period each.
     Strobe {
         by_ns: i64,

@@ -101,9 +101,7 @@ impl Halted {
                         break;
                     }
                     None if Instant::now() >= give_up => {
-                        return Err(io::Error::other(format!(
-                            "thread {thread} did not stop"
-                        )));
+                        return Err(io::Error::other(format!("thread {thread} did not stop")));
                     }
                     None => thread::sleep(POLL),
                 }
@@ -127,7 +125,9 @@ impl Halted {
                 Err(error) => return Err(error),
             };
             let place = place(&text).ok_or_else(|| {
-                io::Error::other(format!("the kernel does not report the instruction pointer of thread {thread}"))
+                io::Error::other(format!(
+                    "the kernel does not report the instruction pointer of thread {thread}"
+                ))
             })?;
             places.push(place);
         }

@@ -69,7 +69,9 @@ impl Memory {
     pub fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all_at(bytes, at)?;
         if self.read(at, bytes.len())? != bytes {
-            return Err(io::Error::other("the bytes read back differ from those written"));
+            return Err(io::Error::other(
+                "the bytes read back differ from those written",
+            ));
         }
         Ok(())
     }

@@ -152,8 +152,9 @@ fn look(notes: &Path) -> io::Result<String> {
             ));
         }
     };
-    let told =
-        format!("the clock functions in the memory of process {pid}, run from a copy of it, return");
+    let told = format!(
+        "the clock functions in the memory of process {pid}, run from a copy of it, return"
+    );
     Ok(match notes.shift {
         Shift::Jump { .. } => format!("seen {told} a time that is off by {} ms", ms(off)),
         Shift::Strobe { period_ns, .. } => strobe(&notes, &told, period_ns)?,

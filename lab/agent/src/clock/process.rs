@@ -229,7 +229,10 @@ fn swap(
     loop {
         {
             let halted = Halted::new(notes.pid).map_err(|error| {
-                let text = format!("process {} cannot be stopped with ptrace: {error}", notes.pid);
+                let text = format!(
+                    "process {} cannot be stopped with ptrace: {error}",
+                    notes.pid
+                );
                 io::Error::new(error.kind(), text)
             })?;
             if !is_there(notes) {

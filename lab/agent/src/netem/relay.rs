@@ -138,7 +138,8 @@ impl Relay {
         .map_err(explain("cannot open a raw socket"))?;
         let queue = netfilter().map_err(explain("cannot open a netfilter socket"))?;
         for request in wire::listen(QUEUE) {
-            ask(&queue, &request).map_err(explain("cannot bind a packet queue (nfnetlink_queue)"))?;
+            ask(&queue, &request)
+                .map_err(explain("cannot bind a packet queue (nfnetlink_queue)"))?;
         }
         sockopt::set_socket_recv_buffer_size_force(&queue, BUFFER_BYTES)
             .map_err(explain("cannot enlarge the receive buffer"))?;

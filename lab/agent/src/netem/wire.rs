@@ -50,7 +50,10 @@ pub enum Said<'a> {
     /// The acknowledgement or error for a request.
     Answered(Result<(), Errno>),
     /// A packet waits for its verdict.
-    Packet { id: u32, bytes: &'a [u8] },
+    Packet {
+        id: u32,
+        bytes: &'a [u8],
+    },
     Other,
 }
 

@@ -98,7 +98,10 @@ impl Attached {
                 self.many(program, path, right, next)?;
             }
             Err(error) => {
-                return Err(failure(&format!("probe {} functions", offsets.len()), &error));
+                return Err(failure(
+                    &format!("probe {} functions", offsets.len()),
+                    &error,
+                ));
             }
         }
         Ok(())

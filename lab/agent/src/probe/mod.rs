@@ -382,7 +382,8 @@ fn door(request: &ProbeRequest) -> Result<Option<Door>, Failure> {
         let message = "only a probe of one function can be kept".into();
         return Err(refuse(Errno::INVAL, message));
     }
-    let opened = Door::open(keep).map_err(|error| failure("open the probe's handover socket", &error))?;
+    let opened =
+        Door::open(keep).map_err(|error| failure("open the probe's handover socket", &error))?;
     Ok(Some(opened))
 }
 

@@ -158,11 +158,7 @@ impl Plan {
                 let node = name.to_owned();
                 return Err(LabError::Start { node, detail });
             }
-            tracing::warn!(
-                node = name,
-                detail,
-                "the instance did not start; retrying"
-            );
+            tracing::warn!(node = name, detail, "the instance did not start; retrying");
             tokio::time::sleep(START_PAUSE).await;
         }
     }

@@ -142,7 +142,10 @@ fn what_is_wrong_is_named_with_what_is_possible() {
             &["loss has no option \"shar\"", "did you mean \"share\"?"],
         ),
         ("loss/share=0%", &["share=0%", "1% to 100%"]),
-        ("rate/1mbit", &["\"1mbit\" is not an option", "rate/bw=256kbit"]),
+        (
+            "rate/1mbit",
+            &["\"1mbit\" is not an option", "rate/bw=256kbit"],
+        ),
         ("rate/bw=1mbit/bw=2mbit", &["bw twice"]),
         ("kill/bw=1mbit:one", &["kill has no options"]),
         ("los/share=3%", &["\"los\""]),

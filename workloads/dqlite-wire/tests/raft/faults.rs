@@ -400,7 +400,10 @@ fn what_is_left_lying_about() {
                 "corrupt-1795326338053523809-open-4 was put aside by raft's auto-recovery",
             ),
             (Note, "tmp-metadata2 is left over"),
-            (Note, "snapshot-2-3-10.meta lacks the other file of its snapshot"),
+            (
+                Note,
+                "snapshot-2-3-10.meta lacks the other file of its snapshot",
+            ),
             (Note, "snapshot-2-3-11 lacks the other file of its snapshot"),
             (Note, "snapshot-2-3-12 is empty"),
         ],

@@ -357,7 +357,9 @@ impl Dqlite {
             match http::put(member, "harness-joined", member.name.as_str(), wait).await {
                 Ok(()) => match self.is_listed(via, member, deadline).await {
                     Ok(true) => return Ok(()),
-                    Ok(false) => last = "it serves HTTP, but the leader does not list it".to_owned(),
+                    Ok(false) => {
+                        last = "it serves HTTP, but the leader does not list it".to_owned()
+                    }
                     Err(error) => last = error.to_string(),
                 },
                 Err(error) => last = outcome::with_sources(&error),
@@ -368,10 +370,7 @@ impl Dqlite {
             }
             tokio::time::sleep(POLL_INTERVAL.min(left(deadline))).await;
         }
-        let message = format!(
-            "{} was not observed to join in time: {last}",
-            member.name
-        );
+        let message = format!("{} was not observed to join in time: {last}", member.name);
         Err(outcome::unclear("timeout", message))
     }
 

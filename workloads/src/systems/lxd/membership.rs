@@ -39,7 +39,9 @@ impl Lxd {
         match listed {
             Value::Array(members) => Ok(members),
             Value::Null => Ok(Vec::new()),
-            _ => Err(RestError::Nonsense("the member list is not an array".to_owned())),
+            _ => Err(RestError::Nonsense(
+                "the member list is not an array".to_owned(),
+            )),
         }
     }
     async fn token(

@@ -111,9 +111,8 @@ impl System for Lxd {
         Some(SystemNeeds {
             name: self.name().to_owned(),
             programs: vec![self.options.lxd.clone(), self.options.lxc.clone()],
-            install:
-                "apt-get install lxd lxd-client; or name existing programs with --lxd-options"
-                    .to_owned(),
+            install: "apt-get install lxd lxd-client; or name existing programs with --lxd-options"
+                .to_owned(),
             ports: vec![self.options.port],
             folder: self.options.state_folder.clone(),
         })

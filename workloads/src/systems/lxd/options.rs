@@ -133,7 +133,10 @@ impl Options {
             ));
         }
         if self.port == 0 {
-            return Err(wrong("port", "0 is not a valid port; leave it out for 8443"));
+            return Err(wrong(
+                "port",
+                "0 is not a valid port; leave it out for 8443",
+            ));
         }
         check_state_folder(&self.state_folder).map_err(|message| wrong("state_folder", message))?;
         for (field, program) in [("lxd", &self.lxd), ("lxc", &self.lxc)] {

@@ -104,7 +104,8 @@ impl Lxd {
             .command(["sqlite3", "-readonly", &file, &query])
             .timeout(deadline);
         let stopped = |said: &str| {
-            let message = format!("lxd is not running, and reading its database file failed: {said}");
+            let message =
+                format!("lxd is not running, and reading its database file failed: {said}");
             unread(UnreadKind::Stopped, message)
         };
         let output = match node.transport.exec(exec).await {

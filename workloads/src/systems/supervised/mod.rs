@@ -204,10 +204,7 @@ impl Supervised {
                 let end = exits_in(&text)
                     .iter()
                     .find(|exit| exit.pid == pid)
-                    .map_or_else(
-                        || "its exit status is unknown".to_owned(),
-                        ExitFile::words,
-                    );
+                    .map_or_else(|| "its exit status is unknown".to_owned(), ExitFile::words);
                 let late = scripts::lateness_us(&text).map_or_else(String::new, |late| {
                     format!(", asked {late} µs after the instant that was set for all")
                 });
