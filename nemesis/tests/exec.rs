@@ -505,6 +505,18 @@ async fn nothing_to_strike_is_no_observation() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_drawn_minority_of_two_voters_becomes_one_member() {
+    let sim = Sim::new(5);
+    sim.world().voters = Some(vec![0, 1]);
+    let mut fault = planned(1, 0, "kill:minority", 1, 2);
+    fault.is_drawn = true;
+    let executor = prepared(&sim, &plan(vec![fault])).await;
+    let outcome = begin(&executor).1.await.unwrap();
+    assert!(outcome.done[0].observed && outcome.done[0].healed);
+    assert_eq!(sim.label(1), "kill one: n1");
+}
+
 /// A node that has not joined yet has no process, and the heal must not start one.
 #[tokio::test(start_paused = true)]
 async fn where_nothing_ran_nothing_is_started() {

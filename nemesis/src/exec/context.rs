@@ -40,8 +40,8 @@ use crate::{
     plan::Planned,
     points::{Functions, Point},
     target::{
-        Selector, Targets,
-        resolve::{Facts, Resolved},
+        Selector, Target, Targets,
+        resolve::{Facts, ResolveError, Resolved},
     },
 };
 
@@ -202,9 +202,14 @@ impl Context {
             subject: subject.and_then(|name| cluster.index_of(name)),
             members: members.as_deref(),
         };
-        let resolved = kind
-            .resolve(target, order, &facts)
-            .map_err(|error| error.to_string())?;
+        let resolved = match kind.resolve(target, order, &facts) {
+            // The plan cannot know the voters: while there are only two, they have no minority.
+            Err(ResolveError::Nobody { .. }) if planned.is_drawn => {
+                kind.resolve(&Target::Nodes(Selector::One), order, &facts)
+            }
+            resolved => resolved,
+        };
+        let resolved = resolved.map_err(|error| error.to_string())?;
         kind.method.permit(cluster, &resolved.nodes).await?;
         Ok(resolved)
     }

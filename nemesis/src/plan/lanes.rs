@@ -476,6 +476,7 @@ fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64)
             kind: named.lane.kind,
             options: named.lane.options.clone(),
             target: drawn_target(&times, &named.lane, nodes, number),
+            is_drawn: named.lane.target == crate::target::Target::Random,
             inject_ms,
             // A triggered fault gets its full duration from its injection. The end of the load still ends it.
             heal_ms: match trigger {

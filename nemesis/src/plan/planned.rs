@@ -26,6 +26,8 @@ pub struct Planned {
     pub kind: &'static Fault,
     pub options: Options,
     pub target: Target,
+    /// Whether the target was drawn at random instead of requested.
+    pub is_drawn: bool,
     pub inject_ms: u64,
     pub heal_ms: u64,
     pub order: Vec<u32>,
@@ -62,6 +64,7 @@ impl Schedule {
             kind,
             options: Options::default(),
             target: Target::Nodes(Selector::List(vec![node.to_owned()])),
+            is_drawn: false,
             inject_ms: 0,
             heal_ms: on_ms,
             order: (0..).take(nodes).collect(),

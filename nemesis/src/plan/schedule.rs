@@ -184,6 +184,7 @@ fn lane_faults(
             kind: lane.kind,
             options: lane.options.clone(),
             target: drawn_target(&times, lane, nodes, number),
+            is_drawn: lane.target == Target::Random,
             inject_ms,
             heal_ms: inject_ms.saturating_add(timing.on_ms).min(timing.load_ms),
             order,

@@ -507,6 +507,7 @@ pub fn planned(id: u32, lane: u32, what: &str, from_s: u64, to_s: u64) -> Planne
         lane,
         kind,
         target: parse_target(kind, target).expect("a target"),
+        is_drawn: false,
         inject_ms: from_s * 1_000,
         heal_ms: to_s * 1_000,
         order: vec![0, 1, 2, 3, 4],
