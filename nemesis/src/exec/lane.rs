@@ -183,7 +183,7 @@ impl Runner {
             observed: fault.is_observed(),
             healed,
         });
-        if missed {
+        if missed && healed {
             return Ok(Next::Operation);
         }
         if !healed {
