@@ -7,7 +7,10 @@ use harness_core::{
     meta::{Moment, OperationPhase},
 };
 
+/// Longest delay after an operation.
 pub const MAX_DELAY_MS: u64 = 600_000;
+/// Longest start time, duration or interval of a lane.
+const MAX_TIME_HOURS: u64 = 24;
 
 /// A phase of an operation, and the range that its delay is drawn from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -47,6 +50,9 @@ pub(super) fn parse_phase(text: &str) -> Result<Phase, String> {
         None => (0, 0),
         Some(range) => range_ms(range)?,
     };
+    if to_ms > MAX_DELAY_MS {
+        return Err(format!("a delay is {MAX_DELAY_MS} ms at most"));
+    }
     Ok(Phase {
         f: f.to_owned(),
         moment,
@@ -72,8 +78,10 @@ fn delay_ms(text: &str) -> Result<u64, String> {
     let delay = length::parse(text)
         .ok_or_else(|| format!("the delay {text:?} is not a duration; write 300ms, 2s or 1m30s"))?;
     match u64::try_from(delay.as_millis()) {
-        Ok(ms) if ms <= MAX_DELAY_MS => Ok(ms),
-        _ => Err(format!("a delay is {MAX_DELAY_MS} ms at most")),
+        Ok(ms) if ms <= MAX_TIME_HOURS * 3_600_000 => Ok(ms),
+        _ => Err(format!(
+            "{text} is too long; write {MAX_TIME_HOURS}h at most"
+        )),
     }
 }
 
@@ -89,5 +97,16 @@ impl fmt::Display for Phase {
             (from, to) if from == to => write!(f, "+{from}ms"),
             (from, to) => write!(f, "+{from}ms..{to}ms"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::range_ms;
+
+    #[test]
+    fn the_times_of_a_lane_may_exceed_the_limit_of_a_delay() {
+        assert_eq!(range_ms("15m..2h"), Ok((900_000, 7_200_000)));
+        assert!(range_ms("25h").is_err_and(|error| error.contains("24h at most")));
     }
 }
