@@ -42,8 +42,12 @@ pub(crate) struct Need {
 pub(crate) const NEEDS: [Need; 5] = [
     Need {
         what: "Linux on x86-64 or arm64",
-        check: "uname -sm; test \"$(uname -s)\" = Linux && case \"$(uname -m)\" in x86_64|aarch64) ;; *) exit 1 ;; esac",
-        remedy: "use another machine: the agent is built for these only",
+        check: if cfg!(target_arch = "aarch64") {
+            "uname -sm; test \"$(uname -sm)\" = 'Linux aarch64'"
+        } else {
+            "uname -sm; test \"$(uname -sm)\" = 'Linux x86_64'"
+        },
+        remedy: "use a machine of the controller's architecture: the agent is built for it only",
     },
     Need {
         what: "root",

@@ -92,6 +92,7 @@ pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, F
             )
         })
         .collect();
+    let attempts = targets.len().saturating_sub(1) * ports.len();
     let tried = at_once(there.clone(), LISTEN_LIMIT + GRACE, {
         let targets = targets.clone();
         move |machine: Arc<Machine>| {
@@ -115,14 +116,25 @@ pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, F
     });
     for (machine, text) in there.iter().zip(tried) {
         let name = machine.node.name.to_string();
-        let closed = closed(&text.unwrap_or_default(), &targets, &opened);
+        let text = text.unwrap_or_default();
+        let closed = closed(&text, &targets, &opened);
         if closed.is_empty() {
-            findings.push((name, Finding::pass("ports", "reaches the others")));
+            findings.push((name, all_open(&text, attempts)));
         } else {
             findings.extend(closed.into_iter().map(|finding| (name.clone(), finding)));
         }
     }
     findings
+}
+
+/// Passes only if every attempt reported an open port. A script that failed reports none.
+fn all_open(text: &str, attempts: usize) -> Finding {
+    let open = text.lines().filter(|line| line.ends_with(" open")).count();
+    if open == attempts {
+        return Finding::pass("ports", "reaches the others");
+    }
+    let detail = format!("only {open} of {attempts} connections to the others could be tried");
+    Finding::not_well("ports", Status::Warn, detail, "run this command again")
 }
 
 fn open_ports(ports: &[String]) -> String {
@@ -191,6 +203,12 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn connections_that_were_not_tried_do_not_pass() {
+        assert_eq!(all_open("192.0.2.2 9001 open\n", 1).status, Status::Pass);
+        assert_eq!(all_open("", 1).status, Status::Warn);
+    }
 
     /// Runs both programs on loopback with a free, a taken and a closed port.
     #[test]
