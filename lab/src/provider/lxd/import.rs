@@ -180,7 +180,9 @@ async fn tar(
     let mut complaint = Vec::new();
     let mut passed_on = true;
     if let (Some(mut output), Some(errors)) = (child.stdout.take(), child.stderr.take()) {
-        let pass_on = async {
+        // Owns tar's stdout, so that tar exits and closes stderr when the upload ends early.
+        let sender = &sender;
+        let pass_on = async move {
             loop {
                 let mut chunk = vec![0; CHUNK_BYTES];
                 match output.read(&mut chunk).await {
