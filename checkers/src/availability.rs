@@ -129,7 +129,7 @@ impl Checker for Availability {
         let states: BTreeMap<&str, State> = attempts
             .iter()
             .map(|(node, attempts)| {
-                let state = state(attempts, start_ns, timeout_ms * 1_000_000);
+                let state = state(attempts, start_ns, timeout_ms.saturating_mul(1_000_000));
                 let excuse = match state {
                     State::Recovered(_) => None,
                     _ => reach::out_of_reach(input, node, start_ns),
@@ -203,7 +203,7 @@ impl Availability {
             State::Unreached(why) => Some(why),
             _ => None,
         });
-        let limit = seconds(timeout_ms * 1_000_000);
+        let limit = seconds(timeout_ms.saturating_mul(1_000_000));
         let (verdict, summary) = if !failed.is_empty() {
             (
                 Verdict::Invalid,
@@ -241,8 +241,8 @@ impl Availability {
             let attempts = &attempts[node];
             let text = match state {
                 State::Recovered(_) => continue,
-                State::Never => format!("never in {limit} s"),
-                State::Late(after) => format!("only after {:.2} s", seconds(*after)),
+                State::Never => format!("no write in the {limit} s"),
+                State::Late(after) => format!("a write only {:.2} s", seconds(*after)),
                 State::Cut => {
                     result.notes.push(words::note(
                         "cut-off",
@@ -273,7 +273,7 @@ impl Availability {
                 )
             });
             let story = format!(
-                "{node} accepted a write {text} after the last fault was healed at {:.2} s; {} were made.{said}",
+                "{node} accepted {text} after the last fault was healed at {:.2} s; {} were made.{said}",
                 seconds(start_ns),
                 words::plural(attempts.len(), "attempt", "attempts")
             );

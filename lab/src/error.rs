@@ -105,7 +105,7 @@ pub enum LabError {
     },
     /// A machine has no marker and `--adopt` was not given.
     #[error(
-        "{node} at {address} was not given to the harness yet (remedy, if the harness may change it: harness lab up --lab {inventory} --adopt)"
+        "{node} at {address} was not given to the harness yet; adopting it allows the harness to change it (remedy: harness lab up --lab {inventory} --adopt)"
     )]
     NotAdopted {
         node: String,

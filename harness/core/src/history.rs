@@ -22,8 +22,6 @@ use crate::{
 
 /// The version that [`encode_header`] writes and [`decode_events`] takes.
 pub const FORMAT_VERSION: u32 = 1;
-/// The longest line of a history that is read, in bytes.
-pub const LINE_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
