@@ -89,7 +89,6 @@ impl Run<'_> {
     /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.begin_phase("load", Some(self.setting.time_limit))?;
-        let watching = self.watch_leader();
         let (load_ended, faults_end) = watch::channel(false);
         let faults = self
             .executor
@@ -98,6 +97,7 @@ impl Run<'_> {
         if self.setting.point.is_some() {
             self.wait_until_armed().await?;
         }
+        let watching = self.watch_leader();
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let loaded = self
             .interpret(Part {
