@@ -113,8 +113,7 @@ async fn execute_steps(
             (Some("r"), Some(key), _) => {
                 let rows = transaction.query(READ, &[Sql::Integer(key)]).await?;
                 let text = rows.first().and_then(|row| row.first()?.as_str());
-                let elements = text.unwrap_or_default().split(',');
-                let list: Vec<i64> = elements.filter_map(|one| one.parse().ok()).collect();
+                let list = text.map(parse_list).unwrap_or_default();
                 done.push(json!(["r", key, list]));
             }
             _ => {
@@ -124,4 +123,23 @@ async fn execute_steps(
         }
     }
     Ok(Value::Array(done))
+}
+
+/// An element that is not a number stays in the list as text, so that corruption reaches the checker.
+fn parse_list(text: &str) -> Vec<Value> {
+    let element = |text: &str| {
+        text.parse::<i64>()
+            .map_or_else(|_| json!(text), Value::from)
+    };
+    text.split(',').map(element).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{json, parse_list};
+
+    #[test]
+    fn a_corrupt_element_is_kept() {
+        assert_eq!(parse_list("1,x2,3"), [json!(1), json!("x2"), json!(3)]);
+    }
 }

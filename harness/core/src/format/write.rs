@@ -38,7 +38,7 @@ const ABORTED: &str =
     "it failed with writes, which the format cannot represent (plume and dbcop can)";
 const INITIAL: &str =
     "it read the initial value, which the format cannot represent (plume and dbcop can)";
-const ZERO: &str = "it writes 0, which stands for the initial value";
+const ZERO: &str = "it reads or writes 0, which stands for the initial value";
 
 /// Appends a whole history in a format.
 ///
@@ -288,7 +288,7 @@ fn awdit(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
 
 fn plume(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
     for (event, committed) in transactions(events)? {
-        let zero = |(write, _, value): (bool, u64, Option<u64>)| write && value == Some(0);
+        let zero = |(_, _, value): (bool, u64, Option<u64>)| value == Some(0);
         if steps(event, committed)?.into_iter().any(zero) {
             return unsayable(event, ZERO);
         }
@@ -471,6 +471,7 @@ mod tests {
                 NO_NUMBER,
             ),
             (Plume, ":txn", "[[:w 1 0]]", ":ok", "[[:w 1 0]]", 1, ZERO),
+            (Plume, ":txn", "[[:r 1 nil]]", ":ok", "[[:r 1 0]]", 1, ZERO),
         ] {
             let text = two(f, asked, kind, told);
             let refused = Unsayable { index, detail };
