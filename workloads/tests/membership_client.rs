@@ -75,9 +75,9 @@ impl Membership for Made {
         member: &Node,
         _deadline: Duration,
     ) -> Result<Invitation, ChangeError> {
-        self.note(format!("invite {}", member.name));
         // Each node's invitation takes a different time.
         sleep(Duration::from_secs(member.ordinal as u64)).await;
+        self.note(format!("invite {}", member.name));
         if self.0.lock().unwrap().uninvited == Some(member.name.as_str()) {
             return Err(ChangeError::Unclear(error("timeout")));
         }

@@ -397,7 +397,7 @@ fn it_ends_with_its_mount_and_a_dead_one_is_mended() {
 
 #[test]
 fn what_cannot_be_layered_is_told() {
-    let nowhere = layer::agent(&["layer-mount", "/nonexistent-folder-of-a-test/data"]);
+    let nowhere = layer::agent(&["layer-mount", "/proc/nonexistent/data"]);
     assert!(!nowhere.status.success());
     let layer = Layer::bare();
     fs::remove_dir(layer.folder()).unwrap();

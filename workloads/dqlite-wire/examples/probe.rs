@@ -2,8 +2,7 @@
 //!
 //! `cargo run -p dqlite-wire --features client --example probe -- 127.0.0.1:9001 [127.0.0.1:9002 ...]`
 //!
-//! It creates a database `probe` and leaves it there. To show a rejection it sends REMOVE for id 1, so do not
-//! run it on a cluster that has a member with that id.
+//! It creates a database `probe` and leaves it there. It changes no membership: raft never uses id 0.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -256,8 +255,8 @@ async fn rejections(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
         return Ok(());
     }
     explain(
-        "remove 1",
-        leader.remove(1, DEADLINE).await.map(|()| "done".to_owned()),
+        "remove 0",
+        leader.remove(0, DEADLINE).await.map(|()| "done".to_owned()),
     );
     Ok(())
 }
