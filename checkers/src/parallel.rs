@@ -47,6 +47,11 @@ pub(crate) fn pieces<T: Send>(
     })
 }
 
+/// Limits `threads` to the number that `items` can keep busy.
+pub(crate) fn useful_threads(threads: usize, items: usize) -> usize {
+    threads.min(items / WORTH_A_THREAD as usize)
+}
+
 /// Runs both closures, in parallel if `threads` allows.
 pub(crate) fn both<A: Send, B>(
     threads: usize,
@@ -72,7 +77,7 @@ pub(crate) fn fill<T: Send>(
     slice: &mut [T],
     work: impl Fn(usize, &mut [T]) + Sync,
 ) {
-    let threads = threads.min(slice.len() / WORTH_A_THREAD as usize);
+    let threads = useful_threads(threads, slice.len());
     if threads < 2 {
         return work(0, slice);
     }

@@ -68,6 +68,7 @@ impl Edges {
     }
 
     /// Adds an edge, ignoring self-loops.
+    #[inline]
     pub fn add(&mut self, from: u32, to: u32, kind: Kinds) {
         if from == to {
             return;

@@ -39,12 +39,19 @@ pub(super) fn search(
             part
         });
         for part in parts {
-            commit.edges.extend(part.edges);
-            commit.initial = commit.initial.or(part.initial);
+            commit.append(part);
         }
     }
     if level != Level::ReadCommitted {
-        commit.of_sessions(sessions);
+        let (first, second) = sessions.members.split_at(sessions.members.len() / 2);
+        let threads = parallel::useful_threads(sessions.threads, sessions.txns.len());
+        let mut rest = Commit::default();
+        parallel::both(
+            threads,
+            || rest.of_sessions(sessions, second),
+            || commit.of_sessions(sessions, first),
+        );
+        commit.append(rest);
     }
     if let Some(initial) = commit.initial {
         return Ok(Some(initial));
@@ -114,6 +121,11 @@ struct Commit {
 }
 
 impl Commit {
+    fn append(&mut self, later: Self) {
+        self.edges.extend(later.edges);
+        self.initial = self.initial.take().or(later.initial);
+    }
+
     fn memory_bytes(&self) -> u64 {
         (self.edges.len() * size_of::<(u32, u32)>()) as u64
     }
@@ -200,10 +212,10 @@ impl Commit {
 
     /// For each read, adds an edge from the session's last writer of the key. Earlier ones follow
     /// transitively.
-    fn of_sessions(&mut self, sessions: &Sessions) {
+    fn of_sessions(&mut self, sessions: &Sessions, selected: &[Vec<u32>]) {
         // By key: the session and transaction of the last write. Sessions are processed one at a time.
         let mut last = vec![(NONE, NONE); sessions.txns.keys.len()];
-        for (session, members) in (0_u32..).zip(&sessions.members) {
+        for (session, members) in (0_u32..).zip(selected) {
             for txn in members.iter().copied() {
                 for read in sessions.external(txn) {
                     let (of, before) = last[read.key as usize];
