@@ -488,9 +488,8 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     assert!(lxd.takes_part(n4, READ).await.unwrap());
     let addresses = lxd.list_database(n4).await.unwrap();
     assert_eq!(addresses.len(), 3, "{addresses:?}");
-    stops_and_kills(&lxd, nodes).await;
 
-    // Removed, then in again.
+    // The removal comes before the faults, while n1 leads: LXD can leave a removed leader in raft as a spare.
     let begun = Instant::now();
     lxd.remove(n1, n4, false, CHANGE).await.unwrap();
     eprintln!("removed: {:?}", begun.elapsed());
@@ -508,8 +507,11 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
         .filter(|server| server.role == Some(Role::Voter));
     assert_eq!(voters.count(), 3);
 
-    // Dead, then out by force.
+    stops_and_kills(&lxd, nodes).await;
+
+    // Dead, then out by force. It may have been the leader.
     lxd.handles().kill.unwrap().kill(n4).await.unwrap();
+    steady(&lxd, &nodes[..3]).await;
     let begun = Instant::now();
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();
     eprintln!("removed by force: {:?}", begun.elapsed());

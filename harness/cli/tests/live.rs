@@ -152,11 +152,11 @@ fn bank_under_partitions_is_judged_and_reported() {
     }
 }
 
-/// Membership is the default workload.
+/// Membership is the default workload. The seed draws `minority` at a time when there may be only two voters.
 #[test]
 fn membership_under_partitions_is_judged() {
     let folder = Folder::new();
-    let output = folder.run(&["--nemesis", "partition", "--time-limit", "30"]);
+    let output = folder.run(&["--nemesis=partition", "--time-limit=30", "--seed=0x97107f"]);
     let code = code(&folder, &output);
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
     let meta = folder.json("meta.json");

@@ -1,4 +1,4 @@
-// Tells its clocks as the tests' own program does, while goroutines do nothing but read them and the collector interrupts them.
+// Prints its wall and monotonic clocks in a loop, while other goroutines read them and the collector interrupts those.
 package main
 
 import (
@@ -16,9 +16,8 @@ func main() {
 	if err != nil {
 		os.Exit(2)
 	}
-	// What time.Now holds besides the wall clock is the monotonic one, since the process began.
-	first := time.Now()
-	base := monotonic()
+	// The monotonic part of time.Now counts from the start of the process.
+	first, base := bothClocks()
 	for i := 0; i < readers; i++ {
 		go func() {
 			before := time.Now()
@@ -32,14 +31,24 @@ func main() {
 		}()
 	}
 	for {
-		now := time.Now()
+		now, _ := bothClocks()
 		fmt.Println(now.UnixNano(), base+int64(now.Sub(first)))
 		runtime.GC()
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// The node's monotonic clock, which package time does not tell.
+// Reads Go's and the kernel's clock, again if the thread was preempted between the two.
+func bothClocks() (time.Time, int64) {
+	for {
+		before, now, after := monotonic(), time.Now(), monotonic()
+		if after-before < int64(time.Millisecond) {
+			return now, after
+		}
+	}
+}
+
+// The kernel's monotonic clock, which package time does not expose.
 func monotonic() int64 {
 	var now syscall.Timespec
 	const clockMonotonic = 1

@@ -31,6 +31,16 @@ fn monotonic_ns() -> i64 {
     now.tv_sec * 1_000_000_000 + now.tv_nsec
 }
 
+/// Reads the wall and the monotonic clock, again if the thread was preempted between the two.
+fn both_clocks_ns() -> (i64, i64) {
+    loop {
+        let (before, wall, after) = (monotonic_ns(), wall_ns(), monotonic_ns());
+        if after - before < 1_000_000 {
+            return (wall, after);
+        }
+    }
+}
+
 /// A process that prints `WALL MONOTONIC` in a loop while its other threads read the clocks.
 pub struct Teller {
     pub child: Child,
@@ -79,7 +89,8 @@ impl Teller {
         assert!(self.lines.read_line(&mut line).unwrap() > 0, "it ended");
         let (wall, monotonic) = line.trim().split_once(' ')?;
         let (wall, monotonic): (i64, i64) = (wall.parse().ok()?, monotonic.parse().ok()?);
-        let ours = wall_ns() - monotonic_ns();
+        let (our_wall, our_monotonic) = both_clocks_ns();
+        let ours = our_wall - our_monotonic;
         let off_ms = (wall - monotonic - ours + 500_000).div_euclid(1_000_000);
         Some((off_ms, monotonic / 1_000_000))
     }
@@ -190,7 +201,8 @@ pub fn tell(threads: u32) -> ! {
         });
     }
     loop {
-        let line = format!("{} {}\n", wall_ns(), monotonic_ns());
+        let (wall, monotonic) = both_clocks_ns();
+        let line = format!("{wall} {monotonic}\n");
         if std::io::stdout().write_all(line.as_bytes()).is_err() {
             std::process::exit(0);
         }
