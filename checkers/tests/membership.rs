@@ -1,5 +1,5 @@
-//! The membership checker against a model: no false alarm in consistent runs, and each broken thing found by exactly the
-//! invariants of its row in [`TABLE`].
+//! The membership checker against a model: no false alarm in consistent runs, and each mutation found by
+//! exactly the invariants of its row in [`TABLE`].
 //!
 //! A debug build takes 20 ms a run, so it tries 300 consistent ones; `cargo test --release` tries all 10,000.
 //! `MEMBERSHIP_RUNS` sets the number.
@@ -133,8 +133,10 @@ fn every_invariant_stands_in_some_row() {
 fn a_joiner_killed_inside_its_join_is_half_a_member() {
     let mut run = killed_joiner(7);
     let leaves = [Listing::All, Listing::Any, Listing::Absent];
-    let crashes = ["LJ2", "LJ3", "LJ4", "LJ5"]
-        .map(|id| KnownCrash::new(id, ChangeKind::Join, leaves, Some(true), "the joiner"));
+    let crashes = ["Accept", "WriteCert", "ReplaceRaftNodes", "RemoveAll"].map(|step| {
+        let dies = format!("the joiner, after {step}");
+        KnownCrash::new("id", ChangeKind::Join, leaves, Some(true), &dies)
+    });
     run.meta.known_behaviour.get_or_insert_default().crashes = crashes.into();
     let results = run.judge();
     assert_eq!(
@@ -166,7 +168,7 @@ fn a_joiner_killed_inside_its_join_is_half_a_member() {
         assert!(
             witness
                 .story
-                .contains("Meanwhile fault 1 (kill n4 at cluster.Join) was seen at"),
+                .contains("Meanwhile fault 1 (kill n4 at cluster.Join) was observed at"),
             "{witness:#?}"
         );
         assert!(!witness.operations.is_empty());
@@ -179,7 +181,7 @@ fn a_joiner_killed_inside_its_join_is_half_a_member() {
     );
     assert!(summary.contains(", not in raft, since "), "{summary}");
     let known = agreement.witnesses[0].explanation.as_ref().unwrap();
-    for point in ["LJ2", "LJ3", "LJ4", "LJ5"] {
+    for point in ["Accept", "WriteCert", "ReplaceRaftNodes", "RemoveAll"] {
         assert!(known.contains(point), "{known}");
     }
 }
@@ -199,7 +201,7 @@ fn unread(run: &mut Run, node: &str, source: Source, kind: UnreadKind) {
 fn a_needed_source_that_was_not_read_is_unknown() {
     let mut run = run(1, REPLICATED_TRUST, Profile::Rich);
     unread(&mut run, "n2", Source::Truststore, UnreadKind::Timeout);
-    // The canary's windows, before, are of the same final phase: they would do.
+    // The earlier windows around the canary are also in the final phase, and would be enough to judge.
     let last = run.final_ns;
     run.views.retain(|view| {
         view.start_ns >= last || view.start_ns < run.meta.phases[0].start_ns as u64 - 2_000_000_000
@@ -227,7 +229,7 @@ fn a_needed_source_that_was_not_read_is_unknown() {
         .iter()
         .find(|result| result.checker == "three-source-agreement")
         .unwrap();
-    // Which of the two is told first is chance.
+    // Either of the two truststores may be reported first.
     let told = &agreement.summary;
     assert!(
         told.starts_with("truststore (")
@@ -258,7 +260,7 @@ fn without_views_nothing_is_valid_that_needs_them() {
 #[test]
 fn what_a_removed_node_says_counts_for_nothing() {
     let mut run = run(2, REPLICATED_TRUST, Profile::Rich);
-    // A zombie: n7 was removed, still runs, and believes what it believed.
+    // A zombie: n7 was removed, still runs, and keeps its old view.
     let sample = run.views.iter().map(|view| view.sample).max().unwrap();
     let old: Vec<_> = run
         .views
@@ -280,7 +282,7 @@ fn what_a_removed_node_says_counts_for_nothing() {
 #[test]
 fn a_difference_that_has_no_moment_in_common_is_not_judged() {
     let mut run = run(3, REPLICATED_TRUST, Profile::Rich);
-    // Seen only in the very last reading of one place, and nothing else was read after it began.
+    // Seen only in the very last reading of one copy, and nothing else was read after it started.
     let last = run.views.iter().map(|view| view.end_ns).max().unwrap();
     let sample = run.views.iter().map(|view| view.sample).max().unwrap();
     gain(&mut run, 9, 0, MemberState::Active, |view| {
@@ -332,7 +334,7 @@ fn the_checker_called_membership_says_it_all_in_one() {
     );
 }
 
-/// Raft's leader sends a spare no log: what it says of raft is old, and nobody is to blame.
+/// Raft's leader sends a spare no log: its view of raft is legitimately stale.
 #[test]
 fn what_a_spare_says_of_raft_is_not_compared() {
     let mut changed = 0;
@@ -367,7 +369,7 @@ fn what_a_spare_says_of_raft_is_not_compared() {
     assert!(changed > 100, "{changed} views of spares were made old");
 }
 
-/// go-dqlite promotes when it looks, and each node copies at its own next look: up to a settle time after raft has changed.
+/// go-dqlite promotes periodically, and caches follow up to a settle time after raft has changed.
 #[test]
 fn a_cache_may_give_the_role_of_before_for_a_settle_time() {
     let other = |role| match role {
@@ -409,7 +411,7 @@ fn a_cache_may_give_the_role_of_before_for_a_settle_time() {
     }
 }
 
-/// The load may remove a member that a fault has killed, wipe it and join it anew: then it runs, whatever the fault has not healed yet.
+/// The workload may remove, wipe and rejoin a killed member. It then runs although the fault is not healed.
 #[test]
 fn who_joined_again_after_a_kill_runs() {
     let row = TABLE.iter().find(|row| row.fails == ["quorum-safety"]);
@@ -427,14 +429,14 @@ fn who_joined_again_after_a_kill_runs() {
             found.unwrap().verdict
         };
         assert_eq!(verdict(&run), Verdict::Invalid, "seed {seed}");
-        // They answer while they should be down; in some runs nobody asks them in time.
+        // They answer while they should be down; in some runs they are not sampled in time.
         run.views = answers;
         cleared += u32::from(verdict(&run) == Verdict::Valid);
     }
     assert!(cleared >= 5, "{cleared}");
 }
 
-/// dqlite lists what is not committed, which explains it; LXD has no such excuse.
+/// dqlite lists uncommitted members, which explains the anomaly; LXD has no known cause.
 #[test]
 fn a_list_that_forgets_is_explained_where_it_is_known() {
     let forgets = TABLE

@@ -1,11 +1,12 @@
 //! `three-source-agreement`: for every live node, database, truststore and raft hold the same members.
 //!
-//! Whoever is in some of these places and not in others is reported with the region of the Venn diagram that it is in, such
-//! as `database+truststore, not raft`, and with the crash points that are known to leave it there. Caches do not count
-//! here: they may be derived from any of the three. Roles and names have invariants of their own.
+//! A member that is in only some of them is reported with the sources that list it (`database+truststore,
+//! not in raft`) and with the crashes known to cause that state. Caches are ignored, because they may be
+//! derived from any of the three. Roles and names have their own invariants.
 
 use harness_core::{
-    membership::known::Listing,
+    history::Outcome,
+    membership::{ChangeKind, known::Listing},
     view::{MemberState, Source},
 };
 
@@ -20,11 +21,9 @@ use super::{
 pub(super) fn three_source_agreement(analysis: &Analysis<'_>) -> Judgement {
     let sources: Vec<Source> = analysis.rules.core_sources().collect();
     if sources.len() < 2 {
-        let kept = sources
-            .first()
-            .map_or("no such place", |source| source.as_str());
+        let kept = sources.first().map_or("caches", |source| source.as_str());
         return Judgement::not_applicable(format!(
-            "of database, truststore and raft this system has only {kept}: there is nothing to compare"
+            "this system stores membership only in {kept}: there is nothing to compare"
         ));
     }
     Judgement::at_quiescence(analysis, "database, truststore and raft agree", |settled| {
@@ -36,7 +35,7 @@ pub(super) fn three_source_agreement(analysis: &Analysis<'_>) -> Judgement {
     })
 }
 
-/// Where a member is listed, source by source.
+/// The readings of one source, split by whether they list the member.
 struct Row {
     source: Source,
     inside: Vec<usize>,
@@ -83,7 +82,7 @@ fn disagreement(
     let name = analysis.name(id);
     let since_ns = since(analysis, settled, id);
     let story = format!(
-        "{name} is in {}, and not in {}, {}.",
+        "{name} is in {}, but not in {}, {}.",
         places_of(analysis, rows.iter().flat_map(|row| &row.inside)),
         places_of(analysis, rows.iter().flat_map(|row| &row.outside)),
         lasting(since_ns, settled.until_ns)
@@ -99,10 +98,16 @@ fn disagreement(
         row.map_or(Listing::Absent, Row::listing)
     };
     let found = [Source::Database, Source::Truststore, Source::Raft].map(listing);
+    let effective = cause.filter(|cause| cause.operation.outcome != Outcome::Fail);
+    let state = match effective.map(|cause| cause.kind) {
+        Some(ChangeKind::Join) => "stuck half joined",
+        Some(ChangeKind::Remove) => "stuck half removed",
+        None => "in only some sources",
+    };
     let mut finding = Finding::new(
         "half-a-member",
         format!("{name} in {}", region(analysis, &rows)),
-        format!("{name} is half a member."),
+        format!("{name} is {state}."),
         story,
     )
     .between(since_ns, settled.until_ns)
@@ -118,7 +123,7 @@ fn disagreement(
     Some(finding)
 }
 
-/// `database+truststore, not in raft`; `truststore (n1 only), not in database+raft`.
+/// `database+truststore, not in raft`, or `truststore (only on n1), not in database+raft`.
 fn region(analysis: &Analysis<'_>, rows: &[Row]) -> String {
     let mut inside: Vec<String> = Vec::new();
     let mut outside = Vec::new();
@@ -129,7 +134,7 @@ fn region(analysis: &Analysis<'_>, rows: &[Row]) -> String {
                 let mut nodes = super::judgement::nodes_of(analysis, &row.inside);
                 nodes.sort_unstable();
                 nodes.dedup();
-                inside.push(format!("{} (only of {})", row.source, listed(&nodes)));
+                inside.push(format!("{} (only on {})", row.source, listed(&nodes)));
             }
             Listing::All | Listing::Any => inside.push(row.source.as_str().to_owned()),
         }

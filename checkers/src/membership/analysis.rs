@@ -1,7 +1,7 @@
-//! What every invariant looks at, worked out once: who is who, which changes were made, what each place said when, when it
-//! was quiet.
+//! The input that all invariants share, computed once: roster, joins and removes, readings, quiet windows.
 //!
-//! A **place** is a source, with its label, on a node. A **reading** is one view of it, its members matched to the roster.
+//! A **copy** is one source (with its label) on one node. A **reading** is one view of a copy, with its
+//! members matched to the roster.
 
 use std::{
     cell::OnceCell,
@@ -28,12 +28,12 @@ use super::{
 };
 use crate::words::Clock;
 
-/// Where something is read.
+/// One node's copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Place {
     pub source: Source,
     pub label: Option<Arc<str>>,
-    /// The node; None if it is none of the lab.
+    /// `None` if the node is not in the lab.
     pub node: Option<Id>,
 }
 
@@ -41,9 +41,9 @@ pub(super) struct Place {
 #[derive(Debug)]
 pub(super) struct Reading<'a> {
     pub view: &'a View,
-    /// Number of its place.
+    /// Index of the copy that was read.
     pub place: usize,
-    /// Whom it lists, sorted; None if it could not be read.
+    /// The listed members, sorted; `None` if the read failed.
     pub members: Option<Vec<(Id, &'a Member)>>,
 }
 
@@ -61,7 +61,7 @@ impl<'a> Reading<'a> {
         self.entries(id).next().is_some()
     }
 
-    /// Whom it lists, each once.
+    /// The listed members, without duplicates.
     pub fn ids(&self) -> Vec<Id> {
         let mut ids: Vec<Id> = self.members.iter().flatten().map(|(id, _)| *id).collect();
         ids.dedup();
@@ -79,15 +79,15 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// What all places of the live members said in a quiet window.
+/// The contents of all copies on live members in a quiet window.
 #[derive(Debug)]
 pub(super) struct Settled<'a> {
     pub window: Window,
-    /// Numbers of readings, one a place.
+    /// Indices of readings, one per copy.
     pub readings: Vec<usize>,
-    /// Since when all of them said so together.
+    /// Start of the interval in which all these readings held.
     pub since_ns: u64,
-    /// A moment at which they still did.
+    /// End of that interval.
     pub until_ns: u64,
     pub live: Vec<Id>,
     /// By id.
@@ -101,11 +101,11 @@ pub(super) struct Analysis<'a> {
     pub roster: Roster,
     pub changes: Changes<'a>,
     pub places: Vec<Place>,
-    /// By when they began.
+    /// Sorted by start time.
     pub readings: Vec<Reading<'a>>,
-    /// Numbers of readings by place, by when they began; without those of the past (older configurations in a log).
+    /// Indices of readings per copy, by start time. Older configurations from raft's log are excluded.
     pub by_place: Vec<Vec<usize>>,
-    /// Numbers of readings by sample, likewise.
+    /// The same indices, grouped by sample.
     pub by_sample: Vec<Vec<usize>>,
     pub disturbances: Vec<Disturbance>,
     pub windows: Vec<Window>,
@@ -113,7 +113,7 @@ pub(super) struct Analysis<'a> {
     pub settled: Vec<Settled<'a>>,
     /// Why the end of the run could not be judged at quiescence, if so.
     pub unsettled: Option<String>,
-    /// The end of what was seen.
+    /// End of the last recorded view or operation.
     pub horizon_ns: u64,
     stripes: OnceCell<BTreeMap<Id, Stripes>>,
 }
@@ -204,7 +204,7 @@ impl<'a> Analysis<'a> {
         self.changes.stayed(node, from_ns, until_ns)
     }
 
-    /// What the sources said of a member over time.
+    /// A member's presence in each source over time.
     pub fn stripes(&self, member: Id) -> Option<&Stripes> {
         let all = self.stripes.get_or_init(|| {
             let mut roster = self.roster.clone();
@@ -215,7 +215,7 @@ impl<'a> Analysis<'a> {
         all.get(&member)
     }
 
-    /// Faults that may have been in force then.
+    /// Faults that may have been active in the interval.
     pub fn faults_during(&self, from_ns: u64, until_ns: u64) -> Vec<&'a FaultRecord> {
         self.input
             .faults
@@ -227,14 +227,14 @@ impl<'a> Analysis<'a> {
             .collect()
     }
 
-    /// What an operation did and how it ended, with the faults in force meanwhile. Ends with a full stop.
+    /// Describes an operation, its outcome and the faults active during it. Ends with a full stop.
     pub fn tell(&self, change: &Change<'_>) -> String {
         let operation = change.operation;
         let end_ns = operation.completed_ns.unwrap_or(self.horizon_ns);
         let clock = Clock::spanning([operation.invoked_ns, end_ns]);
         let member = self.name(change.member);
         let mut told = format!(
-            "Operation {} ({} {member}) was {}, from {} to {}{}.",
+            "Operation {} ({} {member}) ended {}; it ran from {} to {}{}.",
             operation.index,
             operation.f,
             operation.outcome.as_str(),
@@ -248,8 +248,8 @@ impl<'a> Analysis<'a> {
             .take(FAULTS_TOLD)
         {
             let seen = fault.observed_ns.map_or_else(
-                || "was not seen to take hold".to_owned(),
-                |at| format!("was seen at {}", clock.at(at)),
+                || "was injected, but its effect was not observed".to_owned(),
+                |at| format!("was observed at {}", clock.at(at)),
             );
             told.push_str(&format!(
                 " Meanwhile fault {} ({}) {seen}.",
@@ -260,7 +260,7 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// Faults that the story of an operation names.
+/// Maximum number of faults named in the description of an operation.
 const FAULTS_TOLD: usize = 2;
 
 /// `: timeout: no answer in 30 s`, or nothing.

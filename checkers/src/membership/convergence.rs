@@ -1,9 +1,11 @@
 //! `convergence-time`: how long after each operation and each heal the sources agreed again, and stayed so.
 //!
-//! The clock starts when a disturbance ends while no other is under way, and stops at the end of the first complete sample
-//! from which on every complete sample before the next disturbance agrees: each source of each live member lists the same
-//! members, none of them pending. A next disturbance that comes too soon leaves the case open. One in which the settle time
-//! passed, and the last sample disagrees, never converged: that is the violation. There is no other limit.
+//! The clock starts when a disturbance ends and no other is in progress. It stops at the end of the first
+//! complete sample that agrees and is followed only by agreeing samples until the next disturbance. A sample
+//! agrees if every source on every live member lists the same members, none of them pending.
+//!
+//! If the next disturbance comes too soon, nothing is measured. The only violation is a last sample that
+//! still disagrees after the settle time.
 
 use harness_core::view::MemberState;
 use serde_json::json;
@@ -16,13 +18,13 @@ use super::{
 };
 use crate::words::{self, Clock};
 
-/// How a disturbance ended.
+/// Whether the sources converged after a disturbance.
 enum Ending {
     /// Sources agreed after so many nanoseconds.
     Converged(u64),
-    /// They did not, though there was time.
+    /// They still disagreed after the settle time.
     Never { until_ns: u64 },
-    /// The next disturbance came too soon, or nobody looked.
+    /// The next disturbance came too soon, or there is no complete sample.
     Open,
 }
 
@@ -34,9 +36,7 @@ pub(super) fn convergence_time(analysis: &Analysis<'_>) -> Judgement {
             .filter(|disturbance| disturbance.doing != Doing::Forming)
     };
     if disturbances().next().is_none() {
-        return Judgement::not_applicable(
-            "nobody joined, nobody was removed, and there was no fault",
-        );
+        return Judgement::not_applicable("the run had no join, remove or fault");
     }
     let samples = complete_samples(analysis);
     let mut judgement = Judgement::default();
@@ -76,16 +76,16 @@ pub(super) fn convergence_time(analysis: &Analysis<'_>) -> Judgement {
         .insert("open_count".to_owned(), json!(open));
     judgement.looked_at = measured + judgement.findings.len();
     if measured == 0 {
-        let why = "no disturbance was followed by samples that show when sources agreed";
+        let why = "no join, remove or heal was followed by samples that show when sources agreed";
         judgement.gaps.push(("not-measured", why.to_owned()));
     }
     if let Some(why) = &analysis.unsettled {
         judgement.gaps.push(("not-quiescent", why.clone()));
     }
     judgement.valid = format!(
-        "sources agreed at most {:.0} ms after {}",
+        "sources agreed within {:.0} ms after each of {}",
         slowest_ns.map_or(0.0, ms),
-        words::plural(measured, "disturbance", "disturbances")
+        words::plural(measured, "join, remove or heal", "joins, removes and heals")
     );
     judgement
 }
@@ -95,13 +95,13 @@ fn ms(ns: u64) -> f64 {
     ns as f64 / 1e6
 }
 
-/// The value below or at which so many percent are.
+/// Nearest-rank percentile.
 fn quantile(sorted: &[u64], percent: usize) -> Option<u64> {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.max(1) - 1).copied()
 }
 
-/// Of each complete sample outside disturbances: start, end, whether it agrees. By when it began.
+/// `(start, end, agrees)` of each complete sample outside disturbances, sorted by start.
 fn complete_samples(analysis: &Analysis<'_>) -> Vec<(u64, u64, bool)> {
     let mut samples: Vec<(u64, u64, bool)> = analysis
         .by_sample
@@ -117,8 +117,8 @@ fn complete_samples(analysis: &Analysis<'_>) -> Vec<(u64, u64, bool)> {
             if disturbed {
                 return None;
             }
-            // Since nothing was done any more, so that a reading can be stretched back over those before it: readings of one
-            // sample are too short to have a moment in common by themselves.
+            // The window starts when the last disturbance ended, so that readings can be extended back over
+            // equal earlier ones. On their own, the readings of one sample are too short to overlap.
             let quiet_ns = analysis
                 .disturbances
                 .iter()
@@ -198,24 +198,24 @@ fn never(analysis: &Analysis<'_>, doing: Doing, end_ns: u64, until_ns: u64) -> F
                 .find(|change| change.operation.index == index);
             let what = change.map_or_else(String::new, |change| {
                 format!(
-                    "operation {index} ({} {})",
+                    "operation {index} ({} {}) ended",
                     change.operation.f,
                     analysis.name(change.member)
                 )
             });
             (what, Some(index))
         }
-        Doing::Fault(id) => (format!("the heal of fault {id}"), None),
-        Doing::Forming => ("forming the cluster".to_owned(), None),
+        Doing::Fault(id) => (format!("fault {id} was healed"), None),
+        Doing::Forming => ("the cluster was formed".to_owned(), None),
     };
     let mut finding = Finding::new(
         "never-converged",
         format!("no agreement after {what}"),
         "The sources did not agree again by themselves.".to_owned(),
         format!(
-            "After {what} had ended at {}, the sources still differed at {}, and nothing else had been done.",
-            clock.at(end_ns),
-            clock.at(until_ns)
+            "{:.1} s after {what} (at {}), the sources still disagreed about the members.",
+            ms(until_ns.saturating_sub(end_ns)) / 1e3,
+            clock.at(end_ns)
         ),
     )
     .between(end_ns, until_ns);

@@ -5,7 +5,7 @@ use harness_core::{
     membership::{Purpose, standing::Change},
 };
 
-/// What somebody did to the cluster.
+/// The cause of a disturbance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Doing {
     /// A join or a remove: index of the operation.
@@ -16,28 +16,28 @@ pub(super) enum Doing {
     Forming,
 }
 
-/// When somebody did something to the cluster.
+/// The interval of a join, a remove, a fault or the forming of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Disturbance {
     pub doing: Doing,
     pub start_ns: u64,
-    /// The end of time if it was never seen to end.
+    /// `u64::MAX` if no end was recorded.
     pub end_ns: u64,
-    /// Whether the final phase did it, to see whether membership can still change.
+    /// Whether it is a probe of the final phase, which tests that membership can still change.
     pub probe: bool,
 }
 
-/// A stretch in which nothing is done and the settle time is over.
+/// An interval without disturbances that starts after the settle time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     pub start_ns: u64,
     pub end_ns: u64,
 }
 
-/// When a fault may have been in force; None if it was never injected.
+/// The interval in which a fault may have been active; `None` if it was never injected.
 pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
     fault.asked_ns.or(fault.observed_ns)?;
-    // Nobody recorded when a node healed itself: at the latest when we told it to.
+    // The time at which a node healed itself is not recorded; the heal request is an upper bound.
     let end_ns = fault.healed_ns.or(if fault.self_healed {
         fault.heal_asked_ns
     } else {
@@ -46,7 +46,7 @@ pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
     Some((fault.intended_ns, end_ns.unwrap_or(u64::MAX)))
 }
 
-/// All, by when they began.
+/// All disturbances, sorted by start time.
 pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Vec<Disturbance> {
     let mut all = vec![Disturbance {
         doing: Doing::Forming,
@@ -73,7 +73,7 @@ pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Ve
     all
 }
 
-/// Quiet windows between disturbances, up to the end of what was seen.
+/// Quiet windows between disturbances, up to `horizon_ns`.
 pub(super) fn windows(
     disturbances: &[Disturbance],
     settle_ns: u64,

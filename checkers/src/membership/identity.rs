@@ -1,10 +1,10 @@
-//! Who is who in the sources: `id-unique` at all times, `identity-agreement` at quiescence.
+//! Identities of members: `id-unique` at all times, `identity-agreement` at quiescence.
 //!
-//! `id-unique`: no reading gives two of its entries the same raft id or certificate, nor, except in truststores, where an
-//! old certificate may stand beside a new one, the same name or address.
+//! `id-unique`: no two entries of a reading share a raft id, certificate, name or address. Truststores may
+//! repeat names and addresses, because they can hold an old certificate next to a new one.
 //!
-//! `identity-agreement`: name, address, certificate and raft id belong together in all sources of all live members: for
-//! any two of them, one of the one goes with one of the other, and names go with the addresses that the lab gave them.
+//! `identity-agreement`: across all sources of all live members, names, addresses, certificates and raft ids
+//! map one to one, and each name has the address that the lab assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use super::{
 };
 use crate::words::{self, Clock, cut};
 
-/// What tells members apart.
+/// An attribute that identifies a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attribute {
     Name,
@@ -50,7 +50,7 @@ impl Attribute {
         }
     }
 
-    /// As it stands there: two members of one host differ by their port.
+    /// Keeps the port of an address, which distinguishes two members on one host.
     fn exactly(self, member: &Member) -> Option<String> {
         match self {
             Self::Address => member.address.clone(),
@@ -78,7 +78,7 @@ pub(super) fn id_unique(analysis: &Analysis<'_>) -> Judgement {
         }
     }
     judgement.valid = format!(
-        "no reading lists anybody twice, of {}",
+        "no duplicate entry in {}",
         words::plural(judgement.looked_at, "reading", "readings")
     );
     if judgement.looked_at == 0 {
@@ -104,7 +104,7 @@ fn twice(analysis: &Analysis<'_>, reading: &Reading<'_>, attribute: Attribute) -
                 Finding::new(
                     "not-unique",
                     format!("{word} {value} twice in {}", reading.view.place()),
-                    format!("Two members have one {word}."),
+                    format!("Two members have the same {word}."),
                     format!(
                         "{} gave {word} {value} to {other} and to {name}, read from {} to {}.",
                         reading.view.place(),
@@ -123,7 +123,7 @@ fn twice(analysis: &Analysis<'_>, reading: &Reading<'_>, attribute: Attribute) -
 pub(super) fn identity_agreement(analysis: &Analysis<'_>) -> Judgement {
     Judgement::at_quiescence(
         analysis,
-        "names, addresses, certificates and raft ids belong together",
+        "names, addresses, certificates and raft ids match across sources",
         |settled| mismatches(analysis, settled),
     )
 }
@@ -161,7 +161,7 @@ fn mismatches(analysis: &Analysis<'_>, settled: &Settled<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Values of `key` that go with two values of `other`.
+/// Finds values of `key` that are paired with more than one value of `other`.
 fn mismatch(
     analysis: &Analysis<'_>,
     settled: &Settled<'_>,
@@ -199,12 +199,12 @@ fn mismatch(
             Finding::new(
                 "mixed-identity",
                 format!(
-                    "{key} {value} goes with {} of {other}",
+                    "{key} {value} has {} for its {other}",
                     words::plural(others.len(), "value", "values")
                 ),
-                format!("The {other} of {key} {value} is not one."),
+                format!("The sources disagree about the {other} of {key} {value}."),
                 format!(
-                    "With {key} {value} goes the {other} {}, at {}.",
+                    "The member with {key} {value} has the {other} {}, at {}.",
                     said.join(", but "),
                     clock.at(settled.until_ns)
                 ),

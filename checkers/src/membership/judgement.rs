@@ -1,9 +1,10 @@
-//! From findings to a verdict, one way for all invariants.
+//! Turns findings into a verdict, in the same way for all invariants.
 //!
-//! - A finding makes `invalid`. One that shows again in a later quiet window is told once, with its first and last moment.
-//! - Without findings, an invariant of quiescence is `valid` only if the end of the run was judged; else `unknown`, with
-//!   the reason. (What was proven in an earlier window stays proven.)
-//! - Gaps are what could not be judged; they make `unknown` where nothing was found.
+//! - Any finding gives `invalid`. One that recurs in later quiet windows is reported once, over its whole
+//!   span.
+//! - Without findings, a quiescence invariant is `valid` only if the end of the run could be judged, and
+//!   otherwise `unknown` with the reason. Findings from earlier windows count in either case.
+//! - A gap is something that could not be judged. It gives `unknown` unless there is a finding.
 
 use std::collections::BTreeMap;
 
@@ -19,20 +20,20 @@ use super::{
 };
 use crate::words::{self, Clock, end_ns};
 
-/// Proof that something is wrong.
+/// A violation of an invariant; becomes a witness.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Finding {
     pub kind: &'static str,
-    /// A few words for tables, with who and where: `n4 in database+truststore, not in raft`.
+    /// Summary for tables: `n4 in database+truststore, not in raft`.
     pub short: String,
-    /// A headline: `n4 is half a member.`
+    /// A headline: `n4 is stuck half joined.` Verifier and report take the member's name from it.
     pub title: String,
     pub story: String,
     pub operations: Vec<u64>,
     pub nodes: Vec<String>,
     pub start_ns: u64,
     pub end_ns: u64,
-    /// Since when it holds, if that is not the start.
+    /// When the violation started, if later than `start_ns`.
     pub since_ns: Option<u64>,
     pub explanation: Option<String>,
 }
@@ -59,13 +60,12 @@ impl Finding {
         self
     }
 
-    /// Since when it holds, where it begins to show before that.
     pub fn since(mut self, since_ns: u64) -> Self {
         self.since_ns = Some(since_ns);
         self
     }
 
-    /// Nodes concerned; each once, sorted.
+    /// Adds affected nodes; the list stays sorted and unique.
     pub fn on(mut self, nodes: impl IntoIterator<Item = String>) -> Self {
         self.nodes.extend(nodes);
         self.nodes.sort_unstable();
@@ -73,7 +73,7 @@ impl Finding {
         self
     }
 
-    /// The operation that led to it: told at the end of the story.
+    /// Appends the operation that caused the finding to its story.
     pub fn led_by(mut self, analysis: &Analysis<'_>, cause: Option<&Change<'_>>) -> Self {
         if let Some(cause) = cause {
             self.story.push(' ');
@@ -83,7 +83,7 @@ impl Finding {
         self
     }
 
-    /// About these operations, and nothing else.
+    /// Replaces the finding's operations and interval with those of `operations`.
     pub fn about(mut self, operations: &[&Operation]) -> Self {
         self.operations = operations.iter().map(|operation| operation.index).collect();
         self.start_ns = operations
@@ -115,7 +115,7 @@ impl Finding {
     }
 }
 
-/// What an invariant says.
+/// The result of one invariant, before it becomes a `CheckResult`.
 #[derive(Debug, Default)]
 pub(super) struct Judgement {
     /// Why there is nothing to judge.
@@ -123,11 +123,10 @@ pub(super) struct Judgement {
     pub findings: Vec<Finding>,
     /// What could not be judged: kind and sentence.
     pub gaps: Vec<(&'static str, String)>,
-    /// What is worth knowing.
     pub notes: Vec<Note>,
     pub figures: BTreeMap<String, Value>,
     pub looked_at: usize,
-    /// What was looked at, for the summary of a valid one: `in 3 quiet windows`.
+    /// The summary to use if the verdict is valid.
     pub valid: String,
 }
 
@@ -139,7 +138,7 @@ impl Judgement {
         }
     }
 
-    /// Asks about each settled window; unknown if the end of the run could not be judged.
+    /// Checks each settled window, and records a gap if the end of the run could not be judged.
     pub fn at_quiescence<'a>(
         analysis: &Analysis<'a>,
         valid: &str,
@@ -162,7 +161,7 @@ impl Judgement {
         judgement
     }
 
-    /// Adds a finding, or stretches the same one of an earlier window.
+    /// Adds a finding, or extends the interval of an equal one from an earlier window.
     pub fn add(&mut self, finding: Finding) {
         let same = |known: &&mut Finding| {
             (known.kind, &known.short, &known.title)
@@ -221,7 +220,7 @@ impl Judgement {
 /// `n1, n2 and n3`.
 pub(super) fn listed(names: &[String]) -> String {
     match names {
-        [] => "nobody".to_owned(),
+        [] => "none".to_owned(),
         [one] => one.clone(),
         [first @ .., last] => format!("{} and {last}", first.join(", ")),
     }

@@ -1,16 +1,16 @@
 //! `leader-is-voter`: a leader whose committed role is not voter steps down.
 //!
-//! Clients cannot find a leader without a vote: a node of dqlite names the leader only while it votes itself, so this one does
-//! not say that it leads. All sources agree, and the cluster takes no write.
+//! Clients cannot find a leader that has no vote: a dqlite node names the leader only while it is a voter
+//! itself, so such a leader never reports that it leads. All sources agree, yet the cluster accepts no write.
 //!
-//! What may look like it for a moment, and is right:
-//! - the leader has stepped down, and voters name it until their election time-out is over;
-//! - leadership is handed over, and some voters name the new leader already;
-//! - the change of role stands in a log and is not committed yet.
+//! These correct states look the same for a moment:
+//! - the leader has stepped down, and voters name it until their election timeout expires;
+//! - leadership is being transferred, and some voters already name the new leader;
+//! - the role change is in a log but not yet committed.
 //!
-//! So it is a violation only if it lasted for [half of the settle time](lasted) with nothing else going on, which is several
-//! election time-outs, and if no voter names a leader that votes. Only readings of voters count: raft's leader sends a spare
-//! neither log nor heartbeat, so what a spare knows of both is old.
+//! It is therefore a violation only if it lasts for [half of the settle time](lasted) (several election
+//! timeouts) without a disturbance, and no voter names a leader that votes. Only readings from voters count:
+//! a spare receives neither log entries nor heartbeats, so its view is stale.
 
 use std::collections::BTreeSet;
 
@@ -25,26 +25,26 @@ use super::{
 };
 use crate::words;
 
-const KNOWN: &str = "Known of libraft before 0.11.3: a leader that was made a stand-by or a spare went on leading, and clients could not find it.";
+const KNOWN: &str = "In libraft before 0.11.3, a leader that is demoted to stand-by or spare keeps leading, and clients cannot find it.";
 
-/// The leader that a voter names, and the role that raft's configuration gives it there; none if it is not listed.
+/// The leader that a voter names, and its role in that voter's configuration (`None` if it is not listed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Leader {
     raft_id: u64,
     role: Option<Role>,
 }
 
-/// What one place of a voter says of the leader at the end of a quiet window.
+/// The leader according to one voter at the end of a quiet window.
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     node: Id,
     leader: Leader,
-    /// The sample of the first reading from which on it has said so.
+    /// Start of the sample since which the voter has named this leader.
     since_ns: u64,
     until_ns: u64,
 }
 
-/// None if the node does not vote or names nobody, or if roles are not given.
+/// `None` if the node is not a voter, names no leader, or reports no roles.
 fn leader(analysis: &Analysis<'_>, reading: &Reading<'_>) -> Option<Leader> {
     let raft = reading.view.raft?;
     let raft_id = raft.leader.or(raft.follows).filter(|leader| *leader != 0)?;
@@ -90,12 +90,12 @@ fn heard(analysis: &Analysis<'_>, window: Window, place: &[usize]) -> Option<Hea
     })
 }
 
-/// Since when nothing has been done before a quiet window, which begins when the settle time is over.
+/// End of the last disturbance before the window.
 fn calm_ns(analysis: &Analysis<'_>, window: Window) -> u64 {
     window.start_ns.saturating_sub(analysis.rules.settle_ns)
 }
 
-/// Whether it lasted for half of the settle time with nothing else going on.
+/// Whether the state lasted for half of the settle time without a disturbance.
 fn lasted(analysis: &Analysis<'_>, window: Window, heard: &Heard) -> bool {
     let from_ns = heard.since_ns.max(calm_ns(analysis, window));
     heard.until_ns.saturating_sub(from_ns) >= analysis.rules.settle_ns / 2
@@ -136,7 +136,7 @@ pub(super) fn leader_is_voter(analysis: &Analysis<'_>) -> Judgement {
     }
     if let Some(name) = too_short {
         let why = format!(
-            "{name} led without a vote at the end, and was not watched for long enough to say that it stays so"
+            "{name} led without a vote at the end, but the run ended too soon to show whether it steps down"
         );
         judgement.gaps.push(("too-short", why));
     }
@@ -175,14 +175,14 @@ fn no_vote(analysis: &Analysis<'_>, heard: &[Heard], leader: Leader) -> Finding 
         Some(Role::Spare) => "a spare",
         Some(Role::StandBy) => "a stand-by",
         Some(Role::Voter) => "a voter",
-        None => "no member",
+        None => "a non-member",
     };
     let mut finding = Finding::new(
         "leader-without-a-vote",
         format!("{name} leads and is {is}"),
         format!("{name} leads without a vote."),
         format!(
-            "Raft's configuration has {name} as {is}, and {} still took it for the leader, {}. A leader that loses its vote must step down, so that a voter can take over.",
+            "Raft's configuration has {name} as {is}, but {} still named it as the leader, {}. A leader that loses its vote must step down, so that a voter can take over.",
             listed(&voters),
             lasting(since_ns, until_ns)
         ),

@@ -1,16 +1,17 @@
-//! The other half of `membership-progress`: is the way open that a user goes whose join broke off?
+//! The second part of `membership-progress`: can an operator recover from an interrupted join?
 //!
 //! ```text
-//! join (info) ──▶ the same again, unwiped ──▶ removal by force ──▶ join of the wiped node
+//! join (info) ──▶ retry without wiping ──▶ forced removal ──▶ wipe and join
 //! ```
 //!
-//! Whoever wipes a node can often join it, and says nothing then of what stood in the way. So it is a finding that names the member,
-//! whatever worked at last:
-//! - a removal of a member in doubt that is **refused as not found**, while database or truststore hold the member;
-//! - a join asked for again of the node as it is, and **refused**, unless every source holds the member: then it is right.
+//! Wiping a node often lets it join, which hides the obstacle. These refusals are therefore findings even if
+//! a later step works:
+//! - removing a member in doubt fails with **not found** while the database or a truststore lists it;
+//! - the retry without wiping is **refused**, although the member is not a full member in every source.
 //!
-//! What sources held is what the last complete sample before the operation said, after the last thing that was done to the member
-//! and may have had an effect. Without such a sample it is unknown. Of what was refused under a fault nothing is said.
+//! The state of the sources comes from the last complete sample between the member's last operation that may
+//! have taken effect and the refused one. Without such a sample the verdict is unknown. Refusals during a
+//! fault are ignored.
 
 use harness_core::{
     event::ANSWERED_ERROR,
@@ -22,7 +23,7 @@ use harness_core::{
 use super::{
     analysis::{Analysis, Settled},
     disturbance::Window,
-    judgement::{Finding, Judgement, listed},
+    judgement::{Finding, Judgement},
     presence::sources_of,
     quiet::complete,
     roster::Id,
@@ -30,9 +31,9 @@ use super::{
 };
 use crate::words::Clock;
 
-/// The kind of error of a removal of somebody whom the product does not know.
+/// Error kind for removing a member that the system does not know.
 const NOT_FOUND: &str = "not-found";
-/// Kinds of `fail` that are no word of the product's: nobody was asked, or nobody answered.
+/// Kinds of `fail` that are not refusals by the system: no request was sent, or no usable answer came.
 const NOT_ITS_WORD: [&str; 9] = [
     "killed",
     "no-member",
@@ -45,7 +46,7 @@ const NOT_ITS_WORD: [&str; 9] = [
     "timeout",
 ];
 
-/// Whether a join is one of a node as it was left.
+/// Whether this is a retried join of a node that was not wiped.
 pub(super) fn unwiped(change: &Change<'_>) -> bool {
     &*change.operation.f == RETRY_UNWIPED
 }
@@ -63,7 +64,7 @@ fn refused(change: &Change<'_>) -> bool {
     }
 }
 
-/// What all sources said last before an operation on a member.
+/// The last complete sample before `change` and after the member's previous operation that did not fail.
 fn before<'a>(analysis: &Analysis<'a>, change: &Change<'a>) -> Option<Settled<'a>> {
     let end_ns = change.operation.invoked_ns;
     let done = analysis.changes.of(change.member).filter(|other| {
@@ -92,7 +93,8 @@ fn holding(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> Vec<usize
     seen.readings.iter().copied().filter(lists).collect()
 }
 
-/// Whether the same source on the same node was read again before the change, and no longer listed its member.
+/// Whether the same source on the same node was read again before the change, and no longer listed its
+/// member.
 fn dropped_since(analysis: &Analysis<'_>, reading: usize, change: &Change<'_>) -> bool {
     let earlier = analysis.readings[reading].view;
     analysis.readings.iter().any(|later| {
@@ -105,7 +107,7 @@ fn dropped_since(analysis: &Analysis<'_>, reading: usize, change: &Change<'_>) -
     })
 }
 
-/// Whether every source holds it, and none as pending.
+/// Whether every source lists the member, and none as pending.
 fn is_full(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> bool {
     seen.readings.iter().all(|number| {
         let mut entries = analysis.readings[*number].entries(member).peekable();
@@ -113,7 +115,7 @@ fn is_full(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> bool {
     })
 }
 
-/// The last of a member's operations of which that holds, with what sources held before it.
+/// The last probe outside faults that matches `which`, with the preceding sample, if the two contradict.
 fn contradicted<'b, 'a>(
     analysis: &Analysis<'a>,
     probes: &[&'b Change<'a>],
@@ -131,7 +133,7 @@ fn contradicted<'b, 'a>(
     let Some(seen) = before(analysis, last) else {
         let name = analysis.name(last.member);
         let why = format!(
-            "whether {name} was in doubt when operation {} ({} {name}) was refused nobody saw: no complete sample lies before it",
+            "operation {} ({} {name}) was refused, but no complete sample shows the state of {name} before it",
             last.operation.index, last.operation.f
         );
         judgement.gaps.push(("not-seen", why));
@@ -140,7 +142,7 @@ fn contradicted<'b, 'a>(
     contradicts(last, &seen).then_some((last, seen))
 }
 
-/// Judges the way of one member.
+/// Judges the repair attempts on one member.
 pub(super) fn judge(
     analysis: &Analysis<'_>,
     member: Id,
@@ -170,7 +172,10 @@ pub(super) fn judge(
     let retry = contradicted(analysis, probes, which, half, judgement);
     let name = analysis.name(member);
     let (mut what, mut operations, mut story) = (Vec::new(), Vec::new(), String::new());
-    for (words, found) in [("joining it again", &retry), ("removing it", &removal)] {
+    for (words, found) in [
+        ("joined again without a wipe", &retry),
+        ("removed", &removal),
+    ] {
         let Some((change, seen)) = found else {
             continue;
         };
@@ -204,29 +209,27 @@ pub(super) fn judge(
     });
     story.push_str(&match worked {
         Some(change) => format!(
-            "What worked at last was to wipe the node and join it. {}",
+            "Wiping the node and joining it worked. {}",
             analysis.tell(change)
         ),
-        None => "Nothing that was tried after that joined it.".to_owned(),
+        None => "No later attempt to join it worked.".to_owned(),
     });
     let in_doubt = |change: &&Change<'_>| {
         change.purpose == Purpose::Load && change.operation.outcome == Outcome::Info
     };
     let doubt = analysis.changes.of(member).rfind(in_doubt);
+    let refusal = match what.as_slice() {
+        [one] => format!("{name} cannot be {one}"),
+        both => format!("{name} can be neither {}", both.join(" nor ")),
+    };
+    let title = match worked {
+        Some(_) => format!("{refusal}; wiping it and joining it worked."),
+        None => format!("{refusal}."),
+    };
     judgement.add(
-        Finding::new(
-            "way-out-refused",
-            format!("{name}, in doubt: {} refused", is_are(&what)),
-            format!("{name} cannot be mended as it is."),
-            story,
-        )
-        .about(&operations)
-        .on([name.to_owned()])
-        .led_by(analysis, doubt),
+        Finding::new("way-out-refused", refusal, title, story)
+            .about(&operations)
+            .on([name.to_owned()])
+            .led_by(analysis, doubt),
     );
-}
-
-fn is_are(what: &[String]) -> String {
-    let verb = if what.len() == 1 { "is" } else { "are" };
-    format!("{} {verb}", listed(what))
 }

@@ -1,25 +1,25 @@
-//! Do the places where a product keeps its membership agree, with each other and with what operations said?
+//! Checks that the sources of membership agree with each other and with the outcomes of operations.
 //!
-//! A product keeps its members in a database, in truststores, in raft and in caches, on every node; joins and removes
-//! change them one after the other, and who dies in between leaves them half done. The sampler reads all of them again and
-//! again ([`harness_core::view`]); here named invariants are judged over those views and the history
-//! ([`harness_core::membership`] has the shapes of its operations).
+//! A system stores its members in a database, truststores, raft and caches, on every node. Joins and removes
+//! update these one after the other, so a crash in between leaves them inconsistent. The sampler reads them
+//! periodically ([`harness_core::view`]); this module judges named invariants over those views and the
+//! history.
 //!
-//! Laws:
-//! - each invariant has a verdict of its own; one without its precondition, or of a source that the system does not have,
-//!   is `not-applicable`;
-//! - what could not be read is unknown, never empty: at quiescence each source of each live member is needed, in one
-//!   complete sample; safety invariants judge what was read;
-//! - nothing is guessed of a member whose own operation is indeterminate: it may be in or out, but not by halves;
-//! - a finding names the member, the places, since when, the operation that led to it and the faults in force meanwhile.
+//! Rules:
+//! - Each invariant has its own verdict. It is `not-applicable` if its precondition never occurred or the
+//!   system lacks the source.
+//! - A failed read is unknown, never an empty set. Quiescence invariants need one complete sample of every
+//!   source on every live member; safety invariants judge whatever was read.
+//! - A member whose last operation is indeterminate may be in all sources or in none, but not in only some.
+//! - A finding names the member, the sources, the start time, the causing operation and the active faults.
 //!
-//! Who is who and what operations prove is worked out in [`harness_core::membership`]. One file a group: `analysis` works out what
-//! all look at, `rules` (what `meta` says), `disturbance` (when it was quiet), `quiet` (what sources held then), `since` (since when something
-//! holds), `judgement` (from findings to verdicts); then `agreement`, `presence`, `outcomes`, `roles`,
-//! `leader`, `identity`, `raft`, `safety`, `order`, `probes`, `restart`, `convergence`. [`INVARIANTS`] lists them all.
+//! [`harness_core::membership`] defines the operations and derives each member's status from them. Shared
+//! code is in `analysis` (indexed input), `rules` (options), `disturbance` (quiet windows), `quiet` (the
+//! state in them), `since` (start times) and `judgement` (verdicts). Each other file judges a group of
+//! [`INVARIANTS`].
 //!
-//! After microcluster's CheckMembershipConsistency (its issue 515), which compares sorted addresses of three places as one
-//! node sees them; ours looks at every node, names, certificates, roles and time as well.
+//! The model is microcluster's `CheckMembershipConsistency` (its issue 515), which compares the addresses in
+//! three sources on one node. This checker also covers every node, names, certificates, roles and time.
 
 mod agreement;
 mod analysis;
@@ -97,7 +97,7 @@ fn result(invariant: Invariant, analysis: &Analysis<'_>, budget: &dyn Budget) ->
         judgement.notes.push(words::note(
             "options",
             Severity::Warning,
-            format!("workload_options were not understood, defaults hold: {problem}"),
+            format!("workload_options are invalid, using the defaults: {problem}"),
         ));
     }
     judgement.result(invariant.name)
@@ -113,7 +113,7 @@ pub fn judge_membership(input: &CheckInput<'_>, budget: &dyn Budget) -> Vec<Chec
         .collect()
 }
 
-/// One invariant as a checker of its own name.
+/// A checker for a single invariant, named after it.
 #[derive(Clone, Copy)]
 pub struct One(pub Invariant);
 
@@ -127,7 +127,7 @@ impl Checker for One {
     }
 }
 
-/// One checker an invariant.
+/// One checker per invariant.
 #[must_use]
 pub fn checkers() -> Vec<Box<dyn Checker>> {
     INVARIANTS

@@ -1,10 +1,10 @@
-//! The history by itself, without views: `linearizable-membership`, `token-single-use`, `no-hang`.
+//! Invariants that need only the history: `linearizable-membership`, `token-single-use`, `no-hang`.
 //!
-//! `linearizable-membership` gives joins, removes and lists to [`linear`](crate::linear) as operations on one set; what is
-//! indeterminate may take effect at any later time or never. Only lists can contradict the rest.
+//! `linearizable-membership` passes joins, removes and lists to [`linear`](crate::linear) as operations on a
+//! set. An indeterminate operation may take effect at any later time or never. Only lists can show a
+//! violation.
 //!
-//! `no-hang`: an operation that was begun when no fault was in force, nor had been for the settle time, and during which
-//! none was, does not run into its deadline.
+//! `no-hang`: no operation times out unless a fault was active during it or in the settle time before it.
 
 use harness_core::{
     history::{History, Operation, Outcome},
@@ -23,7 +23,7 @@ use crate::{
     words::{self, Clock, cut},
 };
 
-/// Kind of the error of an operation that ran into its deadline.
+/// Error kind of an operation that reached its deadline.
 const TIMEOUT: &str = "timeout";
 
 pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budget) -> Judgement {
@@ -31,14 +31,11 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
     let listed = |operation: &&Operation| &*operation.f == LIST && operation.outcome == Outcome::Ok;
     if !operations.iter().any(|operation| listed(&operation)) {
         return Judgement::not_applicable(
-            "no list was read, and joins and removes alone contradict nothing",
+            "no list operation succeeded, so there is nothing to check joins and removes against",
         );
     }
     let Some(initial) = &analysis.changes.initial else {
-        return gap(
-            "no-initial-members",
-            "nobody knows who was a member at first",
-        );
+        return gap("no-initial-members", "the initial members are unknown");
     };
     let history = History {
         operations: operations.iter().filter_map(on_a_set).collect(),
@@ -64,7 +61,7 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
     let mut judgement = Judgement {
         looked_at: history.operations.len(),
         valid: format!(
-            "{} of one set have a legal order",
+            "{} on the member set can be linearized",
             words::plural(history.operations.len(), "operation", "operations")
         ),
         figures: result.figures,
@@ -77,7 +74,7 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
             for witness in result.witnesses {
                 let mut finding = Finding::new(
                     "no-legal-order",
-                    "joins, removes and lists have no legal order".to_owned(),
+                    "joins, removes and lists are not linearizable".to_owned(),
                     witness.title,
                     witness.story,
                 )
@@ -101,7 +98,7 @@ fn gap(kind: &'static str, why: &str) -> Judgement {
     }
 }
 
-/// An operation in the words of the model `membership`; None if it is about something else.
+/// Translates an operation for the `membership` model; `None` if it is not a join, remove or list.
 fn on_a_set(operation: &Operation) -> Option<Operation> {
     if &*operation.f == LIST {
         return Some(operation.clone());
@@ -126,7 +123,7 @@ pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
         if change.kind != ChangeKind::Join {
             continue;
         }
-        // Whoever joins learns its token only while it joins, so mostly the result says which it was.
+        // The token is usually issued during the join, so it is in the result rather than the input.
         let token = [&change.operation.output, &change.operation.input]
             .into_iter()
             .filter_map(|value| serde_json::from_value::<JoinValue>(Value::clone(value)).ok())
@@ -136,12 +133,12 @@ pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
         }
     }
     if by_token.is_empty() {
-        return Judgement::not_applicable("no join says which token it used");
+        return Judgement::not_applicable("no join recorded its token");
     }
     let mut judgement = Judgement {
         looked_at: by_token.len(),
         valid: format!(
-            "{} let in one member each at most",
+            "{}, none used by more than one member",
             words::plural(by_token.len(), "token", "tokens")
         ),
         ..Judgement::default()
@@ -170,11 +167,14 @@ pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
             Finding::new(
                 "token-used-twice",
                 format!(
-                    "token {token} let in {}",
+                    "token {token} admitted {}",
                     words::plural(let_in.len(), "member", "members")
                 ),
                 "A token was used twice.".to_owned(),
-                format!("Token {token} let in {}.", super::judgement::listed(&names)),
+                format!(
+                    "Token {token} admitted {}.",
+                    super::judgement::listed(&names)
+                ),
             )
             .about(&let_in),
         );
@@ -189,12 +189,12 @@ pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
     let operations = &analysis.input.history.operations;
     let judged: Vec<&Operation> = operations.iter().filter(about_membership).collect();
     if judged.is_empty() {
-        return Judgement::not_applicable("no operation on membership was tried");
+        return Judgement::not_applicable("the run had no membership operation");
     }
     let mut judgement = Judgement {
         looked_at: judged.len(),
         valid: format!(
-            "none of {} ran into its deadline without a fault",
+            "none of {} timed out without a fault",
             words::plural(judged.len(), "operation", "operations")
         ),
         ..Judgement::default()
@@ -229,7 +229,7 @@ pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
                 format!("{what} (operation {}) hung", operation.index),
                 format!("Operation {} hung.", operation.index),
                 format!(
-                    "{what}{} began at {} and was given up at {}{}; no fault was in force.",
+                    "{what}{} started at {} and timed out at {}{}; no fault was active.",
                     words::on_node(operation),
                     clock.at(operation.invoked_ns),
                     clock.at(end_ns),
@@ -243,7 +243,7 @@ pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-/// Whether a `removed-probe` found the node still inside; None if it says nothing.
+/// Whether a `removed-probe` found that the node can still read or write; `None` if it has no result.
 pub(super) fn still_inside(probe: &Operation) -> Option<bool> {
     (probe.outcome == Outcome::Ok)
         .then(|| probe.output.get("in").and_then(Value::as_bool))

@@ -1,18 +1,18 @@
-//! Operations against state: what an operation said, and what the sources hold at quiescence.
+//! Compares the outcome of each join and remove with the sources at quiescence.
 //!
-//! Each is judged in the quiet windows in which it is the last word on its member (no other operation on that member
-//! overlapped it or came later):
+//! An operation is judged in the quiet windows in which it is the latest one on its member and overlaps no
+//! other:
 //!
 //! | operation | invariant | every source of every live member |
 //! | --- | --- | --- |
 //! | join ok | `ok-join-durable` | holds it |
-//! | join fail, of no member | `fail-join-clean` | does not hold it |
-//! | join info | `info-join-atomic` | says the same: in, or not in |
+//! | join fail, of a non-member | `fail-join-clean` | does not hold it |
+//! | join info | `info-join-atomic` | agrees: all hold it, or none |
 //! | remove ok | `ok-remove-complete` | does not hold it |
 //! | remove fail, of a member | `fail-remove-intact` | holds it |
-//! | remove info | `info-remove-atomic` | says the same |
+//! | remove info | `info-remove-atomic` | agrees |
 //!
-//! Indeterminate operations that the last ok operation does not settle are judged in each window, whatever failed since.
+//! An indeterminate operation is judged in every window until an ok one supersedes it. A failed one does not.
 
 use harness_core::{history::Outcome, membership::ChangeKind};
 
@@ -24,7 +24,7 @@ use super::{
     standing::{Change, Status},
 };
 
-/// What the sources must say.
+/// Whether the sources must list the member, must not, or need only agree.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expected {
     In,
@@ -48,15 +48,13 @@ fn judge(analysis: &Analysis<'_>, rule: &Rule) -> Judgement {
         .iter()
         .filter(|change| change.is(rule.kind, rule.outcome))
         .count();
+    let kind = match rule.kind {
+        ChangeKind::Join => "join",
+        ChangeKind::Remove => "remove",
+    };
+    let outcome = rule.outcome.as_str();
     if candidates == 0 {
-        return Judgement::not_applicable(format!(
-            "no {} ended {}",
-            match rule.kind {
-                ChangeKind::Join => "join",
-                ChangeKind::Remove => "remove",
-            },
-            rule.outcome.as_str()
-        ));
+        return Judgement::not_applicable(format!("no {kind} ended {outcome}"));
     }
     let mut judged: Vec<u64> = Vec::new();
     let mut judgement = Judgement::at_quiescence(analysis, rule.valid, |settled| {
@@ -77,9 +75,9 @@ fn judge(analysis: &Analysis<'_>, rule: &Rule) -> Judgement {
     judged.dedup();
     judgement.looked_at = judged.len();
     if judged.is_empty() && judgement.gaps.is_empty() {
-        return Judgement::not_applicable(
-            "each such operation was followed by another on the same member before it was quiet",
-        );
+        return Judgement::not_applicable(format!(
+            "not judged: every {kind} that ended {outcome} was soon followed by another change of that member"
+        ));
     }
     judgement
 }
@@ -107,7 +105,7 @@ fn contradiction(
     let places = places_of(analysis, &wrong);
     let story = match rule.expected {
         Expected::Same => format!(
-            "{name} is in {places}, and not in {}, {lasting}.",
+            "{name} is in {places}, but not in {}, {lasting}.",
             places_of(analysis, &outside)
         ),
         Expected::In | Expected::Out => format!("{name} is {is} {places}, {lasting}."),
@@ -118,13 +116,13 @@ fn contradiction(
         Finding::new(
             rule.witness,
             format!(
-                "{name} {is} {} after a {f} that was {outcome}",
+                "{name} {is} {} after a {f} that ended {outcome}",
                 sources_of(analysis, &wrong)
             ),
             match rule.expected {
-                Expected::In => format!("{name} should be a member everywhere."),
-                Expected::Out => format!("{name} should be nowhere."),
-                Expected::Same => format!("The {f} of {name} took effect by halves."),
+                Expected::In => format!("{name} should be in every source."),
+                Expected::Out => format!("{name} should not be in any source."),
+                Expected::Same => format!("The {f} of {name} took effect only partly."),
             },
             story,
         )
@@ -144,7 +142,7 @@ pub(super) fn ok_join_durable(analysis: &Analysis<'_>) -> Judgement {
             status: Status::In,
             expected: Expected::In,
             witness: "joined-and-gone",
-            valid: "whoever joined is in every source",
+            valid: "every member that joined is in every source",
         },
     )
 }
@@ -186,7 +184,7 @@ pub(super) fn ok_remove_complete(analysis: &Analysis<'_>) -> Judgement {
             status: Status::Out,
             expected: Expected::Out,
             witness: "removed-and-there",
-            valid: "whoever was removed is in no source",
+            valid: "no source lists a removed member",
         },
     )
 }

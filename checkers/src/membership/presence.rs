@@ -1,8 +1,8 @@
-//! Whom sources hold at quiescence: `no-ghost`, `no-lost`, `no-pending`.
+//! Which members the sources list at quiescence: `no-ghost`, `no-lost`, `no-pending`.
 //!
-//! A **ghost** is in a source of a live member, though it was removed or never joined, or is foreign. Somebody is **lost**
-//! who joined, was not removed, and is missing from a source. A member whose own join or remove is indeterminate can be
-//! neither. All sources count, caches too: the settle time is theirs to catch up.
+//! A **ghost** is listed on a live member although it was removed, never joined, or is foreign. A **lost**
+//! member joined, was not removed, and is missing from a source. A member whose join or remove is
+//! indeterminate is neither. Caches count too, because they had the settle time to catch up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use super::{
 use crate::words::Clock;
 
 pub(super) fn no_ghost(analysis: &Analysis<'_>) -> Judgement {
-    Judgement::at_quiescence(analysis, "nobody is listed who should not be", |settled| {
+    Judgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
         let ghosts = analysis.roster.ids().filter(|id| {
             settled.standings[*id].status == Status::Out || analysis.roster.is_foreign(*id)
         });
@@ -39,7 +39,7 @@ pub(super) fn no_lost(analysis: &Analysis<'_>) -> Judgement {
     })
 }
 
-/// Readings that list the member, or that do not.
+/// Indices of the readings that list the member if `list` is true, else of those that do not.
 pub(super) fn readings_that(
     analysis: &Analysis<'_>,
     settled: &Settled<'_>,
@@ -119,21 +119,21 @@ fn misplaced(
         let why = if analysis.roster.is_foreign(id) {
             "matches no node of the lab"
         } else if cause.is_some() {
-            "is no member"
+            "is not a member"
         } else {
             "never joined"
         };
         Finding::new(
             "ghost",
             format!("{name} still in {sources}"),
-            format!("{name} is a ghost."),
+            format!("{name} is listed but is not a member."),
             format!("{name} {why}, but is in {places}."),
         )
     } else {
         Finding::new(
             "lost",
             format!("{name} missing from {sources}"),
-            format!("{name} is lost."),
+            format!("{name} is a member but is not listed everywhere."),
             format!("{name} is a member, but is missing from {places}."),
         )
     };
@@ -148,9 +148,11 @@ fn misplaced(
 
 pub(super) fn no_pending(analysis: &Analysis<'_>) -> Judgement {
     if !analysis.rules.has(Source::Database) {
-        return Judgement::not_applicable("this system keeps no rows that could be pending");
+        return Judgement::not_applicable(
+            "this system has no member database, so no member can be pending",
+        );
     }
-    Judgement::at_quiescence(analysis, "nobody is pending", |settled| {
+    Judgement::at_quiescence(analysis, "no member is pending", |settled| {
         analysis
             .roster
             .ids()
@@ -183,9 +185,9 @@ fn pending(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<Fin
         Finding::new(
             "pending",
             format!("{name} pending in {}", sources_of(analysis, &wrong)),
-            format!("{name} never stopped being pending."),
+            format!("{name} is stuck in the pending state."),
             format!(
-                "{name} is listed as pending in {places}, {lasting}, though nothing is under way."
+                "{name} is listed as pending in {places}, {lasting}, although no join is in progress."
             ),
         )
         .between(since_ns, settled.until_ns)

@@ -1,12 +1,12 @@
-//! What the final phase tried: `removed-is-out`, `progress-after-heal`, `membership-progress`.
+//! Invariants on the final phase's probes: `removed-is-out`, `progress-after-heal`, `membership-progress`.
 //!
-//! A cluster can look well and refuse every change: its sources agree, it takes writes, and a leftover of an old join makes
-//! its own consistency check fail. So these are probed, not seen.
+//! A cluster can look healthy and still refuse every change: its sources agree and it accepts writes, but a
+//! leftover of an old join fails its own consistency check. Only an attempted change reveals that.
 //!
-//! `membership-progress`: a canary that was never touched, and every member whose last join or remove was `info`, can be
-//! joined and can be removed. Which comes first depends on where the member is, so one refusal alone proves nothing: a kind
-//! of change that was refused and, after the opposite one had succeeded, not tried again, is left open. What was refused on the way to
-//! a join that worked, [`leftovers`] judges.
+//! `membership-progress`: an unused node (the canary), and every member in doubt (its last join or remove
+//! ended `info`), can be joined and removed. The valid order depends on the member's state, so one refusal
+//! proves nothing: a refused change that was not retried after the opposite one succeeded gives unknown.
+//! [`leftovers`] judges the refusals that precede a successful join.
 
 use std::collections::BTreeMap;
 
@@ -52,12 +52,12 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
         })
         .collect();
     if removed.is_empty() && probes.is_empty() {
-        return Judgement::not_applicable("nobody was removed for good");
+        return Judgement::not_applicable("no member stayed removed");
     }
     let mut judgement = Judgement {
         looked_at: probes.values().map(Vec::len).sum(),
         valid: format!(
-            "{} asked, none can read or write any more",
+            "{} probed; none can read or write any more",
             words::plural(probes.len(), "removed node was", "removed nodes were")
         ),
         ..Judgement::default()
@@ -70,13 +70,13 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
         {
             let clock = Clock::spanning([probe.invoked_ns, end_ns]);
             let story = format!(
-                "{name} was asked at {}, after it had been removed, and could still read or write.",
+                "{name} was probed at {}, after it had been removed, and could still read or write.",
                 clock.at(probe.invoked_ns)
             );
             let finding = Finding::new(
                 "still-inside",
-                format!("{name} still takes part"),
-                format!("{name} was removed and is still in."),
+                format!("{name} can still read or write"),
+                format!("{name} was removed but can still read or write."),
                 story,
             )
             .about(&[probe])
@@ -91,7 +91,7 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
             .is_some_and(|probes| probes.iter().any(|probe| still_inside(probe).is_some()));
         if !answered {
             let why = format!(
-                "{} was removed, and nobody found out whether it is out",
+                "{} was removed, but no probe shows whether it can still read or write",
                 analysis.name(id)
             );
             judgement.gaps.push(("not-probed", why));
@@ -112,7 +112,7 @@ pub(super) fn progress_after_heal(analysis: &Analysis<'_>) -> Judgement {
         .map(|phase| u64::try_from(phase.start_ns).unwrap_or(0))
         .or(healed);
     let Some(start_ns) = start else {
-        return Judgement::not_applicable("the run never came to the phase recover");
+        return Judgement::not_applicable("the run never reached the recover phase");
     };
     let last_sample = analysis.by_sample.last();
     let stopped = |id: Id| {
@@ -135,7 +135,7 @@ pub(super) fn progress_after_heal(analysis: &Analysis<'_>) -> Judgement {
     let mut judgement = Judgement {
         looked_at: live.len(),
         valid: format!(
-            "{} took a write",
+            "{} accepted a write",
             words::plural(live.len(), "live member", "live members")
         ),
         ..Judgement::default()
@@ -178,13 +178,15 @@ fn judge_writes(analysis: &Analysis<'_>, id: Id, start_ns: u64, judgement: &mut 
         .filter_map(|attempt| attempt.completed_ns)
         .max();
     if let Some(why) = reach::out_of_reach(&analysis.input, name, start_ns) {
-        let text = format!("{why}, so nobody knows whether it takes writes");
+        let text = format!("{why}, so it is unknown whether it accepts writes");
         judgement.gaps.push(("no-answer", text));
         return;
     }
     let limit_ns = start_ns.saturating_add(analysis.rules.recovery_timeout_ns);
     if tried_ns.is_none_or(|tried| tried < limit_ns) {
-        let why = format!("writes on {name} failed, but attempts ended too early to say more");
+        let why = format!(
+            "writes on {name} failed, but the attempts stopped before the recovery timeout"
+        );
         judgement.gaps.push(("cut-off", why));
         return;
     }
@@ -198,20 +200,20 @@ fn judge_writes(analysis: &Analysis<'_>, id: Id, start_ns: u64, judgement: &mut 
     );
     let finding = Finding::new(
         "no-progress",
-        format!("{name} takes no write"),
-        format!("{name} takes no write after healing."),
+        format!("{name} accepts no write"),
+        format!("{name} accepts no write after healing."),
         story,
     );
     judgement.add(finding.about(&[*last]).on([name.to_owned()]));
 }
 
-/// How trying one kind of change on one member ended.
+/// The result of all attempts at one kind of change on one member.
 enum Tried<'b, 'a> {
     Succeeded,
     Never,
-    /// Not since the opposite change succeeded.
+    /// Not retried after the opposite change succeeded.
     Superseded,
-    /// A fault was in force.
+    /// A fault was active during the last attempt.
     Disturbed(&'a FaultRecord),
     /// Every attempt failed; the last one.
     Refused(&'b Change<'a>),
@@ -222,7 +224,7 @@ fn tried<'b, 'a>(
     probes: &[&'b Change<'a>],
     kind: ChangeKind,
 ) -> Tried<'b, 'a> {
-    // A join of the node as it was left is judged by itself; that it worked counts.
+    // A retry without wiping counts here only if it worked; `leftovers` judges its failure.
     let counts = |change: &Change<'_>| {
         change.operation.outcome == Outcome::Ok || !leftovers::unwiped(change)
     };
@@ -259,7 +261,7 @@ pub(super) fn membership_progress(analysis: &Analysis<'_>) -> Judgement {
     let mut lasts: BTreeMap<Id, &Change<'_>> = BTreeMap::new();
     for change in &analysis.changes.all {
         match change.purpose {
-            // What was refused did nothing, so it settles nothing.
+            // A refused operation has no effect, so it does not resolve an earlier indeterminate one.
             Purpose::Load if change.operation.outcome == Outcome::Fail => {}
             Purpose::Load => {
                 lasts.insert(change.member, change);
@@ -279,13 +281,14 @@ pub(super) fn membership_progress(analysis: &Analysis<'_>) -> Judgement {
     }
     if probed.is_empty() && analysis.input.meta.phase("recover").is_none() {
         return Judgement::not_applicable(
-            "the run never came to its final phase, and no member is in doubt",
+            "the run never reached its final phase, and no member is in doubt",
         );
     }
     if canaries == 0 {
-        judgement
-            .gaps
-            .push(("no-canary", "no canary was joined and removed".to_owned()));
+        judgement.gaps.push((
+            "no-canary",
+            "no canary (an unused node) was joined and removed".to_owned(),
+        ));
     }
     for ((canary, member), probes) in &probed {
         judgement.looked_at += probes.len();
@@ -301,8 +304,8 @@ pub(super) fn membership_progress(analysis: &Analysis<'_>) -> Judgement {
         if let Some(why) = why
             && !own.findings.is_empty()
         {
-            // What was asked of it then proves nothing.
-            let text = format!("{why}, so nobody knows whether it can be joined and removed");
+            // Failures on an unreachable node prove nothing.
+            let text = format!("{why}, so it is unknown whether it can be joined and removed");
             judgement.gaps.push(("no-answer", text));
             continue;
         }
@@ -339,12 +342,12 @@ fn judge_probe(
             .push(("not-tried", format!("{what} was not tried"))),
         Tried::Superseded => judgement.gaps.push((
             "not-tried-again",
-            format!("{what} was refused, and not tried since the opposite change succeeded"),
+            format!("{what} was refused, and not retried after the opposite change succeeded"),
         )),
         Tried::Disturbed(fault) => judgement.gaps.push((
             "disturbed",
             format!(
-                "{what} did not succeed, but fault {} ({}) was in force",
+                "{what} did not succeed, but fault {} ({}) was active",
                 fault.id, fault.label
             ),
         )),
@@ -352,16 +355,16 @@ fn judge_probe(
             let title = if canary {
                 "The cluster refuses changes.".to_owned()
             } else {
-                format!("The name {name} is burnt.")
+                format!("The cluster refuses to change the membership of {name}.")
             };
-            // What led to it: the operation that left the member in doubt.
+            // The cause is the operation that left the member in doubt.
             let in_doubt = |change: &&Change<'_>| {
                 change.purpose == Purpose::Load && change.operation.outcome == Outcome::Info
             };
             let doubt = analysis.changes.of(member).rfind(in_doubt);
             let word = match last.operation.outcome {
                 Outcome::Fail => "refused",
-                _ => "without an answer",
+                _ => "unsuccessful (outcome unknown)",
             };
             judgement.add(
                 Finding::new(

@@ -1,26 +1,27 @@
-//! Quiescence: when nothing is done to the cluster, and what all places say then.
+//! Determines the state of all sources while the cluster is quiescent.
 //!
 //! ```text
 //! join n4     ├────┤
 //! fault 1        ├──────────┤
 //! settle time               ╌╌╌╌╌╌
 //! quiet window                    ├────────────── …
-//! sample 7                           ▪▪ ▪          one reading of each place
+//! sample 7                           ▪▪ ▪          one reading of each copy
 //! ```
 //!
-//! A **disturbance** is a join, a remove or a fault, from its beginning to its end as we know it, and forming the
-//! cluster, which ended at time 0. A **quiet window** is a stretch in which none is under way and the last one ended more
-//! than the settle time ago. A sample that lies inside one is **complete** if each source of each live member was read.
+//! A **disturbance** is a join, a remove, a fault, or the forming of the cluster (which ends at time 0). A
+//! **quiet window** starts one settle time after the last disturbance ended and lasts until the next. A
+//! sample in it is **complete** if every source of every live member was read.
 //!
-//! Readings are never of one instant. So a reading is stretched back over the readings of the same place before it that
-//! say the same: a place that said so twice said so in between. A complete sample can be judged if all of its stretched
-//! readings have a moment in common; else the places are still changing, and an earlier sample of the window is tried.
+//! The readings of a sample are not simultaneous. Each is therefore extended back over equal earlier readings
+//! of the same copy, assuming no change in between. A complete sample is judged if all extended readings
+//! overlap. Otherwise the sources are still changing, and an earlier sample of the window is tried.
 //!
-//! Raft's leader sends no log to a **spare**: what a spare says of raft is old, and rightly so (seen on LXD 5.0.2 and in go-dqlite,
-//! from the sixth member on). It is read, and not compared; who is a spare is the voters' word.
+//! A **spare** receives no raft log, so its view of raft is legitimately stale (LXD and go-dqlite have spares
+//! from the sixth member on). That view is read but not compared. The voters' views decide which nodes are
+//! spares.
 //!
-//! **Live** are nodes that are certainly members, and those whom every source of these lists while their own operation is
-//! indeterminate; not live are nodes on which the system was looked for and does not run, and those left out by `live_nodes`.
+//! **Live** nodes are certain members, plus nodes with an indeterminate operation that every source of the
+//! certain members lists. Nodes found stopped, and nodes missing from `live_nodes`, are not live.
 
 use harness_core::{
     verdict::CheckInput,
@@ -42,7 +43,7 @@ pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> Analysis<'a> {
     analysis
 }
 
-/// Judges what can be judged of each window, and says why the end of the run cannot be, if so.
+/// Returns the state in each window that can be judged, and the reason if the end of the run cannot be.
 fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
     let last = analysis
         .disturbances
@@ -51,7 +52,7 @@ fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
         .max_by_key(|disturbance| disturbance.end_ns);
     let last_end_ns = last.map_or(0, |last| last.end_ns);
     let mut settled: Vec<Settled<'a>> = Vec::new();
-    // The latest reason; that nobody looked only if there is no other.
+    // Report the latest reason. "No sample" is the fallback.
     let (mut reason, mut not_looked) = (None, None);
     for window in &analysis.windows {
         match settle_window(analysis, *window) {
@@ -65,7 +66,7 @@ fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
         not_looked.map(|window| {
             let clock = Clock::spanning([window.start_ns, window.end_ns]);
             format!(
-                "no sample of the views lies between {} and {}, when it was quiet",
+                "no sample of the views was taken in the quiet window from {} to {}",
                 clock.at(window.start_ns),
                 clock.at(window.end_ns)
             )
@@ -79,19 +80,19 @@ fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
     }
     let reason = reason.unwrap_or_else(|| match last {
         Some(last) if last.end_ns == u64::MAX => match last.doing {
-            Doing::Fault(id) => format!("fault {id} was never seen to be healed"),
+            Doing::Fault(id) => format!("the heal of fault {id} was never observed"),
             Doing::Change(index) => format!("operation {index} was still under way at the end"),
             Doing::Forming => "the cluster was never formed".to_owned(),
         },
         _ => format!(
-            "it was never quiet for the settle time ({} ms) after the last disturbance",
+            "the cluster was never quiet for the settle time ({} ms) after the last join, remove or fault",
             analysis.rules.settle_ns / super::rules::MS_NS
         ),
     });
     (settled, Some(reason))
 }
 
-/// What was said in a window, or why it cannot be judged; None if no sample lies in it.
+/// The state in a window, or why it cannot be judged: `Err(None)` if the window has no sample.
 fn settle_window<'a>(
     analysis: &Analysis<'a>,
     window: Window,
@@ -116,7 +117,7 @@ fn settle_window<'a>(
     Err(reason)
 }
 
-/// A sample of which all needed readings were made, and have a moment in common; who is a member, as of `at_ns`.
+/// The state in a sample, if it is complete and its readings overlap. Statuses are those at `at_ns`.
 pub(super) fn complete<'a>(
     analysis: &Analysis<'a>,
     window: Window,
@@ -129,7 +130,7 @@ pub(super) fn complete<'a>(
         .map(|id| analysis.standing(id, at_ns))
         .collect();
     if analysis.changes.initial.is_none() {
-        return Err("nobody knows who was a member at first".to_owned());
+        return Err("the initial members are unknown".to_owned());
     }
     let readings: Vec<(usize, &Reading<'a>)> = sample
         .iter()
@@ -190,7 +191,7 @@ pub(super) fn complete<'a>(
     let until_ns = spans.iter().map(|(_, end)| *end).min().unwrap_or(0);
     if since_ns > until_ns {
         return Err(
-            "the sources had no moment in common: they were still changing, or sampled too rarely"
+            "the readings have no moment in common: the sources were still changing, or sampled too rarely"
                 .to_owned(),
         );
     }
@@ -204,7 +205,7 @@ pub(super) fn complete<'a>(
     })
 }
 
-/// Members that the raft of every voter has for spares; of its own role a node that says it votes is believed.
+/// Members that every voter's raft lists as spares. A node counts as a voter if its own view says so.
 fn spares(analysis: &Analysis<'_>, readings: &[usize]) -> Vec<Id> {
     let role_in =
         |reading: &Reading<'_>, id: Id| reading.entries(id).find_map(|member| member.role);
@@ -265,7 +266,7 @@ fn all_read(
     Ok(found)
 }
 
-/// The reading's interval, stretched back over readings of the same place in the window that say the same.
+/// The reading's interval, extended back over equal readings of the same copy in the window.
 fn span(analysis: &Analysis<'_>, window: Window, number: usize) -> (u64, u64) {
     let reading = &analysis.readings[number];
     let mut start_ns = reading.view.start_ns;

@@ -1,9 +1,9 @@
-//! Raft's own promises, where readings say where in its log they stand: `one-leader-per-term`, `single-change`,
+//! Raft's safety properties, for readings with a log position: `one-leader-per-term`, `single-change`,
 //! `config-prefix` (Ongaro 2014, figure 3.2 and section 4.1).
 //!
-//! CLUSTER gives neither index nor term; the data folder gives both. A configuration that is not committed may be
-//! overwritten by another at the same index, of another term: that is allowed. So two configurations of one index contradict
-//! each other only if both are known to be committed, or if their entries are of the same term.
+//! The CLUSTER request returns neither index nor term; the data folder has both. An uncommitted configuration
+//! may be overwritten by one from another term. Two configurations at one index therefore conflict only if
+//! both are known to be committed or their entries have the same term.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::words::{self, Clock};
 
-/// Readings of raft that say where they stand.
+/// Successful raft readings that have a position.
 fn positioned<'b, 'a>(
     analysis: &'b Analysis<'a>,
 ) -> impl Iterator<Item = (&'b Reading<'a>, RaftPosition)> + 'b {
@@ -92,7 +92,7 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
     let mut judgement = Judgement {
         looked_at: known.len(),
         valid: format!(
-            "one leader a term in {}",
+            "one leader per term in {}",
             words::plural(known.len(), "reading", "readings")
         ),
         ..Judgement::default()
@@ -103,7 +103,7 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
         if known_leader != leader {
             let clock = Clock::spanning([first.view.end_ns, reading.view.end_ns]);
             let story = format!(
-                "In term {term}, {} said at {} that raft id {known_leader} leads, and {} at {} that raft id {leader} does.",
+                "In term {term}, {} reported at {} that raft id {known_leader} leads, and {} at {} that raft id {leader} does.",
                 first.view.node,
                 clock.at(first.view.end_ns),
                 reading.view.node,
@@ -124,7 +124,8 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
         .filter(|id| analysis.standing(*id, analysis.horizon_ns).status == Status::In)
         .map(|id| analysis.name(id).to_owned())
         .filter(|name| {
-            // Whoever answers with its term and names no leader does not lead that term. A data folder answers nothing.
+            // A node that reports its term and no leader is not that term's leader. A reading from the data
+            // folder (it has an index) does not show this.
             !positioned(analysis).any(|(reading, at)| {
                 *reading.view.node == **name
                     && at.term.is_some()
@@ -141,12 +142,12 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-/// Without terms: two nodes that name different leaders at one time are worth a look, and may be of two terms.
+/// Warns if two nodes name different leaders at once. Without terms this is not proof of a violation.
 fn two_at_once(analysis: &Analysis<'_>) -> Option<harness_core::verdict::Note> {
     let leading: Vec<(&Reading<'_>, u64)> = positioned(analysis)
         .filter_map(|(reading, at)| Some((reading, at.leader.filter(|leader| *leader != 0)?)))
         .collect();
-    // By when they began: only neighbours can overlap for long.
+    // Readings are sorted by start, so comparing neighbours finds the long overlaps.
     let (one, other) = leading
         .windows(2)
         .map(|pair| (pair[0], pair[1]))
@@ -155,14 +156,14 @@ fn two_at_once(analysis: &Analysis<'_>) -> Option<harness_core::verdict::Note> {
         "two-leaders-without-terms",
         Severity::Warning,
         format!(
-            "{} named raft id {} as the leader while {} named {}; without terms nobody can say whether that is wrong",
+            "{} named raft id {} as the leader while {} named {}; their terms are unknown, so this may be legitimate",
             one.0.view.node, one.1, other.0.view.node, other.1
         ),
     ))
 }
 
 pub(super) fn single_change(analysis: &Analysis<'_>) -> Judgement {
-    // Of one node: another's log may hold another configuration at an index that is not committed.
+    // Compare within one node: logs of different nodes may differ at uncommitted indices.
     let mut by_node: BTreeMap<(&str, u64), &Reading<'_>> = BTreeMap::new();
     for (reading, at) in positioned(analysis) {
         if let Some(index) = at.index {
@@ -247,7 +248,7 @@ pub(super) fn config_prefix(analysis: &Analysis<'_>) -> Judgement {
                 judgement.add(pair_finding(
                     "two-configurations",
                     format!("index {index} holds two configurations"),
-                    "One place in raft's log holds two configurations.",
+                    "One index of raft's log holds two configurations.",
                     story,
                     (known, reading),
                 ));

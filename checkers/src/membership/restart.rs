@@ -1,8 +1,7 @@
-//! `restart-one-restores`: two members were stopped at once and service may have been lost; starting *one* of them gives it back.
+//! `restart-one-restores`: after two members were down at once, starting *one* of them restores service.
 //!
-//! Judged where two faults that stop one member each held at the same time, the two being half of the members or more,
-//! and one was healed before the other. A write must succeed between the two heals: of whoever asks for one, or of the data that
-//! clients write beside the changes.
+//! Applies when two overlapping faults each stop one member, the two are at least half of the cluster, and
+//! one is healed first. A write (a probe or a client's data) must succeed between the two heals.
 
 use harness_core::{
     fault::FaultRecord,
@@ -17,13 +16,13 @@ use super::{
 };
 use crate::words::{self, Clock, end_ns};
 
-/// Two members were down from one time to another, then one of them.
+/// An interval in which one of two stopped members runs again.
 struct Case<'a> {
     started: &'a FaultRecord,
     down: &'a FaultRecord,
     /// When one was started again.
     from_ns: u64,
-    /// When somebody began to start the other.
+    /// When the heal of the other started.
     until_ns: u64,
 }
 
@@ -31,7 +30,7 @@ pub(super) fn restart_one_restores(analysis: &Analysis<'_>) -> Judgement {
     let cases = cases(analysis);
     if cases.is_empty() {
         return Judgement::not_applicable(
-            "half of the members were never down with one started before the other",
+            "the run never stopped half of the members and then restarted one before the other",
         );
     }
     let mut judgement = Judgement {
@@ -87,7 +86,7 @@ fn cases<'a>(analysis: &Analysis<'a>) -> Vec<Case<'a>> {
                 .collect();
             let both = [&started.nodes[0], &down.nodes[0]];
             let of_members = both.iter().all(|node| members.contains(&node.as_str()));
-            // With two members, one alone is no majority.
+            // In a cluster of two, one member is not a majority.
             if of_members && (3..=4).contains(&members.len()) {
                 cases.push(Case {
                     started,
@@ -127,7 +126,7 @@ fn judge(analysis: &Analysis<'_>, case: &Case<'_>, judgement: &mut Judgement) {
         .saturating_add(analysis.rules.recovery_timeout_ns);
     let Some(last) = attempts.last().filter(|last| end_ns(last) >= limit_ns) else {
         let why = format!(
-            "after {started} was started while {down} was down, nobody tried a write for long enough"
+            "after {started} was started while {down} was down, writes were not tried for long enough"
         );
         judgement.gaps.push(("not-tried", why));
         return;

@@ -1,11 +1,12 @@
 //! Roles at quiescence: `role-agreement`, `voter-target`.
 //!
-//! Roles are judged wherever a source gives them. How many voters there should be is go-dqlite's affair, not raft's: it
-//! promotes until there are `max_voters`, if there are as many members. It cannot promote a node that is down, so the target
-//! is judged only while all members are live; raft as every live node sees it must have that many.
+//! Roles are judged in every source that has them. The number of voters is managed by go-dqlite, not raft: it
+//! promotes members until there are `max_voters`. It cannot promote a node that is down, so the target is
+//! judged only while all members are live, on every live node's view of raft.
 //!
-//! go-dqlite mends roles by itself, up to a whole period after the last disturbance, and each node copies them at its own next look. So a
-//! cache may give the role of before for a settle time after raft changed it, quiescent or not.
+//! go-dqlite adjusts roles periodically, up to a whole period after the last disturbance, and each node
+//! copies them at its next refresh. A cache may therefore keep the old role for one settle time after raft
+//! changed it, even at quiescence.
 
 use std::collections::BTreeMap;
 
@@ -104,8 +105,8 @@ fn different_roles(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
     )
 }
 
-/// Until when raft may have been changing its role to the one that all live members see now; none if they never saw another, or do
-/// not agree.
+/// The latest time at which raft may have changed the member to its current role. `None` if the live members
+/// never reported another role, or disagree.
 fn role_changed_ns(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<u64> {
     let of_raft = |number: &&usize| analysis.readings[**number].view.source == Source::Raft;
     let raft: Vec<usize> = settled.readings.iter().filter(of_raft).copied().collect();
@@ -122,7 +123,7 @@ fn role_changed_ns(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
         .iter()
         .map(|number| analysis.readings[*number].place)
         .collect();
-    // When each look at raft ended, and whether it showed this role.
+    // The end of each raft reading, and whether it shows the current role.
     let looks: Vec<(u64, bool)> = (0..analysis.readings.len())
         .filter(|number| places.contains(&analysis.readings[*number].place))
         .filter_map(|number| {
@@ -139,7 +140,7 @@ fn role_changed_ns(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
 pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
     let Some(target) = analysis.rules.max_voters else {
         return Judgement::not_applicable(
-            "nobody said how many voters this system keeps (workload_options.max_voters)",
+            "the target number of voters is not configured (workload_options.max_voters)",
         );
     };
     if !analysis.rules.has(Source::Raft) {
@@ -149,7 +150,7 @@ pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
     let mut judged = 0;
     let mut judgement = Judgement::at_quiescence(
         analysis,
-        "there are as many voters as there should be",
+        "the number of voters matches the target",
         |settled| {
             let missing: Vec<&str> = analysis
                 .roster
@@ -171,7 +172,7 @@ pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
         down.sort_unstable();
         down.dedup();
         return Judgement::not_applicable(format!(
-            "{} did not run, and who does not run cannot be promoted",
+            "{} did not run, and a stopped node cannot be promoted",
             listed(&down)
         ));
     }
@@ -209,7 +210,7 @@ fn wrong_count(analysis: &Analysis<'_>, settled: &Settled<'_>, target: usize) ->
                 format!("{} voters of {} members instead of {wanted}", voters.len(), members.len()),
                 "The number of voters is wrong.".to_owned(),
                 format!(
-                    "{} has {} members and the voters {}, from {} to {}; with {} there should be {wanted}.",
+                    "{} has {} members and the voters {}, from {} to {}; {} members should have {wanted} voters.",
                     reading.view.place(),
                     members.len(),
                     listed(&voters),

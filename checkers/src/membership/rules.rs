@@ -1,12 +1,12 @@
-//! What the membership checker is told besides history, faults and views: from `meta.workload_options`.
+//! Options of the membership checker, read from `meta.workload_options`.
 //!
 //! `workload_options`, each optional:
 //!
 //! | field | meaning | default |
 //! | --- | --- | --- |
 //! | `settle_ms` | how long after the last disturbance sources may still differ | 30,000 |
-//! | `initial_members` | who is a member at time 0 | read from the views before the first join or remove |
-//! | `sources` | which sources the system has | those that views are of |
+//! | `initial_members` | the members at time 0 | read from the views before the first join or remove |
+//! | `sources` | which sources the system has | those that occur in the views |
 //! | `live_nodes` | members that are meant to run at the end | all |
 //! | `max_voters` | voters that the system keeps if it has that many members | not judged |
 //! | `recovery_timeout_ms` | how soon a member must take a write after healing | that of `availability` |
@@ -19,9 +19,8 @@ use serde::Deserialize;
 
 use crate::availability::RECOVERY_TIMEOUT_MS;
 
-/// How long sources may differ after a disturbance if nothing else is said, milliseconds.
+/// Default for how long sources may differ after a disturbance.
 pub const SETTLE_MS: u64 = 30_000;
-/// Nanoseconds in a millisecond.
 pub(super) const MS_NS: u64 = 1_000_000;
 
 #[derive(Debug, Default, Deserialize)]
@@ -40,12 +39,12 @@ struct Options {
 pub(super) struct Rules {
     pub settle_ns: u64,
     pub initial_members: Option<Vec<String>>,
-    /// What the system has, in the order of [`Source::ALL`].
+    /// The system's sources, in the order of [`Source::ALL`].
     pub sources: Vec<Source>,
     pub live_nodes: Option<Vec<String>>,
     pub max_voters: Option<usize>,
     pub recovery_timeout_ns: u64,
-    /// What could not be used of the options.
+    /// The parse error, if the options were invalid.
     pub problem: Option<String>,
 }
 
@@ -77,7 +76,7 @@ impl Rules {
         self.sources.contains(&source)
     }
 
-    /// Those of database, truststore and raft that the system has.
+    /// The system's sources without the cache.
     pub fn core_sources(&self) -> impl Iterator<Item = Source> + '_ {
         self.sources
             .iter()

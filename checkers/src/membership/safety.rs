@@ -1,12 +1,12 @@
 //! Membership over time: `no-resurrection`, `quorum-safety`.
 //!
-//! `no-resurrection`: after an ok remove, a place first no longer lists the member and later lists it again, though no join
-//! of it can have taken effect in between. Only places of nodes that were members throughout count: a node that joins
+//! `no-resurrection`: after an ok remove, a source that has dropped the member does not list it again unless
+//! a join may have taken effect. Only nodes that were members throughout count, because a joining node
 //! replays old configurations.
 //!
-//! `quorum-safety`: after an accepted change, the voters that run are a majority of the voters. A voter does not run while a
-//! fault that keeps its node down, as the ledger records of each, held from before the operation until after the reading; the
-//! reading is the first one of raft after the operation and before the next change.
+//! `quorum-safety`: after an accepted change, a majority of the voters is running. The voters come from the
+//! first raft reading between this change and the next. A voter is down if a fault with `keeps_node_down` was
+//! active on it from before the operation until after that reading.
 
 use harness_core::{
     fault::FaultRecord,
@@ -31,12 +31,12 @@ pub(super) fn no_resurrection(analysis: &Analysis<'_>) -> Judgement {
         .filter(|change| change.is(ChangeKind::Remove, Outcome::Ok))
         .collect();
     if removes.is_empty() {
-        return Judgement::not_applicable("nobody was removed");
+        return Judgement::not_applicable("no member was removed");
     }
     let mut judgement = Judgement {
         looked_at: removes.len(),
         valid: format!(
-            "nobody came back after {}",
+            "no member reappeared after {}",
             words::plural(removes.len(), "remove", "removes")
         ),
         ..Judgement::default()
@@ -64,7 +64,7 @@ pub(super) fn no_resurrection(analysis: &Analysis<'_>) -> Judgement {
 fn resurrection(analysis: &Analysis<'_>, remove: &Change<'_>, place: &[usize]) -> Option<Finding> {
     let member = remove.member;
     let removed_ns = remove.end_ns();
-    // From when on a join may have brought it back.
+    // The earliest time at which a join may have added it again.
     let joined_ns = analysis
         .changes
         .of(member)
@@ -115,9 +115,9 @@ fn came_back(
     Finding::new(
         "resurrected",
         format!("{name} back in {} after its removal", back.view.source),
-        format!("{name} rose from the dead."),
+        format!("{name} reappeared after its removal."),
         format!(
-            "{name} was gone from {} at {} and was back at {}; nobody had joined it.",
+            "{name} was gone from {} at {} and was back at {}, without a join.",
             back.view.place(),
             clock.at(gone.view.end_ns),
             clock.at(back.view.end_ns)
@@ -177,7 +177,7 @@ pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
                     ),
                     "An accepted change left no quorum.".to_owned(),
                     format!(
-                        "After it, {} has the voters {}, of whom {} did not run.",
+                        "After the change, {} lists the voters {}, of which {} did not run.",
                         reading.view.place(),
                         listed(&name(&voters)),
                         listed(&name(&dead))
@@ -202,7 +202,7 @@ pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-/// Whether a node that a fault had struck was seen to run before its heal: the load may remove it, wipe it and join it anew.
+/// Whether a faulted node ran again before the heal: the workload may remove, wipe and rejoin it.
 fn ran_again(analysis: &Analysis<'_>, fault: &FaultRecord, node: Id, until_ns: u64) -> bool {
     let Some(observed_ns) = fault.observed_ns else {
         return true;

@@ -1,8 +1,8 @@
-//! Since when sources say of a member what they say: one time for all invariants, and the one that the report draws.
+//! The start time of a member's current state. All invariants and the report use this one value.
 //!
-//! It is when the last source changed to what it says now ([`stripes`](harness_core::membership::stripes)). Caches follow the
-//! others and count only where nothing else is wrong. If no source has changed since the last join or remove of the member began,
-//! it is when that operation ended: what it left behind cannot be older.
+//! It is the last time a source changed its entry ([`stripes`](harness_core::membership::stripes)). Caches
+//! lag, so they count only if the other sources are correct. If no source changed after the member's last
+//! join or remove started, it is the end of that operation, because an effect cannot precede its cause.
 
 use harness_core::{
     history::Outcome,
@@ -18,7 +18,7 @@ use super::{
     roster::Id,
 };
 
-/// Since when the sources have said of a member what they say in a settled window.
+/// When the member entered the state that it has in the settled window.
 pub(super) fn since(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> u64 {
     let at_ns = settled.until_ns;
     let changed_ns = analysis

@@ -3,25 +3,26 @@
 //! | f | value invoked | value when ok | what it is |
 //! | --- | --- | --- | --- |
 //! | `join` | `{"member":"n4"}` | `{"member":"n4","token":"9f2c"}` | n4 joins; `token` (optional, also when invoked) is a digest of the token that it used |
-//! | | `{"member":"n4","batch":2,"together":3}` | likewise | one of three joins that begin at once, each with its token in hand |
-//! | | `{"member":"n4","under":"n2"}` | likewise | n4 asks to join under a name that is taken: the join fails, and reverts what it did |
-//! | | `{"member":"n4","at":"n3"}` | likewise | n4 asks to join at the address that the member n3 has: likewise |
-//! | | `{"member":"n4","cut_from":"n1"}` | likewise | n4 and the member n1 are cut from each other while n4 joins: likewise, if it needs n1 |
-//! | | `{"member":"n4","fail_by":"port-taken"}` | likewise | something on n4 itself makes the join fail: see [`FailBy`] |
+//! | | `{"member":"n4","batch":2,"together":3}` | as above | one of three joins that start at once, with tokens issued beforehand |
+//! | | `{"member":"n4","under":"n2"}` | as above | n4 joins under the name of n2; the join fails and is reverted |
+//! | | `{"member":"n4","at":"n3"}` | as above | n4 joins with the address of n3; the join fails and is reverted |
+//! | | `{"member":"n4","cut_from":"n1"}` | as above | n4 is partitioned from n1; the join fails if it needs n1 |
+//! | | `{"member":"n4","fail_by":"port-taken"}` | as above | something on n4 itself makes the join fail: see [`FailBy`] |
 //! | `remove` | `{"member":"n4","force":true}` | the same | n4 is removed; `force` is false if absent |
 //! | `list` | null | `["n1","n2"]` | the product's own list of full members |
 //! | `canary-join`, `canary-remove` | as `join`, `remove` | | final phase: a node that was never touched is joined and removed |
 //! | `retry-join`, `retry-remove` | as `join`, `remove` | | final phase: a member whose last join or remove was `info` is joined and removed again, in the order that its state allows |
-//! | `retry-unwiped` | as `join` | | final phase: a join that was `info` is asked for again, of the node as it is |
+//! | `retry-unwiped` | as `join` | | final phase: a join that was `info` is retried without wiping the node |
 //! | `removed-probe` | `{"member":"n4"}` | `{"member":"n4","in":false}` | final phase: a removed node is asked whether it can still read or write |
 //! | `availability` | any | any | final phase: a write through one node (`node` is set), see the checker of that name |
 //!
-//! Laws: a `fail` of a join or a remove was refused before it could take effect (a bad name, an expired token, the
-//! product's own check, an address that exists); any other error is `info`. A token never stands in a history, only its digest.
+//! A join or remove ends `fail` only if it was refused before it could take effect (bad name, expired token,
+//! the system's own check, duplicate address). Any other error is `info`. A history holds only a token's
+//! digest.
 //!
-//! Facts about membership that checkers, report and sweep share are worked out below here: who is who ([`roster`]), who is a
-//! member at a given time ([`standing`]), what each place said ([`places`]), and what the places of a source say together
-//! ([`stripes`]).
+//! The submodules derive what checkers, report and sweep share: identities ([`roster`]), each member's status
+//! over time ([`standing`]), the readings of each node's copy of a source ([`places`]), and their combination
+//! across nodes ([`stripes`]).
 
 pub mod invariants;
 pub mod known;
@@ -45,40 +46,39 @@ pub const LIST: &str = "list";
 pub const CANARY_JOIN: &str = "canary-join";
 /// The canary is removed.
 pub const CANARY_REMOVE: &str = "canary-remove";
-/// A member in doubt is joined again.
+/// A member in doubt (its last join or remove ended `info`) is joined again.
 pub const RETRY_JOIN: &str = "retry-join";
-/// A join in doubt is asked for again, of the node as it is: not wiped, with whatever the join before left on it.
+/// An indeterminate join is retried without wiping the node.
 pub const RETRY_UNWIPED: &str = "retry-unwiped";
 /// A member in doubt is removed again.
 pub const RETRY_REMOVE: &str = "retry-remove";
-/// A removed node is asked whether it still takes part.
+/// Tests whether a removed node can still read or write.
 pub const REMOVED_PROBE: &str = "removed-probe";
-/// A node is asked for a write.
+/// Tests whether a node accepts a write.
 pub const WRITE_PROBE: &str = "availability";
-/// A client writes data, beside the changes.
+/// A client writes data while membership changes.
 pub const DATA_WRITE: &str = "add";
 
 /// Value of a join.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinValue {
-    /// Who joins.
     pub member: String,
     /// Digest of the token that it used: the first 16 hexadecimal digits of its SHA-256.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// Number of the batch of joins that begin together.
+    /// Identifies a batch of joins that start together.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<u64>,
     /// How many joins that batch has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub together: Option<usize>,
-    /// The name that it asks for, where that is not its own: one that is taken, so that the join fails.
+    /// Another member's name, used to make the join fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub under: Option<String>,
-    /// The member whose address it asks to join at, where that is not its own: one that is taken, so that the join fails.
+    /// The member whose address is used to make the join fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// The member that it cannot reach while it joins, and that cannot reach it.
+    /// The member from which the joiner is partitioned during the join.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_from: Option<String>,
     /// What makes the join fail, where that involves no other member.
@@ -121,7 +121,7 @@ words! {
     FailBy {
         /// The joiner asks for the name of a member.
         NameClash = "name-clash",
-        /// The joiner and the leader do not reach each other, and it asks another member.
+        /// The joiner is partitioned from the leader and joins through another member.
         UnreachableMember = "unreachable-member",
         /// The joiner asks for the address of a member.
         RefusedAddress = "refused-address",
@@ -141,9 +141,8 @@ words! {
 /// Value of a remove.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveValue {
-    /// Who is removed.
     pub member: String,
-    /// Whether the product was told not to ask the member.
+    /// Remove the member without contacting it.
     #[serde(default)]
     pub force: bool,
 }
@@ -151,7 +150,6 @@ pub struct RemoveValue {
 /// Value of a `removed-probe` that is ok.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovedProbeValue {
-    /// Who was asked.
     pub member: String,
     /// Whether it could still read or write.
     #[serde(rename = "in")]
@@ -162,9 +160,7 @@ pub struct RemovedProbeValue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ChangeKind {
-    /// Puts a member in.
     Join,
-    /// Takes a member out.
     Remove,
 }
 
@@ -175,11 +171,11 @@ pub enum Purpose {
     Load,
     /// To see whether an untouched node can still be joined and removed.
     Canary,
-    /// To see whether a member in doubt can be.
+    /// To see whether a member in doubt can still be joined and removed.
     Retry,
 }
 
-/// Which change operations of this kind make, and why; None if they make none.
+/// Classifies an operation by its `f`; `None` if it is not a join or remove.
 #[must_use]
 pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
     Some(match f {

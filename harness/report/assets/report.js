@@ -7,7 +7,7 @@ root.classList.add("scripted");
 const theme = new URLSearchParams(location.search).get("theme");
 if (theme === "light" || theme === "dark") root.dataset.theme = theme;
 
-/* Copying. Where the clipboard is refused, the command is selected instead. */
+/* Copy buttons. If clipboard access is denied, the command is selected instead. */
 for (const button of all("[data-copy]")) {
   const source = document.getElementById(button.dataset.copy);
   button.addEventListener("click", async () => {
@@ -22,7 +22,7 @@ for (const button of all("[data-copy]")) {
   });
 }
 
-/* A link into something that is folded opens it; paper has nothing to click on. */
+/* Expand a collapsed section when a link points into it, and all of them for printing. */
 const reveal = () => {
   const target = location.hash.length > 1 && document.getElementById(decodeURIComponent(location.hash.slice(1)));
   if (!target) return;
@@ -36,7 +36,7 @@ let folded = [];
 addEventListener("beforeprint", () => { folded = all("details:not([open])"); for (const d of folded) d.open = true; });
 addEventListener("afterprint", () => { for (const d of folded) d.open = false; });
 
-/* Zoom: one window of time for all panels. Times are microseconds since the run began. */
+/* Zoom: one window of time for all panels. Times are microseconds since the run started. */
 const chart = document.getElementById("chart");
 const svgNs = "http:/" + "/www.w3.org/2000/svg";
 const full = [0, data.end_us];
@@ -94,7 +94,7 @@ function show(from, to) {
       const left = Math.max(x, -1), right = Math.min(percent(b), 101);
       element.setAttribute("x", left + "%"); element.setAttribute("width", Math.max(right - left, 0) + "%");
     } else {
-      /* A label whose thing began further left stays in sight while that lasts. */
+      /* Keep a label visible while part of its interval is in view. */
       const link = element.closest("a");
       const lasts = b === null ? link && all("rect[data-b]", link).some(rect => percent(+rect.dataset.b) > 6) : percent(b) > 6;
       element.setAttribute("x", (x < 0 && lasts ? 0 : x) + "%");
@@ -115,7 +115,7 @@ for (const button of all("[data-zoom-to]")) button.addEventListener("click", () 
   document.getElementById("time").scrollIntoView();
 });
 
-/* The pointer: drag to zoom in, hover to be told. */
+/* The pointer: drag to zoom in, hover for a tooltip. */
 const tip = document.getElementById("tip");
 const plotBox = () => axis.getBoundingClientRect();
 const timeAt = event => { const box = plotBox(); return view[0] + (event.clientX - box.left) / box.width * (view[1] - view[0]); };
@@ -170,7 +170,7 @@ function nearest(event) {
   return best;
 }
 const lanes = new Map(data.lanes.map(lane => [lane.id, lane]));
-/* Of entries that begin with their time, the last one not after it. */
+/* The last entry at or before a time. The first element of each entry is its time. */
 function lastBefore(entries, at) {
   let left = 0, right = entries.length;
   while (left < right) { const middle = (left + right) >> 1; if (entries[middle][0] <= at) left = middle + 1; else right = middle; }

@@ -1,7 +1,7 @@
-//! Writes the report of a synthetic run, to look at: `cargo run -p harness-report --example demo_report -- FILE [RUN]`,
-//! where RUN is `rich` (default), `valid`, `invalid`, `unknown` or `large`, or of membership `killed-joiner`, `repaired`,
-//! `joins-and-removes`, `unread` or `long`. Sizes and times go to stderr, the
-//! terminal's lines to stdout.
+//! Writes the report of a synthetic run, to look at:
+//! `cargo run -p harness-report --example demo_report -- FILE [RUN]`, where RUN is `rich` (default), `valid`,
+//! `invalid`, `unknown` or `large`, or of membership `killed-joiner`, `repaired`, `joins-and-removes`,
+//! `unread` or `long`. Sizes and times go to stderr, the terminal's lines to stdout.
 
 use std::{error::Error, fs, time::Instant};
 
@@ -26,9 +26,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         Some("joins-and-removes") => synthetic::membership::joins_and_removes(),
         Some("unread") => synthetic::membership::unread(),
         Some("long") => synthetic::membership::long(),
-        Some(other) => return Err(format!("no run is called {other}").into()),
+        Some(other) => return Err(format!("unknown run: {other}").into()),
     };
-    // Whatever it shows, nothing ran.
+    // The data is synthetic, so always mark the report as a simulation.
     run.meta.simulated = true;
     let started = Instant::now();
     let model = run.with(Model::new);

@@ -1,14 +1,9 @@
-//! Words that a newcomer may not know, each in one sentence.
-//!
-//! The page shows the sentence where the word stands and once more in the list at its end.
+//! One-sentence definitions of terms, shown as tooltips and in the glossary at the end of the page.
 
-/// A word and its sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Term {
-    /// As it stands in the text.
     pub word: &'static str,
     pub anchor: &'static str,
-    /// One sentence.
     pub help: &'static str,
 }
 
@@ -16,7 +11,7 @@ const fn term(word: &'static str, anchor: &'static str, help: &'static str) -> T
     Term { word, anchor, help }
 }
 
-/// Those that every page lists at its end.
+/// Terms that every page lists.
 pub const TERMS: &[Term] = &[
     term("ok", "term-ok", "The operation took effect."),
     term(
@@ -27,27 +22,27 @@ pub const TERMS: &[Term] = &[
     term(
         "info",
         "term-info",
-        "Nobody knows: after a time-out or a lost connection the operation may have taken effect, may yet, or never will.",
+        "The outcome is indeterminate: after a timeout or a lost connection the operation may have taken effect, may do so later, or may never.",
     ),
     term(
         "valid",
         "term-valid",
-        "The checkers looked and found nothing wrong with what was recorded; it is no proof that nothing ever is.",
+        "The checkers found no violation in this run; that does not prove the system correct.",
     ),
     term(
         "invalid",
         "term-invalid",
-        "A checker found proof that the system broke a promise; a witness shows it.",
+        "A checker found proof that the system violated a guarantee; a witness shows it.",
     ),
     term(
         "unknown",
         "term-unknown",
-        "A checker could not look, or not far enough, so it says neither valid nor invalid.",
+        "A checker lacked the data, time or memory to decide between valid and invalid.",
     ),
     term(
         "not applicable",
         "term-not-applicable",
-        "There was nothing to judge: what the checker is about did not occur in this run.",
+        "The situation that the checker judges did not occur in this run.",
     ),
     term(
         "witness",
@@ -57,7 +52,7 @@ pub const TERMS: &[Term] = &[
     term(
         "process",
         "term-process",
-        "A client that does one operation at a time; an info retires it, and a new number takes its place.",
+        "A logical client that runs one operation at a time; after an info it is replaced by a process with a new number.",
     ),
     term(
         "nemesis",
@@ -67,12 +62,12 @@ pub const TERMS: &[Term] = &[
     term(
         "fault",
         "term-fault",
-        "Something broken on purpose, such as a partition; it counts only if it was observed to hold.",
+        "A deliberate failure, such as a partition; it counts only if its effect was observed.",
     ),
     term(
         "evidence",
         "term-evidence",
-        "What was seen on a node that shows that a fault held or was healed, such as packets dropped.",
+        "An observation on a node, such as dropped packets, that shows that a fault took effect or was healed.",
     ),
     term(
         "linearizable",
@@ -87,7 +82,7 @@ pub const TERMS: &[Term] = &[
     term(
         "lost",
         "term-lost",
-        "An element whose addition was acknowledged, or a member that joined, and that is not there when it is looked for later.",
+        "An acknowledged element, or a member that joined, that is missing from a later read.",
     ),
     term(
         "quantile",
@@ -102,7 +97,7 @@ pub const TERMS: &[Term] = &[
     term(
         "leader without a vote",
         "term-leader-without-a-vote",
-        "A raft member that goes on leading though it is no voter any more; clients cannot find it, so the cluster takes no write.",
+        "A raft member that keeps leading after it lost its vote; clients cannot find it, so the cluster accepts no write.",
     ),
     term(
         "stand-by",
@@ -117,12 +112,12 @@ pub const TERMS: &[Term] = &[
     term(
         "pending",
         "term-pending",
-        "Let in by the cluster, but its join has not ended: a row in the database, and nothing more.",
+        "The member has a row in the database, but its join has not completed.",
     ),
     term(
         "stopped",
         "term-stopped",
-        "The system's process was looked for on the node, and does not run.",
+        "The system's process is not running on the node.",
     ),
     term(
         "fingerprint",
@@ -132,7 +127,27 @@ pub const TERMS: &[Term] = &[
     term(
         "source",
         "term-source",
-        "A place where a system keeps its membership: database, truststore, raft or cache.",
+        "A store in which a system keeps its membership: database, truststore, raft or cache.",
+    ),
+    term(
+        "in doubt",
+        "term-in-doubt",
+        "The node's last join or remove has an unknown outcome, so it may or may not be a member.",
+    ),
+    term(
+        "live node",
+        "term-live-node",
+        "A node that is running and is known to be a member.",
+    ),
+    term(
+        "settle time",
+        "term-settle-time",
+        "How long the sources may disagree after a join, a remove or a heal.",
+    ),
+    term(
+        "quiet window",
+        "term-quiet-window",
+        "An interval without joins, removes or faults that starts once the settle time has passed.",
     ),
     term(
         "quorum",
@@ -142,7 +157,7 @@ pub const TERMS: &[Term] = &[
     term(
         "clock bound",
         "term-clock-bound",
-        "How wrong the measured clock offset can be: half of the shortest round trip to the node.",
+        "The maximum error of the measured clock offset: half of the shortest round trip to the node.",
     ),
     term(
         "seed",
@@ -151,52 +166,52 @@ pub const TERMS: &[Term] = &[
     ),
 ];
 
-/// What transactions can do wrong: a page lists those that it tells of.
+/// Transaction anomalies. A page lists only those of its witnesses.
 pub const ANOMALIES: &[Term] = &[
     term(
         "G0",
         "term-g0",
-        "Transactions wrote over each other's work in a circle, so that each seems to come before the other.",
+        "Write cycle: transactions overwrote each other's writes, so that each must precede the other.",
     ),
     term(
         "G1a",
         "term-g1a",
-        "A transaction saw what another one had written that failed, and that should have left nothing.",
+        "Aborted read: a transaction read a write of a transaction that failed.",
     ),
     term(
         "G1b",
         "term-g1b",
-        "A transaction saw a value that another one wrote on the way, and replaced before it ended.",
+        "Intermediate read: a transaction read a value that its writer overwrote before committing.",
     ),
     term(
         "G1c",
         "term-g1c",
-        "Transactions saw each other's work in a circle, so that each seems to come before the other.",
+        "Circular information flow: transactions read or overwrote each other's writes in a cycle, so that each must precede the other.",
     ),
     term(
         "G-single",
         "term-g-single",
-        "A transaction saw a part of another's work and missed the rest, so that it can stand neither before it nor behind it.",
+        "Read skew, a cycle with exactly one anti-dependency: a transaction must follow another one, yet missed one of its writes.",
     ),
     term(
         "G-nonadjacent",
         "term-g-nonadjacent",
-        "Transactions missed what others wrote, in a circle in which no two that missed something stand next to each other; no order of snapshots allows that.",
+        "A cycle with several anti-dependencies (reads that missed a write), no two of them adjacent; snapshot isolation forbids it.",
     ),
     term(
         "G2-item",
         "term-g2-item",
-        "Transactions each missed what another one wrote, so that no order of them, one after the other, explains what they saw.",
+        "A cycle with anti-dependencies, such as write skew: transactions missed each other's writes, so no serial order explains their reads.",
     ),
     term(
         "internal",
         "term-internal",
-        "A transaction that does not see what itself read or wrote before.",
+        "A transaction's read contradicts its own earlier reads or writes.",
     ),
     term(
         "dirty-update",
         "term-dirty-update",
-        "A transaction that succeeded built on what one had written that failed.",
+        "A committed transaction built on a write of a transaction that failed.",
     ),
     term(
         "lost-update",
@@ -206,42 +221,42 @@ pub const ANOMALIES: &[Term] = &[
     term(
         "duplicate-elements",
         "term-duplicate-elements",
-        "An element that was appended once stands in its list twice.",
+        "An element that was appended once appears in its list twice.",
     ),
     term(
         "incompatible-order",
         "term-incompatible-order",
-        "Two reads of one list of which neither is the beginning of the other: its elements cannot have come in one order.",
+        "Two reads of one list where neither is a prefix of the other, so no order of appends explains both.",
     ),
     term(
         "future-read",
         "term-future-read",
-        "A transaction that sees what itself writes only later.",
+        "A transaction read a value that it writes only later.",
     ),
     term(
         "cyclic-versions",
         "term-cyclic-versions",
-        "Values of one key of which each must have replaced the other.",
+        "The inferred order of one key's versions has a cycle.",
     ),
     term(
         "unwritten-read",
         "term-unwritten-read",
-        "A read of a value that nobody ever wrote.",
+        "A read returned a value that no transaction wrote.",
     ),
     term(
         "fractured-read",
         "term-fractured-read",
-        "A transaction that saw one of another's writes, and for another of its keys something older.",
+        "A transaction read one write of another transaction, but an older version of a second key which that transaction wrote.",
     ),
     term(
         "causality-violation",
         "term-causality-violation",
-        "A transaction that saw an effect, and for another key something older than what the effect was built on.",
+        "A transaction read a write, but missed an earlier write on which that one depends.",
     ),
     term(
         "no-view-order",
         "term-no-view-order",
-        "Two transactions changed one key, and whichever did first, one of them missed what it must have seen.",
+        "Two transactions wrote the same key, and in either order one of them missed a write that it must have seen.",
     ),
     term(
         "no-snapshot-order",
@@ -251,15 +266,14 @@ pub const ANOMALIES: &[Term] = &[
     term(
         "no-serial-order",
         "term-no-serial-order",
-        "Whichever order the versions of each key had, no order of the transactions, one after the other, explains what they saw.",
+        "Whichever order the versions of each key had, no serial order of the transactions explains what they saw.",
     ),
 ];
 
-/// What an anomaly's name ends with if it needs more than what was read and written: that a process does one thing after the other, or
-/// that one thing was over when the other began.
+/// Suffixes of anomalies whose cycle needs process order or real-time order.
 const ORDERS: [&str; 2] = ["-process", "-realtime"];
 
-/// The term whose word this is; `stale-read` finds `stale read`, and `G0-process` finds `G0`.
+/// Looks up a term: `stale-read` finds `stale read`, and `G0-process` finds `G0`.
 #[must_use]
 pub fn find(word: &str) -> Option<&'static Term> {
     let bare = ORDERS.iter().find_map(|order| word.strip_suffix(order));

@@ -1,4 +1,4 @@
-//! What `--json` prints: the terminal's lines as one value, for scripts.
+//! The output of `--json`: the terminal summary as one value, for scripts.
 //!
 //! Shape (`format_version` 1):
 //!
@@ -28,12 +28,10 @@ pub struct RunSummary {
     pub verdict: Verdict,
     /// No real node ran.
     pub simulated: bool,
-    /// The run's identity.
     pub run: String,
     /// System and version.
     pub system: String,
     pub workload: String,
-    /// The nemeses.
     pub nemesis: String,
     /// Number of nodes.
     pub nodes: usize,
@@ -41,16 +39,15 @@ pub struct RunSummary {
     pub seed: String,
     /// The run's folder.
     pub folder: String,
-    /// The page; none if there is none.
+    /// Path of `report.html`, if it was written.
     pub report: Option<String>,
     /// Operations by outcome.
     pub operations: Operations,
     pub faults: Faults,
-    /// What each checker found, the worst first.
     pub checkers: Vec<CheckerSummary>,
     /// Sentences, the worst first.
     pub what_happened: Vec<String>,
-    /// What must be said first: simulation, interruption, dirty lab, failures of the harness.
+    /// Warnings about the run: simulation, interruption, dirty lab, harness failures.
     pub alarms: Vec<String>,
     /// Command lines by what they are for: `repeat`, `check`, `heal`.
     pub commands: BTreeMap<String, String>,
@@ -59,11 +56,8 @@ pub struct RunSummary {
 /// Numbers of operations; none if the history did not fit into memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operations {
-    /// They took effect.
     pub ok: Option<u64>,
-    /// They did not.
     pub fail: Option<u64>,
-    /// Nobody knows.
     pub info: Option<u64>,
 }
 
@@ -72,7 +66,7 @@ pub struct Operations {
 pub struct Faults {
     /// Planned or done.
     pub total: u64,
-    /// Observed to hold.
+    /// Faults whose effect was observed.
     pub observed: u64,
     /// Observed healed.
     pub healed: u64,
@@ -81,7 +75,6 @@ pub struct Faults {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckerSummary {
     pub name: String,
-    /// What it says.
     pub verdict: Verdict,
     /// One line.
     pub summary: String,
@@ -90,7 +83,6 @@ pub struct CheckerSummary {
 }
 
 impl RunSummary {
-    /// The values of a model.
     #[must_use]
     pub fn new(model: &Model) -> Self {
         let headline = &model.headline;

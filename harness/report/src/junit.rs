@@ -1,14 +1,14 @@
-//! `junit.xml`: one test case a checker.
+//! `junit.xml`: one test case per checker.
 //!
 //! | verdict | JUnit | because |
 //! | --- | --- | --- |
 //! | valid | success | |
-//! | invalid | failure | it looked, and found proof |
-//! | unknown | error | it could not look; as `skipped` a pipeline would show green where the exit code is 2 |
+//! | invalid | failure | the checker found a violation |
+//! | unknown | error | the checker could not decide; as `skipped` a pipeline would show green where the exit code is 2 |
 //! | not applicable | skipped | there was nothing to judge |
 //!
 //! Where the merged verdict is worse than every case (nothing was judged, the harness failed) a case named
-//! `run` says so, so that the file is never greener than the run.
+//! `run` reports it, so that the file never looks better than the run.
 
 use std::time::Duration;
 
@@ -20,7 +20,6 @@ use crate::{
     model::{Model, check::Check},
 };
 
-/// The file.
 pub fn render(model: &Model) -> Result<String, RenderError> {
     let mark = if model.simulated { "SIMULATION " } else { "" };
     let mut suite = TestSuite::new(format!("{mark}{}", model.headline.line()));
@@ -90,7 +89,7 @@ fn case(check: &Check, model: &Model) -> TestCase {
     let class = format!("{}.{}", model.headline.system, model.headline.workload);
     case.set_classname(class.replace(' ', "-"));
     case.set_time(Duration::from_secs_f64(
-        // A time that no checker can have taken would not fit.
+        // Clamped, because an absurd value would overflow `Duration`.
         (check.duration_ms / 1_000.0).min(1e9),
     ));
     case

@@ -1,11 +1,10 @@
-//! The report of a run: a loaded run in, one HTML page, a summary for a pull request, JUnit and the
-//! terminal's last lines out.
+//! Renders a loaded run as an HTML page, a pull request summary, JUnit XML and the terminal summary.
 //!
-//! Everything that is shown is computed once, into a [`Model`]; page, [`summary`], [`junit`], [`terminal`] and
-//! [`json`] only write down what stands there, so they cannot disagree. The crate is pure: no file, no clock, no
-//! network; the same run gives the same bytes.
+//! All values are computed once, into a [`Model`]. The page, [`summary`], [`junit`], [`terminal`] and
+//! [`json`] only format it, so they cannot disagree. The crate uses no files, clock or network: the same run
+//! gives the same bytes.
 //!
-//! What fails here never changes a verdict: a plot that cannot be drawn leaves a sentence in its place.
+//! A failure here never changes a verdict. A plot that cannot be drawn is replaced by a message.
 //!
 //! ```no_run
 //! # fn show(input: &harness_report::ReportInput<'_>) -> Result<(), harness_report::RenderError> {
@@ -32,17 +31,14 @@ pub use model::{Model, ReportInput, RunFile, headline::HISTORY_FILE};
 
 use thiserror::Error;
 
-/// Why a report could not be written. The verdict stands without it.
+/// Why a report could not be written. The verdict is not affected.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RenderError {
-    /// The page's template.
     #[error("fill in the page's template")]
     Template(#[from] askama::Error),
-    /// The page's data.
     #[error("encode the page's data")]
     Data(#[from] serde_json::Error),
-    /// The JUnit file.
     #[error("encode junit.xml")]
     Junit(#[from] quick_junit::SerializeError),
 }

@@ -1,15 +1,12 @@
-//! Numbers for people: units always, digits as many as can be meant.
+//! Formats numbers for display, always with units and only with meaningful digits.
 //!
-//! Laws:
-//! - the same value is written the same way everywhere, because everything writes it here;
-//! - a duration has three significant digits, an instant has two decimals (three where operations are compared, more where those are as one);
+//! Rules:
+//! - all outputs format numbers here, so a value looks the same everywhere;
+//! - a duration has three significant digits, an instant two decimals (three or more to compare operations);
 //! - big counts have thousands separators; bytes are powers of ten (1 MB = 1,000,000 B).
 
-/// Nanoseconds in a second.
 pub const NS_PER_S: u64 = 1_000_000_000;
-/// Nanoseconds in a millisecond.
 pub const NS_PER_MS: u64 = 1_000_000;
-/// Nanoseconds in a microsecond.
 const NS_PER_US: u64 = 1_000;
 /// Decimals of an instant where operations are compared.
 const FINE_DECIMALS: usize = 3;
@@ -84,7 +81,7 @@ pub fn duration(ns: u64) -> String {
     }
 }
 
-/// How long, from milliseconds as checkers give them; what is no duration is `?`.
+/// Formats a duration in milliseconds; `?` if it is negative or not finite.
 #[must_use]
 pub fn duration_ms(ms: f64) -> String {
     if ms.is_finite() && ms >= 0.0 {
@@ -94,31 +91,30 @@ pub fn duration_ms(ms: f64) -> String {
     }
 }
 
-/// A length of time that somebody asked for: `60 s`, `0.5 s`.
+/// A configured duration, unrounded: `60 s`, `0.5 s`.
 #[must_use]
 pub fn asked_seconds(seconds: f64) -> String {
     format!("{seconds} s")
 }
 
-/// When, in seconds since the run began: `12.40 s`.
+/// A time since the start of the run: `12.40 s`.
 #[must_use]
 pub fn instant(ns: u64) -> String {
     format!("{:.2} s", ns as f64 / NS_PER_S as f64)
 }
 
-/// When, finely enough to compare two operations: `12.403 s`.
+/// A time precise enough to compare operations: `12.403 s`.
 #[must_use]
 pub fn instant_fine(ns: u64) -> String {
     instant_to(ns, FINE_DECIMALS)
 }
 
-/// When, to so many decimals.
 #[must_use]
 pub fn instant_to(ns: u64, decimals: usize) -> String {
     format!("{:.decimals$} s", ns as f64 / NS_PER_S as f64)
 }
 
-/// As many decimals as tell instants apart that differ: three or more, and microseconds at the finest.
+/// The number of decimals, from 3 to 6, needed to distinguish these instants.
 #[must_use]
 pub fn decimals_apart(instants_ns: &[u64]) -> usize {
     let mut instants = instants_ns.to_vec();
@@ -135,7 +131,7 @@ pub fn decimals_apart(instants_ns: &[u64]) -> usize {
         .unwrap_or(FINEST_DECIMALS)
 }
 
-/// When, which may lie before the run began: `-8.21 s`.
+/// A time that may precede the start of the run: `-8.21 s`.
 #[must_use]
 pub fn instant_signed(ns: i64) -> String {
     format!("{:.2} s", ns as f64 / NS_PER_S as f64)
@@ -168,7 +164,7 @@ pub fn bytes(value: u64) -> String {
     format!("{} {}", three_digits(scaled), UNITS[unit])
 }
 
-/// Events a second: `140 /s`, `0.25 /s`.
+/// Events per second: `140 /s`, `0.25 /s`.
 #[must_use]
 pub fn rate(per_second: f64) -> String {
     format!("{} /s", three_digits(per_second))

@@ -1,6 +1,6 @@
 //! `summary.md`: a comment on a pull request, in fewer than [`LINE_LIMIT`] lines.
 //!
-//! Everything from the run is escaped, so that no log line calls somebody, closes a table or loads a picture.
+//! All text from the run is escaped, so that it cannot mention a user, break a table or load an image.
 
 use harness_core::verdict::Verdict;
 
@@ -87,7 +87,7 @@ pub fn render(model: &Model) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Those that are not valid by name, the others by number.
+/// Lists invalid and unknown checkers by name, and counts the others.
 fn checkers(model: &Model) -> Vec<String> {
     let named: Vec<(Verdict, Told)> = [Verdict::Invalid, Verdict::Unknown]
         .into_iter()

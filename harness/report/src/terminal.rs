@@ -9,8 +9,9 @@
 //!   repeat   harness run --seed 0x5eed42
 //! ```
 //!
-//! Laws: one line a fact, none wider than asked (paths and commands are never cut: they are to be copied); whoever calls
-//! decides on colour (`NO_COLOR`, no terminal) and width; without colour the same words and glyphs stand there.
+//! Each fact has one line, cut to the given width. Paths and commands are never cut, so that they can be
+//! copied. The caller decides on width and colour (`NO_COLOR`, no terminal). The text is the same without
+//! colour.
 
 use harness_core::verdict::Verdict;
 
@@ -26,10 +27,9 @@ use crate::{
 const CHECK_LINES: usize = 12;
 /// The reason of an unknown in the line of numbers, in characters.
 const REASON_CHARS: usize = 64;
-/// The narrowest terminal that is laid out for.
+/// Smaller widths are treated as this one.
 const NARROWEST: usize = 40;
 
-/// How to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Style {
     /// Whether to use ANSI colours.
@@ -92,7 +92,7 @@ pub fn render(model: &Model, style: Style) -> String {
         &mut out,
         &format!("{}  {headline}", style.paint(model.verdict, word)),
     );
-    // The unknown are told one by one only where nothing worse is.
+    // List unknown checkers individually only if none is invalid.
     let told = match model.verdict {
         Verdict::Unknown => Verdict::Unknown,
         _ => Verdict::Invalid,
@@ -171,7 +171,7 @@ fn counts(model: &Model, told: Verdict, style: Style) -> String {
         .iter()
         .map(|(_, words)| words.chars().count() + 3)
         .sum();
-    // Two of margin, three of brackets and a space.
+    // Two columns for the margin, three for the parentheses and a space.
     let room = style.width().saturating_sub(taken + 5).min(REASON_CHARS);
     let unknown = parts
         .iter_mut()

@@ -1,9 +1,9 @@
-//! Text from systems under test, made harmless for where it is written.
+//! Sanitises and escapes text from the system under test for each output format.
 //!
-//! Laws:
-//! - nothing that comes from a node can move the cursor, colour the terminal, reverse the reading direction or
-//!   start a line of its own;
-//! - what is cut says so with `…`;
+//! Rules:
+//! - nothing that comes from a node can move the cursor, colour the terminal, reverse the reading direction
+//!   or start a line of its own;
+//! - truncated text ends in `…`;
 //! - an identifier is made of `a-z`, `0-9` and `-` only.
 
 use std::collections::HashSet;
@@ -14,7 +14,7 @@ use serde_json::Value;
 /// Longest text of one value in a table or a timeline, in characters.
 pub const VALUE_CHARS: usize = 160;
 
-/// One line: characters that act become spaces (line ends, tabs) or `�`.
+/// Replaces line ends and tabs with spaces, and other control characters with `�`.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     text.chars()
@@ -49,7 +49,7 @@ pub fn full_stop(text: String) -> String {
     }
 }
 
-/// The text with a capital at its head.
+/// Capitalises the first letter.
 #[must_use]
 pub fn capital(text: &str) -> String {
     let mut letters = text.chars();
@@ -92,7 +92,7 @@ pub fn slug(text: &str) -> String {
     }
 }
 
-/// Gives out anchors, each once.
+/// Allocates unique anchors.
 #[derive(Debug, Default)]
 pub struct Anchors(HashSet<String>);
 
@@ -109,7 +109,7 @@ impl Anchors {
     }
 }
 
-/// An argument as a POSIX shell takes it.
+/// Quotes an argument for a POSIX shell.
 #[must_use]
 pub fn shell_word(argument: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@%+".contains(&byte);
@@ -121,7 +121,7 @@ pub fn shell_word(argument: &str) -> String {
     }
 }
 
-/// Markdown that shows as the text itself: in GitHub's dialect no character of it acts.
+/// Escapes text so that GitHub's Markdown shows it literally.
 #[must_use]
 pub fn markdown(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
@@ -130,7 +130,7 @@ pub fn markdown(text: &str) -> String {
             '&' => escaped.push_str("&amp;"),
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
-            // An at sign would call somebody.
+            // An at sign would mention a user.
             '@' => escaped.push_str("&#64;"),
             '\\' | '`' | '*' | '_' | '[' | ']' | '|' | '#' | '!' | '~' => {
                 escaped.push('\\');

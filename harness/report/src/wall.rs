@@ -1,4 +1,4 @@
-//! Wall-clock time without a clock: nanoseconds since 1970 to text, and time stamps in log lines back to them.
+//! Formats wall-clock times and parses the timestamps of log lines.
 //!
 //! Everything is UTC. A time stamp without a zone is taken as UTC, because the nodes of a lab are set so.
 
@@ -16,8 +16,8 @@ pub fn utc(wall_ns: u64) -> String {
     time.format("%F %T UTC").to_string()
 }
 
-/// Finds `2026-11-22T04:14:11.123Z`, with `/` for `-`, a space for `T`, `,` for `.`, or `+01:00` for `Z`, near the
-/// beginning of a line; gives nanoseconds since 1970.
+/// Finds `2026-11-22T04:14:11.123Z`, with `/` for `-`, a space for `T`, `,` for `.`, or `+01:00` for `Z`,
+/// near the beginning of a line; gives nanoseconds since 1970.
 #[must_use]
 pub fn stamp_in(line: &[u8]) -> Option<u64> {
     let head = &line[..line.len().min(STAMP_WITHIN_BYTES)];

@@ -1,7 +1,7 @@
 //! The report of synthetic runs: golden texts, and properties of the page.
 //!
-//! Golden files are made by `INSTA_UPDATE=always cargo test -p harness-report`, and read by a person before they are
-//! committed.
+//! `INSTA_UPDATE=always cargo test -p harness-report` regenerates the snapshots. Read the diff before
+//! committing.
 
 use std::collections::HashSet;
 
@@ -78,7 +78,7 @@ fn junit_golden() -> Result<(), RenderError> {
     Ok(())
 }
 
-/// What the first checker that is unknown says, in the story of the run.
+/// The report's first statement after `change` is applied to the first unknown result.
 fn told_of_unknown(change: impl FnOnce(&mut CheckResult)) -> String {
     let mut run = synthetic::unknown();
     let mut results = run.verdict.results.iter_mut();
@@ -501,4 +501,19 @@ fn a_million_operations_are_under_five_megabytes_and_witnesses_stay_exact() {
         .filter_map(harness_report::model::tally::latency_ns)
         .max();
     assert_eq!(slowest, fails, "the slowest is shown");
+}
+
+#[test]
+fn a_fault_label_does_not_repeat_its_target() {
+    let mut run = synthetic::unknown();
+    for (stored, shown) in [
+        ("kill n2: n2", "kill n2"),
+        ("kill n1+n3: n1 n3", "kill n1+n3"),
+        ("kill n2: n2 at cluster.Join", "kill n2 at cluster.Join"),
+        ("kill leader: n2", "kill leader: n2"),
+        ("partition n2: n2 | n1 n3", "partition n2: n2 | n1 n3"),
+    ] {
+        stored.clone_into(&mut run.faults[0].label);
+        assert_eq!(model(&run).faults.rows[0].label, shown);
+    }
 }

@@ -1,4 +1,5 @@
-//! The invariants of membership. Checkers judge each under its name, and the report explains it with its sentence.
+//! The invariants of membership. Checkers judge each under its name, and the report explains it with its
+//! sentence.
 
 use Group::{Liveness, Operation, Quiescence, Safety};
 
@@ -7,11 +8,11 @@ use Group::{Liveness, Operation, Quiescence, Safety};
 pub enum Group {
     /// At all times.
     Safety,
-    /// What an operation said against what sources hold.
+    /// After an operation: the sources match its outcome.
     Operation,
-    /// When nothing is done and the settle time is over.
+    /// When no disturbance is in progress and the settle time has passed.
     Quiescence,
-    /// Something good happens in time.
+    /// Eventually, within a time limit.
     Liveness,
 }
 
@@ -28,7 +29,7 @@ impl Group {
     pub fn name(self) -> &'static str {
         match self {
             Self::Safety => "Safety",
-            Self::Operation => "Operation against state",
+            Self::Operation => "Operation outcomes",
             Self::Quiescence => "Quiescence",
             Self::Liveness => "Liveness",
         }
@@ -39,11 +40,11 @@ impl Group {
     pub fn help(self) -> &'static str {
         match self {
             Self::Safety => "at all times",
-            Self::Operation => "what an operation said, and what sources hold",
+            Self::Operation => "the sources match the outcome of each join and remove",
             Self::Quiescence => {
-                "once faults are healed, nothing is under way and the settle time is over"
+                "once faults are healed, no join or remove is in progress and the settle time has passed"
             }
-            Self::Liveness => "something good happens in time",
+            Self::Liveness => "the cluster makes progress within a time limit",
         }
     }
 }
@@ -92,7 +93,7 @@ invariants! {
     OkRemoveComplete, "ok-remove-complete", Operation, "A removed member is in no source.";
     FailRemoveIntact, "fail-remove-intact", Operation, "A remove that was refused changes nothing.";
     InfoRemoveAtomic, "info-remove-atomic", Operation, "A remove of unknown outcome took effect in every source or in none.";
-    TokenSingleUse, "token-single-use", Operation, "One token lets in one member.";
+    TokenSingleUse, "token-single-use", Operation, "A join token admits at most one member.";
     LinearizableMembership, "linearizable-membership", Operation, "Joins, removes and lists fit into one order, each at a moment between its start and its end.";
     NoResurrection, "no-resurrection", Safety, "A removed member does not come back unless it joins again.";
     QuorumSafety, "quorum-safety", Safety, "No accepted change leaves fewer running voters than a majority.";
@@ -102,12 +103,12 @@ invariants! {
     IdUnique, "id-unique", Safety, "No two members share a raft id.";
     RoleAgreement, "role-agreement", Quiescence, "All sources give a member the same role.";
     LeaderIsVoter, "leader-is-voter", Quiescence, "The leader has a vote: one that loses it steps down.";
-    VoterTarget, "voter-target", Quiescence, "There are as many voters as the system means to keep.";
-    IdentityAgreement, "identity-agreement", Quiescence, "A member's name, address, certificate and raft id belong together in all sources.";
-    RemovedIsOut, "removed-is-out", Quiescence, "A removed node can neither read nor write: it was asked.";
-    ProgressAfterHeal, "progress-after-heal", Liveness, "After healing, every live member takes a write.";
-    RestartOneRestores, "restart-one-restores", Liveness, "After two were stopped at once, starting one of them restores service.";
-    MembershipProgress, "membership-progress", Liveness, "A fresh node, and every member in doubt, can be joined and removed.";
+    VoterTarget, "voter-target", Quiescence, "The number of voters matches the system's target.";
+    IdentityAgreement, "identity-agreement", Quiescence, "A member's name, address, certificate and raft id match across all sources.";
+    RemovedIsOut, "removed-is-out", Quiescence, "A removed node can neither read nor write.";
+    ProgressAfterHeal, "progress-after-heal", Liveness, "After healing, every live member accepts a write.";
+    RestartOneRestores, "restart-one-restores", Liveness, "After two members were stopped at once, starting one of them restores service.";
+    MembershipProgress, "membership-progress", Liveness, "A fresh node, and every node whose last join or remove has an unknown outcome, can be joined and removed.";
     ConvergenceTime, "convergence-time", Liveness, "After each join, remove and heal the sources agree again in time.";
-    NoHang, "no-hang", Liveness, "Without a fault no operation runs into its deadline.";
+    NoHang, "no-hang", Liveness, "No operation times out unless there is a fault.";
 }

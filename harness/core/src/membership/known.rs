@@ -31,13 +31,14 @@ pub enum Listing {
 /// A step of a join or remove at which a crash leaves the member in only some sources.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCrash {
+    /// Stable key in `meta.json`. Reports show `dies` instead.
     pub id: String,
     pub change: ChangeKind,
     /// In database, truststore and raft.
     pub leaves: [Listing; 3],
     /// Whether the member's row is pending; `None` if it can be either.
     pub pending: Option<bool>,
-    /// Which node dies, and when.
+    /// Which node dies, a comma, and when: `the joiner, after util.WriteCert`.
     pub dies: String,
 }
 
@@ -76,18 +77,23 @@ impl KnownBehaviour {
                     *left == found || (*left == Listing::Any && found != Listing::Absent)
                 })
         };
-        let crashes: Vec<String> = self
-            .crashes
+        let mut by_node: Vec<(&str, Vec<&str>)> = Vec::new();
+        for crash in self.crashes.iter().filter(fits) {
+            let (node, when) = crash.dies.split_once(", ").unwrap_or((&crash.dies, ""));
+            match by_node.iter_mut().find(|(known, _)| *known == node) {
+                Some((_, steps)) => steps.push(when),
+                None => by_node.push((node, vec![when])),
+            }
+        }
+        let causes: Vec<String> = by_node
             .iter()
-            .filter(fits)
-            .map(|crash| format!("{} ({})", crash.id, crash.dies))
+            .map(|(node, steps)| {
+                let cause = format!("{node} dies {}", steps.join(", or "));
+                cause.trim_end().to_owned()
+            })
             .collect();
-        (!crashes.is_empty()).then(|| {
-            format!(
-                "Crash points known to leave this, by who dies when: {}.",
-                crashes.join("; ")
-            )
-        })
+        (!causes.is_empty())
+            .then(|| format!("This state is left when {}.", causes.join("; or when ")))
     }
 }
 
@@ -107,7 +113,7 @@ mod tests {
                 Remove,
                 [Absent, Any, Absent],
                 Some(false),
-                "the leader",
+                "the leader, after the delete",
             )],
             list_anomaly: None,
         };
@@ -122,7 +128,7 @@ mod tests {
             let text = known.explain_leftovers(change, found, pending);
             let expected = explained.then_some(true);
             assert_eq!(
-                text.map(|text| text.ends_with("X2 (the leader).")),
+                text.map(|text| text.ends_with("when the leader dies after the delete.")),
                 expected,
                 "{change:?} {found:?}"
             );

@@ -1,10 +1,11 @@
-//! What each place said, as a function of time: successive readings that say the same are one.
+//! The contents of each copy of a source over time, with equal successive readings merged.
 //!
-//! A **place** is a source, with its label, on a node. A reading holds from the start of its sample until that of the next
-//! reading of its place: what one sample reads is taken as read at once, so that places that were read one after the other do
-//! not seem to disagree in between.
-//! A node is **stopped** in a sample in which some source says that the system does not run there: then nothing that was
-//! read from its disk is what a live node says.
+//! A **copy** is one source (with its label) on one node. A reading holds from the start of its sample until
+//! the start of the sample that next reads the copy. The readings of one sample count as simultaneous, so
+//! that copies read one after the other do not appear to disagree.
+//!
+//! A node is **stopped** in a sample if any of its sources reports that the system is not running. Anything
+//! read from its disk in that sample is ignored.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,34 +19,32 @@ use crate::{
     view::{Member, RaftPosition, Reading, Source, UnreadKind, View},
 };
 
-/// Where something is read.
+/// One node's copy of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
     pub source: Source,
-    /// Which one, where a node has several.
+    /// Distinguishes several copies of a source on one node.
     pub label: Option<&'a str>,
-    /// The node; none if it is none of the lab and of the operations.
+    /// `None` if the node is not in the roster.
     pub node: Option<Id>,
 }
 
-/// A member as a place lists it.
+/// A member's entry in a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     pub id: Id,
-    /// What the place says of it.
     pub member: &'a Member,
 }
 
-/// What a reading gave.
+/// The result of reading a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Said<'a> {
-    /// It holds these, by id.
+    /// Sorted by id.
     Members(Vec<Entry<'a>>),
     /// It could not be read, though the node runs.
     Unread {
-        /// A stable word.
+        /// Stable error kind.
         kind: &'static str,
-        /// What was said.
         message: &'a str,
     },
     /// The node is stopped.
@@ -69,7 +68,7 @@ impl<'a> Said<'a> {
         Some(members.binary_search_by_key(&id, |entry| entry.id).is_ok())
     }
 
-    /// Entries of one member: more than one if the place lists it twice.
+    /// Entries of one member: more than one if the copy lists it twice.
     pub fn entries(&self, id: Id) -> impl Iterator<Item = &'a Member> {
         self.members()
             .into_iter()
@@ -79,25 +78,24 @@ impl<'a> Said<'a> {
     }
 }
 
-/// A stretch of equal readings of one place.
+/// A run of equal readings of one copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SaidFrom<'a> {
     pub place: usize,
-    /// When the sample of the first of them began.
+    /// Start of the first reading's sample.
     pub start_ns: u64,
-    /// When the first of them had been read.
+    /// End of the first reading.
     pub read_ns: u64,
-    /// When the sample of the last of them began. A place that is read less often than others of its source on that node is
-    /// behind them for a while.
+    /// Start of the last reading's sample. A copy that is read less often lags behind the node's other
+    /// copies.
     pub until_ns: u64,
-    /// What they say.
     pub said: Said<'a>,
 }
 
-/// What a node says of raft's term and leader, each if it says it; leader 0 is none.
+/// Raft's term and leader according to one node. Leader 0 means no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lead {
-    /// When the sample began.
+    /// Start of the sample.
     pub at_ns: u64,
     pub node: Id,
     pub term: Option<u64>,
@@ -105,27 +103,27 @@ pub struct Lead {
     pub leader: Option<u64>,
 }
 
-/// All that places said.
+/// All readings of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Observations<'a> {
-    /// Every place, in the order in which it is shown: source, label, node.
+    /// Every copy, in display order: by source, label and node.
     pub places: Vec<Place<'a>>,
-    /// What they said, by time.
+    /// Sorted by time.
     pub readings: Vec<SaidFrom<'a>>,
-    /// When each place was last read, by place.
+    /// When each copy was last read.
     pub read_ns: Vec<u64>,
     /// When the last reading ended.
     pub until_ns: u64,
-    /// Who leads, as nodes say, by time.
+    /// Sorted by time.
     pub leads: Vec<Lead>,
-    /// Members by raft id, as the latest reading that has one says.
+    /// Members by raft id; the latest reading wins.
     pub raft_ids: HashMap<u64, Id>,
 }
 
 impl<'a> Observations<'a> {
-    /// What views say that ended by `until_ns`. Foreigners are added to the roster.
+    /// Collects the views that ended by `until_ns`, and adds foreign members to the roster.
     ///
-    /// What a node's own places said before an ok join of it is never merged with what they say after.
+    /// A node's readings before and after its own ok join are never merged.
     pub fn new(
         views: &'a [View],
         until_ns: u64,
@@ -148,9 +146,9 @@ impl<'a> Observations<'a> {
         of_now.sort_by_key(|view| (start_of(view), view.start_ns, view.end_ns));
         let joined = joined(changes);
         let mut numbers: HashMap<(Source, Option<&str>, &str), usize> = HashMap::new();
-        // Of each place: its last stretch, and when the last reading in it began.
+        // Per copy: the index of its last run, and the start of the last reading in that run.
         let mut last: Vec<Option<(usize, u64)>> = Vec::new();
-        // When some place of a source on a node last said something new.
+        // When any copy of a source on a node last changed.
         let mut changed: HashMap<(Source, &str), u64> = HashMap::new();
         for view in of_now {
             let start_ns = start_of(view);
@@ -192,7 +190,7 @@ impl<'a> Observations<'a> {
             let of_node = changed.entry((view.source, &view.node)).or_default();
             let same = last[place].filter(|(number, _)| seen.readings[*number].said == said);
             let number = match same {
-                // What others of the source have said anew since the last reading is confirmed or contradicted by this one.
+                // If a sibling copy has changed meanwhile, start a new run to confirm or contradict it.
                 Some((number, before_ns)) if !joined_since(before_ns) && *of_node <= before_ns => {
                     seen.readings[number].until_ns = start_ns;
                     number
@@ -228,7 +226,7 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// Puts places in the order in which they are shown.
+    /// Sorts the copies into display order.
     fn arrange(&mut self) {
         let mut order: Vec<usize> = (0..self.places.len()).collect();
         order.sort_by_key(|number| {
@@ -246,10 +244,10 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// When the system was looked for on a node and did not run, up to `until_ns`.
+    /// Intervals up to `until_ns` in which the node was found stopped.
     #[must_use]
     pub fn stopped(&self, node: Id, until_ns: u64) -> Vec<(u64, u64)> {
-        // A stopped node is stopped in all of its places, so one of them is enough.
+        // All copies of a stopped node are marked as stopped, so one is enough.
         let Some(place) = self
             .places
             .iter()
@@ -277,7 +275,7 @@ impl<'a> Observations<'a> {
         spans
     }
 
-    /// The last reading of each place, by place.
+    /// The last reading of each copy.
     #[must_use]
     pub fn last(&self) -> Vec<Option<&SaidFrom<'a>>> {
         let mut last = vec![None; self.places.len()];
@@ -335,10 +333,10 @@ fn said<'a>(reading: &'a Reading, roster: &mut Roster) -> Said<'a> {
     }
 }
 
-/// Members that the raft of every voter has for spares, from what raft says on each node.
+/// Members that every voter's raft lists as spares.
 ///
-/// Raft's leader sends a spare no log, so a spare's own view of raft is old, and rightly so. A node that says of itself that it
-/// votes is believed.
+/// A spare receives no log, so its own view of raft is legitimately stale. A node counts as a voter if its
+/// own view says so.
 pub fn spares<'s, 'a: 's>(
     rafts: impl Iterator<Item = (Id, &'s Said<'a>)>,
 ) -> std::collections::BTreeSet<Id> {
@@ -401,7 +399,7 @@ mod tests {
         let told = |rafts: &[(Id, &Said<'_>)]| spares(rafts.iter().copied());
         assert_eq!(told(&[(0, &now), (1, &now)]), BTreeSet::from([2, 3]));
         assert_eq!(told(&[(0, &now), (1, &before)]), BTreeSet::from([2]));
-        // It was a voter once and never heard that it is none any more: it is believed, and nobody is a spare.
+        // Node 2 missed its demotion and still counts as a voter, so the voters agree on no spare.
         assert_eq!(told(&[(0, &now), (2, &old)]), BTreeSet::new());
         assert_eq!(told(&[(2, &now)]), BTreeSet::new());
     }

@@ -1,8 +1,8 @@
-//! Who is who: members of views and operations, matched with nodes of the lab.
+//! Matches the members named in views and operations to the nodes of the lab.
 //!
-//! A member is matched by its name, else by its address, else by its certificate; certificates are learned from views
-//! that list one beside a name or an address. A member that matches no node and no operation is `foreign`. If name and
-//! address of one entry belong to two nodes, the name decides.
+//! A member is matched by its name, else by its address, else by its certificate; certificates are learned
+//! from views that list one beside a name or an address. A member that matches no node and no operation is
+//! `foreign`. If name and address of one entry belong to two nodes, the name decides.
 
 use std::collections::HashMap;
 
@@ -14,10 +14,10 @@ use crate::{
 
 use super::{change, member_of};
 
-/// Longest name of a foreigner, in characters: it comes from the system under test.
+/// Limit for the name of a foreign member, which comes from the system under test.
 const FOREIGN_CHARS: usize = 60;
 
-/// A member, as its place in the roster.
+/// A member's index in the roster.
 pub type Id = usize;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ struct Person {
     foreign: bool,
 }
 
-/// Nodes of the lab first, in their order, then members that operations name, then foreigners.
+/// Nodes of the lab first, in their order, then members that operations name, then foreign members.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     people: Vec<Person>,
@@ -37,7 +37,7 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// `nodes` are names with addresses; `others` are names of members that may be no node.
+    /// `nodes` are names with addresses; `others` are names of members that need not be nodes.
     pub fn new<'a>(
         nodes: impl IntoIterator<Item = (&'a str, &'a str)>,
         others: impl IntoIterator<Item = &'a str>,
@@ -64,7 +64,7 @@ impl Roster {
         roster
     }
 
-    /// The roster of a run: its nodes, its first members, and everybody that joined or was removed.
+    /// The roster of a run: its nodes, its initial members, and every member that a join or remove names.
     #[must_use]
     pub fn of_run(
         meta: &Meta,
@@ -104,7 +104,7 @@ impl Roster {
             .copied()
     }
 
-    /// The member that an entry of a source means; none if it is a foreigner.
+    /// The member that an entry refers to; `None` if it is foreign.
     #[must_use]
     pub fn known(&self, member: &Member) -> Option<Id> {
         self.by_name_or_host(member).or_else(|| {
@@ -113,7 +113,7 @@ impl Roster {
         })
     }
 
-    /// The same, but a foreigner gets a place of its own.
+    /// Like `known`, but adds a foreign member to the roster.
     pub fn who(&mut self, member: &Member) -> Id {
         if let Some(id) = self.known(member) {
             return id;
@@ -147,12 +147,12 @@ impl Roster {
         self.by_name.get(name).copied()
     }
 
-    /// Its name; a foreigner's begins with `foreign `.
+    /// The name of a foreign member starts with `foreign `.
     #[must_use]
     pub fn name(&self, id: Id) -> &str {
         self.people
             .get(id)
-            .map_or("nobody", |person| person.name.as_str())
+            .map_or("unknown member", |person| person.name.as_str())
     }
 
     /// Whether it matches no node of the lab, and no operation names it.
@@ -161,7 +161,6 @@ impl Roster {
         self.people.get(id).is_none_or(|person| person.foreign)
     }
 
-    /// All of them.
     #[must_use]
     pub fn ids(&self) -> std::ops::Range<Id> {
         0..self.people.len()

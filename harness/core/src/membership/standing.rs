@@ -1,13 +1,12 @@
-//! Joins and removes of a history, and what they prove about who is a member.
+//! Derives each member's status from the joins and removes of a history.
 //!
-//! At a time at which no operation on a member is under way:
-//! - its **last ok** operation says whether it is in or out; ok operations that overlapped, and say different things, leave
-//!   it open;
-//! - a `fail` changes nothing;
-//! - an `info` that would change what the last ok operation says leaves it open, unless that one began after the `info`
-//!   had been given up. A join succeeds only for a node that is out, a remove only for one that is in: the ok operation
-//!   found the member where it needed it, and overtook whatever was still to come. (join `info`, join `ok`, remove `ok`:
-//!   removed.)
+//! While no operation on a member is in progress:
+//! - Its **last ok** operation decides. An ok join that overlaps an ok remove leaves the status
+//!   indeterminate.
+//! - A `fail` changes nothing.
+//! - An `info` that would change the status makes it indeterminate, unless an ok operation started after the
+//!   `info` was recorded. A join succeeds only for a non-member and a remove only for a member, so the ok
+//!   operation supersedes it. Example: join `info`, join `ok`, remove `ok` means removed.
 
 use crate::{
     history::{Operation, Outcome},
@@ -23,16 +22,13 @@ use super::{
 #[derive(Clone, Copy, Debug)]
 pub struct Change<'a> {
     pub operation: &'a Operation,
-    /// What it does.
     pub kind: ChangeKind,
-    /// Why it was done.
     pub purpose: Purpose,
-    /// The member that it is about.
     pub member: Id,
 }
 
 impl Change<'_> {
-    /// When it ended or was given up; the end of time if neither was recorded.
+    /// When it completed or was abandoned; `u64::MAX` if neither was recorded.
     #[must_use]
     pub fn end_ns(&self) -> u64 {
         self.operation.completed_ns.unwrap_or(u64::MAX)
@@ -43,26 +39,23 @@ impl Change<'_> {
         self.operation.completed_index.unwrap_or(u64::MAX)
     }
 
-    /// Whether it is of that kind and ended so.
     #[must_use]
     pub fn is(&self, kind: ChangeKind, outcome: Outcome) -> bool {
         self.kind == kind && self.operation.outcome == outcome
     }
 
-    /// Whether it was over when the other began.
+    /// Whether it completed before `other` was invoked.
     fn is_before(&self, other: &Self) -> bool {
         self.end_index() < other.operation.index
     }
 }
 
-/// Whether somebody is a member.
+/// Whether a node is a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It is.
     In,
-    /// It is not.
     Out,
-    /// The operations alone do not say.
+    /// The operations alone do not decide it.
     Open,
 }
 
@@ -70,23 +63,24 @@ pub enum Status {
 #[derive(Clone, Copy, Debug)]
 pub struct Standing<'a> {
     pub status: Status,
-    /// The last operation on it, if no other overlapped it; the latest indeterminate one if the status is open.
+    /// The last operation, if it overlaps no other. For an indeterminate status, the latest undecided one.
     pub cause: Option<Change<'a>>,
     /// The last operation that was ok.
     pub last_ok: Option<Change<'a>>,
 }
 
-/// All joins and removes, and who was a member at first.
+/// All joins and removes, and the initial members.
 #[derive(Clone, Debug)]
 pub struct Changes<'a> {
-    /// By when they were invoked.
+    /// In invocation order.
     pub all: Vec<Change<'a>>,
-    /// By id; none if it is not known.
+    /// Whether each id was a member at time 0; `None` if unknown.
     pub initial: Option<Vec<bool>>,
 }
 
 impl<'a> Changes<'a> {
-    /// `first_members` are the members at time 0 if they were recorded; else what database or raft said before the first change.
+    /// `first_members` are the members at time 0. If `None`, they come from the views before the first
+    /// change.
     #[must_use]
     pub fn new(
         operations: &'a [Operation],
@@ -143,7 +137,7 @@ impl<'a> Changes<'a> {
         Some(initial.get(member).copied().unwrap_or(false))
     }
 
-    /// At a time; operations that began later do not count.
+    /// The member's status at `at_ns`. Operations invoked later are ignored.
     #[must_use]
     pub fn standing(&self, member: Id, at_ns: u64) -> Standing<'a> {
         let past: Vec<&Change<'a>> = self
@@ -213,10 +207,10 @@ impl<'a> Changes<'a> {
                 .all(|change| change.operation.invoked_ns > until_ns || change.end_ns() <= from_ns)
     }
 
-    /// When a node is certainly a member: moments at which that changes, and what holds from then on. Begins with 0.
+    /// The transitions `(time, is certainly a member)` of a node, starting at time 0.
     ///
-    /// It is from the end of its ok join until a remove of it begins that is not refused. What a node says of itself while
-    /// it joins, or after a join that is `info`, does not count.
+    /// A node is certainly a member from the end of its ok join until the start of a remove that is not
+    /// refused. Its own views during a join, or after a join that ended `info`, do not count.
     #[must_use]
     pub fn certain(&self, member: Id) -> Vec<(u64, bool)> {
         let Some(first) = self.was_first(member) else {
@@ -267,7 +261,7 @@ mod tests {
 
     use EventType::{Fail, Info, Invoke, Ok};
 
-    /// Events of process 0, 1, … on n1: `(process, type, f)`, one a nanosecond.
+    /// Events of process 0, 1, … on n1: `(process, type, f)`, one per nanosecond.
     fn history(events: &[(u64, EventType, &str)]) -> History {
         let event = |(at, (process, event_type, f)): (usize, &(u64, EventType, &str))| Event {
             index: at as u64,
@@ -317,7 +311,7 @@ mod tests {
             (false, vec![(join, Fail)], Status::Out),
             (false, vec![(join, Info)], Status::Open),
             (true, vec![(remove, Info)], Status::Open),
-            // What succeeded afterwards settles what had been given up before.
+            // A later ok operation supersedes an indeterminate one.
             (false, vec![(join, Info), (join, Ok)], Status::In),
             (false, vec![(join, Info), (remove, Ok)], Status::Out),
             (
@@ -326,7 +320,7 @@ mod tests {
                 Status::Out,
             ),
             (true, vec![(remove, Info), (join, Ok)], Status::In),
-            // What was refused settles nothing.
+            // A refused operation does not.
             (false, vec![(join, Info), (remove, Fail)], Status::Open),
             (false, vec![(join, Ok), (remove, Info)], Status::Open),
             (
@@ -339,7 +333,7 @@ mod tests {
             let found = with(first, &events, |changes| changes.standing(0, 100).status);
             assert_eq!(found, status, "{first} {operations:?}");
         }
-        // Overlapping, and different.
+        // A join and a remove overlap.
         let both = [
             (0, Invoke, join),
             (1, Invoke, remove),
@@ -348,7 +342,7 @@ mod tests {
         ];
         let found = with(false, &both, |changes| changes.standing(0, 100).status);
         assert_eq!(found, Status::Open);
-        // Given up only after the remove began: it may still come.
+        // The join was abandoned after the remove started, so it may still take effect.
         let late = [
             (0, Invoke, join),
             (1, Invoke, remove),

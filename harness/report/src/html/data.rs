@@ -1,5 +1,4 @@
-//! The page's data: what its script needs to tell what lies under the pointer. Columns instead of rows, because that is
-//! a third of the size.
+//! The data for the page's tooltips. It is stored in columns, which take a third of the size of rows.
 
 use std::collections::HashMap;
 
@@ -27,15 +26,15 @@ struct Data<'a> {
     quantiles_us: [Vec<Option<u64>>; 3],
     latency_ms: (f64, f64),
     points: Points,
-    /// Words of [`Presence`], by number.
+    /// Text of each [`Presence`], by index.
     held: Vec<&'static str>,
     lanes: Vec<LaneData<'a>>,
-    /// Who says what, by number.
+    /// Distinct detail texts (which nodes disagree), by index.
     said: Vec<&'a str>,
     led: Vec<(u64, String)>,
 }
 
-/// When a stretch begins, what holds from then on, and who says what (from 1; 0 is all).
+/// An interval's start, its presence index, and its detail index plus 1 (0 for no detail).
 type Start = (u64, usize, usize);
 
 /// One lane: its sources with the starts of their stretches, and its roles.
@@ -74,7 +73,7 @@ struct Points {
     k: Vec<usize>,
 }
 
-/// The data as JSON that may stand in a `<script>`: nothing in it ends one.
+/// Encodes the data as JSON that cannot close the surrounding `<script>`.
 pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
     let series = &model.series;
     let quantile = |pick: fn(&crate::model::tally::Quantiles) -> u64| {
@@ -141,7 +140,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
     Ok(escape_json(&serde_json::to_string(&data)?))
 }
 
-/// All that a stripe can say, by number.
+/// All values of a stripe; the page's data refers to them by index.
 const HELD: [Presence; 7] = [
     Presence::Nowhere,
     Presence::Everywhere,

@@ -1,10 +1,10 @@
 //! `report.html`: one file, no network.
 //!
-//! Laws:
-//! - text from systems under test is only ever written through the template's escaping, [`crate::plot::escape`] or
-//!   JSON with `<` as `\u003c`;
-//! - the content security policy allows exactly our script and our style sheet, by their hashes: text that slipped
-//!   through would still not run;
+//! Rules:
+//! - text from systems under test is only ever written through the template's escaping,
+//!   [`crate::plot::escape`] or JSON with `<` as `\u003c`;
+//! - the content security policy allows exactly our script and our style sheet, by their hashes: text that
+//!   slipped through would still not run;
 //! - no style attribute anywhere, so that the policy can be that strict.
 
 pub mod data;
@@ -40,11 +40,9 @@ use crate::{
     },
 };
 
-/// The page's style sheet.
 const CSS: &str = include_str!("../../assets/report.css");
-/// Stretches of one source that are told in words below the lanes.
+/// Maximum number of intervals per source in the text below the lanes.
 const LANE_WORDS: usize = 40;
-/// The page's script.
 const JS: &str = include_str!("../../assets/report.js");
 
 #[derive(Template)]
@@ -84,14 +82,14 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
     Ok(page.render()?)
 }
 
-/// Words to explain at the end of the page.
+/// The terms for this page's glossary.
 fn terms(model: &Model) -> Vec<&'static glossary::Term> {
     let told = |term: &&glossary::Term| model.witnesses().any(|one| one.term == Some(*term));
     let anomalies = glossary::ANOMALIES.iter().filter(told);
     glossary::TERMS.iter().chain(anomalies).collect()
 }
 
-/// What the page may do: run our script, use our style sheet, nothing else.
+/// The content security policy: only our script and style sheet are allowed.
 fn policy() -> String {
     let hash = |text: &str| STANDARD.encode(Sha256::digest(text));
     format!(
@@ -102,12 +100,12 @@ fn policy() -> String {
 }
 
 impl Page<'_> {
-    /// A word with its explanation at hand.
+    /// A term as a glossary link with a tooltip.
     fn term(&self, word: &str) -> String {
         self.term_as(word, word)
     }
 
-    /// The same, written differently.
+    /// Like `term`, with `shown` as the link text.
     fn term_as(&self, word: &str, shown: &str) -> String {
         match glossary::find(word) {
             Some(term) => format!(
@@ -144,17 +142,16 @@ impl Page<'_> {
         )
     }
 
-    /// A lane in words: all of it, within reason.
     fn lane_words(&self, lane: &Lane) -> String {
         words::of(lane, LANE_WORDS)
     }
 
-    /// What a cell shows, and what is read out instead of a sign.
+    /// A cell's symbol, and its text for screen readers.
     fn cell(&self, cell: &Cell) -> String {
         let (sign, said) = match cell.kind {
-            Kind::In if cell.outside => ("lists it", "lists it, which counts for nothing"),
-            Kind::In => ("✓", "in"),
-            Kind::Out => ("·", "not in"),
+            Kind::In if cell.outside => ("lists it", "lists it, but is not compared"),
+            Kind::In => ("✓", "listed"),
+            Kind::Out => ("·", "not listed"),
             Kind::Unread => ("?", "unread"),
             Kind::Stopped => ("–", "stopped"),
         };
@@ -192,7 +189,7 @@ impl Page<'_> {
         match state {
             NodeState::Live => "",
             NodeState::Stopped => "stopped",
-            NodeState::Outside => "no member",
+            NodeState::Outside => "not a member",
             NodeState::Doubtful => "in doubt",
             NodeState::Spare => "spare",
         }
@@ -214,17 +211,17 @@ impl Page<'_> {
         number::instant_fine(*ns)
     }
 
-    /// How long after it was asked for a fault was seen to hold.
+    /// The delay between requesting a fault and observing its effect.
     fn lag(&self, fault: &FaultRow) -> String {
         match (fault.asked_ns, fault.observed_ns) {
             (Some(asked), Some(observed)) if observed >= asked => {
-                format!("{} after asked", number::duration(observed - asked))
+                format!("{} after the request", number::duration(observed - asked))
             }
             _ => String::new(),
         }
     }
 
-    /// What a fault waited for, when that happened, and how late it took hold then.
+    /// Describes a fault's trigger, when it fired, and how late the fault took effect.
     fn waited(&self, fault: &FaultRow) -> String {
         let fired = match &fault.waited {
             None => return String::new(),
@@ -246,7 +243,7 @@ impl Page<'_> {
             text = format!("{text}, then {}", number::duration(fired.delay_ns));
         }
         match fired.late_ns {
-            Some(late_ns) => format!("{text}; took hold {} late", number::duration(late_ns)),
+            Some(late_ns) => format!("{text}; took effect {} late", number::duration(late_ns)),
             None => text,
         }
     }
@@ -254,13 +251,13 @@ impl Page<'_> {
     fn in_force(&self, fault: &FaultRow) -> String {
         match (fault.observed_ns, fault.healed_ns) {
             (Some(from), Some(to)) if to >= from => {
-                format!("in force for {}", number::duration(to - from))
+                format!("active for {}", number::duration(to - from))
             }
             _ => String::new(),
         }
     }
 
-    /// A line of a log, escaped here because its shape depends on what it is.
+    /// Renders and escapes a log line; the markup depends on its kind.
     fn log_line(&self, line: &Line) -> String {
         match line {
             Line::LeftOut(count) => {

@@ -1,4 +1,4 @@
-//! The one time axis: seconds since the run began, from 0 to the last thing that matters, and the phases on it.
+//! The time axis that all plots share, and the phases on it. Time 0 is the start of the run.
 
 use super::ReportInput;
 use crate::{number, text};
@@ -6,24 +6,21 @@ use crate::{number, text};
 /// The shortest axis, so that an empty run has one.
 const SHORTEST_NS: u64 = 1_000_000;
 
-/// A phase with its place on the axis and its length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PhaseRow {
     pub name: String,
-    /// When it began; may be before the run.
+    /// Negative for phases before time 0.
     pub start_ns: i64,
-    /// When it ended, if it did.
     pub end_ns: Option<i64>,
-    /// When it began, in words.
+    /// Formatted start time.
     pub start: String,
-    /// How long it took, in words.
+    /// Formatted duration.
     pub length: String,
 }
 
-/// The time axis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Axis {
-    /// Its right end, nanoseconds since the run began.
+    /// Its right end, nanoseconds since the run started.
     pub end_ns: u64,
     /// Wall clock of its left end, nanoseconds since 1970.
     pub started_wall_ns: u64,
@@ -75,7 +72,7 @@ impl Axis {
         }
     }
 
-    /// The part of the axis that lies before a moment, 0 to 1.
+    /// The position of a time on the axis, from 0 to 1.
     #[must_use]
     pub fn share(&self, at_ns: u64) -> f64 {
         (at_ns as f64 / self.end_ns as f64).clamp(0.0, 1.0)

@@ -1,4 +1,4 @@
-//! Checks as they stand together: blocks of the page's table, lines of the short outputs.
+//! Groups checks into blocks for the page's table and into lines for the short outputs.
 
 use harness_core::membership::invariants::Group;
 use harness_core::verdict::Verdict;
@@ -9,12 +9,12 @@ use super::{
 };
 use crate::number;
 
-/// A line of the short outputs: one check, or several invariants that lack the same.
+/// A line of the short outputs: one check, or several invariants that are unknown for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
     /// `linearizable`, or `9 invariants`.
     pub name: String,
-    /// What was found, or why nothing could be.
+    /// The finding, or the reason for unknown.
     pub found: String,
     /// How many checks it stands for.
     pub count: usize,
@@ -34,7 +34,7 @@ impl Told {
     }
 }
 
-/// Checks of a verdict, one a line; invariants that could not be judged for one reason share a line.
+/// One line per check with this verdict. Invariants that are unknown for the same reason share a line.
 #[must_use]
 pub fn lines(checks: &[Check], verdict: Verdict) -> Vec<Told> {
     let of = checks.iter().filter(|check| check.verdict == verdict);
@@ -56,7 +56,7 @@ pub fn lines(checks: &[Check], verdict: Verdict) -> Vec<Told> {
         .collect()
 }
 
-/// `19 invariants, 4 checkers`: those of a verdict; None if there are none.
+/// Counts the checks with this verdict (`19 invariants, 4 checkers`); `None` if there are none.
 #[must_use]
 pub fn counted(checks: &[Check], verdict: Verdict) -> Option<String> {
     let count = |invariant: bool| {
@@ -72,7 +72,7 @@ pub fn counted(checks: &[Check], verdict: Verdict) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Checks that stand together in the table.
+/// A group of rows in the table of checkers.
 #[derive(Clone, Debug)]
 pub struct Block<'a> {
     /// The group of membership invariants; None for all other checkers.
@@ -105,7 +105,7 @@ impl Block<'_> {
     }
 }
 
-/// The table's blocks, the one with the worst in it first; the many invariants do not drown the others.
+/// The table's blocks, worst first. Grouping keeps the many invariants from hiding the other checkers.
 #[must_use]
 pub fn blocks(checks: &[Check]) -> Vec<Block<'_>> {
     let mut blocks: Vec<Block<'_>> = [None]

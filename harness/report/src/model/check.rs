@@ -1,4 +1,4 @@
-//! What each checker found, in the order in which it is shown: the worst first.
+//! The result of each checker, formatted for display and sorted worst first.
 
 use harness_core::membership::invariants::Invariant;
 use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
@@ -10,22 +10,17 @@ use crate::{
     text::{self, Anchors},
 };
 
-/// Figures that are shown of one checker.
+/// Maximum number of figures shown per checker.
 const FIGURE_LIMIT: usize = 40;
 
-/// One thing that a checker noticed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteView {
-    /// Its stable word.
     pub kind: String,
-    /// How much it matters.
     pub severity: Severity,
-    /// One sentence.
     pub text: String,
 }
 
 impl NoteView {
-    /// The severity in a word.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self.severity {
@@ -36,18 +31,16 @@ impl NoteView {
     }
 }
 
-/// What one checker found.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Check {
     pub anchor: String,
     pub name: String,
-    /// The invariant of the membership checker that it judges, if it does.
+    /// Set if the checker is a membership invariant.
     pub invariant: Option<Invariant>,
-    /// What it says.
     pub verdict: Verdict,
     /// One line.
     pub summary: String,
-    /// Number of operations (or lines, or samples) that it looked at.
+    /// Number of operations (or lines, or samples) that it examined.
     pub looked_at: String,
     /// How long it took.
     pub duration: String,
@@ -55,23 +48,22 @@ pub struct Check {
     pub duration_ms: f64,
     /// The memory that its own structures took.
     pub memory: String,
-    /// What it noticed, the worst first.
+    /// Worst first.
     pub notes: Vec<NoteView>,
-    /// Proofs.
     pub witnesses: Vec<witness::WitnessView>,
     /// Figures by name.
     pub figures: Vec<(String, String)>,
 }
 
 impl Check {
-    /// Whether there is more to say of it than its row in the table does.
+    /// Whether it has a details section besides its table row.
     #[must_use]
     pub fn has_body(&self) -> bool {
         self.invariant.is_none()
             || !(self.notes.is_empty() && self.witnesses.is_empty() && self.figures.is_empty())
     }
 
-    /// The reason of a verdict that is not valid: its first error that gives one, else its line.
+    /// Why the verdict is not valid: the first explanatory error note, or else the summary.
     #[must_use]
     pub fn reason(&self) -> &str {
         self.notes
@@ -81,10 +73,10 @@ impl Check {
     }
 }
 
-/// A note that counts the operations where there was nothing to judge; the line says why there was nothing.
+/// This kind of note only counts operations; the summary has the reason why nothing was judged.
 const NOTHING_JUDGED: &str = "nothing-judged";
 
-/// Where a verdict stands in a list whose head is looked at.
+/// Sort key: worst first.
 pub(super) fn rank(verdict: Verdict) -> u8 {
     match verdict {
         Verdict::Invalid => 0,
@@ -138,7 +130,7 @@ pub(super) fn checks(
 }
 
 fn notes(result: &CheckResult) -> Vec<NoteView> {
-    // A note that only says what a witness says is told there.
+    // Skip notes that only repeat a witness.
     let told = |note: &&Note| {
         let mut witnesses = result.witnesses.iter();
         !witnesses.any(|witness| note.text == format!("{} {}", witness.title, witness.story))
@@ -172,7 +164,7 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Takes the unit from a figure's name and puts it behind its value: `recovery_max_ms` is `recovery max`.
+/// Moves the unit from a figure's name to its value: `recovery_max_ms` becomes `recovery max`.
 fn figure(name: &str, value: &Value) -> (String, String) {
     let words = |name: &str| name.replace('_', " ");
     let whole = value.as_u64();
@@ -196,7 +188,7 @@ fn figure(name: &str, value: &Value) -> (String, String) {
     }
 }
 
-/// A value in words: `G1a 2, G-single 1` of what is counted by name.
+/// Formats a value; an object of counts becomes `G1a 2, G-single 1`.
 fn shown(value: &Value) -> String {
     let one = |value: &Value| match (value.as_u64(), value.as_f64()) {
         (Some(whole), _) => number::count(whole),

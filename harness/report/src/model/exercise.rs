@@ -1,4 +1,4 @@
-//! What a run really exercised, in sentences: operations, joins and removes, faults that took hold, what was judged.
+//! Sentences on what a run exercised: operations, joins and removes, faults that took effect, and checkers.
 
 use harness_core::{
     history::Outcome,
@@ -22,10 +22,10 @@ use crate::{
 
 /// The anchor of the table of operations.
 pub(super) const OPERATIONS: &str = "operations-by-kind";
-/// From here on a stretch without an ok is worth a sentence.
+/// Shortest interval without an ok operation that is reported.
 const GAP_WORTH_NS: u64 = number::NS_PER_S;
 
-/// What the sentences are made from.
+/// The input for the sentences.
 pub(super) struct Scene<'a> {
     pub input: &'a ReportInput<'a>,
     pub tally: &'a Tally,
@@ -36,7 +36,7 @@ pub(super) struct Scene<'a> {
     pub nodes: &'a [Node],
 }
 
-/// What was really done: operations by kind and outcome.
+/// Summarises operations by kind and outcome.
 pub(super) fn exercised(scene: &Scene<'_>) -> Sentence {
     let counts = scene.tally.counts;
     let kinds: Vec<String> = scene
@@ -52,19 +52,19 @@ pub(super) fn exercised(scene: &Scene<'_>) -> Sentence {
         number::count(counts.info)
     );
     let mut text = if kinds.is_empty() {
-        "No client did anything.".to_owned()
+        "No operation was invoked.".to_owned()
     } else {
         format!("By kind: {}.", kinds.join(", "))
     };
     if let Some(latency) = scene.tally.latency {
         text.push_str(&format!(
-            " Half of the ok ones took at most {}, 99 of 100 at most {}, the slowest {}.",
+            " Latency of ok operations: p50 {}, p99 {}, maximum {}.",
             number::duration(latency.p50_ns),
             number::duration(latency.p99_ns),
             number::duration(latency.max_ns)
         ));
     }
-    // What was exercised is no finding: beside something broken it carries no verdict of its own.
+    // These counts are not a finding, so they get a tick only in a valid run.
     let verdict = match scene.input.verdict.verdict {
         Verdict::Valid => Verdict::Valid,
         _ => Verdict::NotApplicable,
@@ -88,7 +88,7 @@ fn held(faults: &Faults) -> Sentence {
         return Sentence::new(
             Verdict::Valid,
             "No fault was injected",
-            "The system was only loaded, so nothing is known about how it bears faults.",
+            "This run does not show how the system tolerates faults.",
         )
         .proof("faults", "faults");
     }
@@ -98,7 +98,7 @@ fn held(faults: &Faults) -> Sentence {
         .map(|(kind, count)| format!("{} {kind}", number::count(*count)))
         .collect();
     let lead = format!(
-        "{} of {} took hold",
+        "{} of {} took effect",
         number::count(faults.total - faults.not_held),
         number::counted(faults.total, "fault")
     );
@@ -152,7 +152,8 @@ fn judged(scene: &Scene<'_>) -> Sentence {
         idle.push(number::counted(unasked, "invariant"));
     }
     valid.extend(
-        (valid.is_empty() && held > 0).then(|| "The table says what each of them says".to_owned()),
+        (valid.is_empty() && held > 0)
+            .then(|| "The table of checkers describes each one".to_owned()),
     );
     let mut text = full_stop(capital(&valid.join(", ")));
     if !idle.is_empty() {
@@ -175,9 +176,9 @@ fn gap(scene: &Scene<'_>) -> Option<Sentence> {
         .filter(|operation| operation.outcome != Outcome::Ok)
         .filter(|operation| (gap.start_ns..gap.end_ns).contains(&operation.invoked_ns))
         .count() as u64;
-    let lead = format!("Nothing ended ok for {}", number::duration(length));
+    let lead = format!("No operation succeeded for {}", number::duration(length));
     let text = format!(
-        "From {} to {}; {} that began then ended fail or info.",
+        "From {} to {}; {} invoked in that interval ended fail or info.",
         number::instant(gap.start_ns),
         number::instant(gap.end_ns),
         number::counted(open, "operation")
@@ -208,7 +209,7 @@ fn worth_a_look(scene: &Scene<'_>) -> Option<Sentence> {
         );
     }
     let node = scene.nodes.iter().find(|node| node.unexpected > 0)?;
-    let lead = format!("A process on {} ended by itself", node.name);
+    let lead = format!("A process on {} exited unexpectedly", node.name);
     let exit = node.exits.iter().find(|exit| !exit.expected)?;
     let text = format!("At {}: {}.", exit.at, exit.words);
     Some(

@@ -1,6 +1,6 @@
-//! Faults as planned, asked, observed and healed, each with times and evidence.
+//! When each fault was planned, requested, observed and healed, with its evidence.
 //!
-//! A fault counts only if it took hold: it was observed, and no node undid it by itself.
+//! A fault counts only if it took effect: it was observed, and no node healed it on its own.
 
 use std::collections::BTreeMap;
 
@@ -9,40 +9,37 @@ use harness_core::{fault::FaultRecord, meta::PlannedFault};
 use super::ReportInput;
 use crate::{number, text};
 
-/// Rows of the table and bands of the plots, at most.
+/// Maximum number of faults in the table and the plots.
 pub const ROW_LIMIT: usize = 500;
 /// Pieces of evidence shown for one fault.
 pub const EVIDENCE_LIMIT: usize = 12;
 
-/// What became of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// Observed to hold, and observed healed.
+    /// Both the effect and the heal were observed.
     Healed,
-    /// Observed to hold; never observed healed.
+    /// The effect was observed, the heal was not.
     NotHealed,
-    /// Never observed to hold.
+    /// The effect was never observed.
     NotObserved,
     /// A node undid it by itself.
     SelfHealed,
-    /// In the plan, never asked for.
+    /// Planned, but never injected.
     OnlyPlanned,
 }
 
 impl State {
-    /// In words.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
-            Self::Healed => "held, then healed",
-            Self::NotHealed => "held, not healed",
-            Self::NotObserved => "not observed to hold: counts for nothing",
-            Self::SelfHealed => "undone by the node itself: counts for nothing",
-            Self::OnlyPlanned => "planned, never asked for",
+            Self::Healed => "took effect, then healed",
+            Self::NotHealed => "took effect, not healed",
+            Self::NotObserved => "effect not observed: does not count",
+            Self::SelfHealed => "undone by the node itself: does not count",
+            Self::OnlyPlanned => "planned, never injected",
         }
     }
 
-    /// Glyph that goes with the words.
     #[must_use]
     pub fn glyph(self) -> &'static str {
         match self {
@@ -57,65 +54,59 @@ impl State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultRow {
     pub anchor: String,
-    /// Its number in the run, or in the plan if it was never asked for.
+    /// Its number in the run, or in the plan if it was never injected.
     pub id: u32,
     pub kind: String,
-    /// The look that the ledger gives its kind.
+    /// The hatch pattern that the ledger records for this kind.
     pub hatch: Option<u8>,
-    /// A line for people.
     pub label: String,
-    /// The nodes that it strikes.
+    /// The target nodes.
     pub nodes: Vec<String>,
-    /// What became of it.
     pub state: State,
-    /// When it was to begin, since the run began.
+    /// Planned injection time, since the start of the run.
     pub planned_ns: Option<u64>,
-    /// What it waited for.
+    /// Its trigger, if any.
     pub waited: Option<Waited>,
-    /// When the nodes were told.
+    /// When the injection was requested.
     pub asked_ns: Option<u64>,
-    /// When it was seen to hold.
+    /// When the effect was observed.
     pub observed_ns: Option<u64>,
-    /// When the nodes were told to undo it.
+    /// When the heal was requested.
     pub heal_asked_ns: Option<u64>,
-    /// When it was seen undone.
+    /// When the heal was observed.
     pub healed_ns: Option<u64>,
-    /// Whether somebody must still undo it.
+    /// Whether it still needs healing.
     pub open: bool,
-    /// Where and what was seen.
+    /// Pairs of node and observation.
     pub evidence: Vec<(String, String)>,
-    /// How many more pieces there are.
     pub evidence_left_out: usize,
-    /// What went wrong with it.
     pub problems: Vec<String>,
 }
 
-/// What a fault waited for.
+/// The state of a fault's trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waited {
-    /// It has not happened.
+    /// The trigger has not fired.
     For(String),
-    /// It has happened.
     Fired(Fired),
 }
 
-/// What set a fault off.
+/// A trigger that fired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fired {
-    /// What happened.
     pub what: String,
-    /// When, since the run began.
+    /// Since the start of the run.
     pub at_ns: u64,
-    /// How exact that is, where it is not the controller's own clock or was asked for again and again.
+    /// Error bound of `at_ns`, if it comes from a node's clock or from polling.
     pub bound_ns: Option<u64>,
-    /// How long after it the fault was to strike, where that was asked for.
+    /// Configured delay between trigger and injection.
     pub delay_ns: u64,
-    /// How long after it was to strike it was seen to hold.
+    /// Time from the due injection to the observed effect.
     pub late_ns: Option<u64>,
 }
 
 impl FaultRow {
-    /// When it was in force, as far as it was seen: to the end of the axis if nobody saw it end.
+    /// The interval in which the fault was observed to be active; until `end_ns` if no heal was observed.
     #[must_use]
     pub fn in_force(&self, end_ns: u64) -> Option<(u64, u64)> {
         let start = self.observed_ns?;
@@ -123,7 +114,6 @@ impl FaultRow {
     }
 }
 
-/// All faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Faults {
     /// In order of their numbers; those only planned last.
@@ -132,13 +122,13 @@ pub struct Faults {
     pub left_out: usize,
     /// Planned or done.
     pub total: u64,
-    /// Observed to hold.
+    /// Faults whose effect was observed.
     pub observed: u64,
     /// Observed healed.
     pub healed: u64,
-    /// Took hold, by kind.
+    /// Faults that took effect, by kind.
     pub held_by_kind: BTreeMap<String, u64>,
-    /// Never took hold, though planned or asked for.
+    /// Faults that were planned or injected but never took effect.
     pub not_held: u64,
 }
 
@@ -210,7 +200,7 @@ impl Faults {
         }
     }
 
-    /// The kinds, in order.
+    /// The fault kinds with their recorded hatch patterns.
     #[must_use]
     pub fn kinds(&self) -> BTreeMap<&str, Option<u8>> {
         let mut kinds = BTreeMap::new();
@@ -221,7 +211,7 @@ impl Faults {
         kinds
     }
 
-    /// What was in force then, in words: `during fault 2 (partition leader: …)`, or how long after the last one.
+    /// Names the faults active in the interval (`during fault 2 (…)`), or the time since the last heal.
     #[must_use]
     pub fn around(&self, start_ns: u64, end_ns: u64) -> Option<String> {
         let during: Vec<_> = self
@@ -289,7 +279,7 @@ fn row(record: &FaultRecord, planned: Option<&PlannedFault>, planned_ns: Option<
         id: record.id,
         kind: text::clip(&record.kind, 40),
         hatch: record.hatch,
-        label: text::clip(&record.label, text::VALUE_CHARS),
+        label: text::clip(&without_repeated_target(&record.label), text::VALUE_CHARS),
         nodes: record
             .nodes
             .iter()
@@ -340,4 +330,19 @@ fn only_planned(planned: &PlannedFault, at_ns: Option<u64>) -> FaultRow {
         evidence_left_out: 0,
         problems: Vec::new(),
     }
+}
+
+/// Shortens `kill n2: n2` to `kill n2`. A stored label has the target and then the nodes it resolved to.
+fn without_repeated_target(label: &str) -> String {
+    let shortened = || {
+        let (head, nodes) = label.split_once(": ")?;
+        let (_, target) = head.split_once(' ')?;
+        let rest = nodes.strip_prefix(&target.replace('+', " "))?;
+        let no_more_nodes = rest.is_empty()
+            || [", ", " at ", " ("]
+                .iter()
+                .any(|suffix| rest.starts_with(suffix));
+        no_more_nodes.then(|| format!("{head}{rest}"))
+    };
+    shortened().unwrap_or_else(|| label.to_owned())
 }

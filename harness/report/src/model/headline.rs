@@ -1,4 +1,4 @@
-//! What was run, what must be said first, and how to repeat it.
+//! The top of a report: the run's parameters, warnings, and the commands that repeat it.
 
 use harness_core::{
     meta::Meta,
@@ -9,24 +9,23 @@ use serde_json::Value;
 use super::{ReportInput, fault::Faults};
 use crate::{number, text, wall};
 
-/// What every simulated run says, everywhere.
+/// The warning in every output of a simulated run.
 pub const SIMULATION: &str = "SIMULATION: no real node ran. This says something about the harness, and nothing about a real system.";
 
-/// The `system` of what is no run but a history that somebody gave; its `workload` is the checker, its options are those of the checker.
+/// The `system` of a standalone history file. Its `workload` and options are then those of the checker.
 pub const HISTORY_FILE: &str = "history file";
 
-/// Something that is said before anything else.
+/// A warning shown above the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// A stable word for styling: `simulation`, `incomplete`, `interrupted`, `dirty`, `harness`.
+    /// CSS class: `simulation`, `incomplete`, `interrupted`, `dirty`, `harness`.
     pub kind: &'static str,
     /// One or two words in capitals.
     pub word: &'static str,
-    /// The sentence.
     pub text: String,
 }
 
-/// What was run.
+/// The verdict and the run's parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Headline {
     /// The verdict's word.
@@ -42,19 +41,17 @@ pub struct Headline {
     pub nemesis: String,
     /// `5 nodes`.
     pub nodes: String,
-    /// `60 s`; `12.4 s of 60 s` if somebody ended the load early.
+    /// `60 s`; `12.4 s of 60 s` if the run was interrupted.
     pub duration: String,
     /// `0x5eed42`.
     pub seed: String,
-    /// The run's identity.
     pub id: String,
-    /// Whether a run was recorded; otherwise this is a history that somebody gave, of which no more is known.
+    /// False for a standalone history file, which has no metadata.
     pub of_a_run: bool,
-    /// What was not recorded, where that keeps the verdict open: `n2 has not answered since 106 s`.
+    /// Missing data that makes the verdict unknown: `n2 has not answered since 106 s`.
     pub gap: Option<String>,
-    /// Wall clock at which it began.
+    /// Wall-clock start time.
     pub started: String,
-    /// The folder, as people type it.
     pub folder: String,
 }
 
@@ -106,16 +103,16 @@ impl Headline {
     }
 }
 
-/// What was not recorded of a run, if there is any of it.
+/// Describes data that the run failed to record, if any.
 fn gap(input: &ReportInput<'_>) -> Option<String> {
     let mut results = input.verdict.results.iter();
-    // Without a note it could not look: then nothing is known of a gap.
+    // A result without notes means that the checker itself could not run, which does not show a gap.
     let result =
         results.find(|result| result.checker == COMPLETENESS && !result.notes.is_empty())?;
     (result.verdict == Verdict::Unknown).then(|| text::clip(&result.summary, 200))
 }
 
-/// How long the load was to last, and how long it did if the run was interrupted.
+/// The planned duration of the load, and the actual one if the run was interrupted.
 fn duration(meta: &Meta) -> String {
     let asked = number::asked_seconds(meta.time_limit_s);
     let load = meta.phases.iter().find(|phase| phase.name == "load");
@@ -132,7 +129,7 @@ fn is_run(meta: &Meta) -> bool {
     meta.system != HISTORY_FILE
 }
 
-/// The system's own version behind its name if it is known, else the first that is.
+/// The system's name with its version, or with that of the first package whose name contains it.
 fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
     let versions = &meta.system_versions;
@@ -152,14 +149,14 @@ fn nemesis_line(meta: &Meta) -> String {
     if meta.nemesis.iter().all(|name| name == "none") {
         "nemesis none".to_owned()
     } else {
-        // As it was asked for, with its targets; an older run tells no more than the kinds.
+        // Prefer the option as given, with targets. Older runs store only the kinds.
         let asked = meta.config["nemesis"].as_str();
         let asked = asked.map_or_else(|| meta.nemesis.join(","), str::to_owned);
         text::clip(&asked, 80)
     }
 }
 
-/// What must be said first, the loudest first.
+/// The warnings, most important first.
 pub(super) fn alarms(input: &ReportInput<'_>, faults: &Faults) -> Vec<Alarm> {
     let meta = input.meta;
     let mut alarms = Vec::new();
@@ -170,7 +167,7 @@ pub(super) fn alarms(input: &ReportInput<'_>, faults: &Faults) -> Vec<Alarm> {
             text: SIMULATION["SIMULATION: ".len()..].to_owned(),
         });
     }
-    // An open verdict begins with it.
+    // With an unknown verdict, the headline already shows the gap.
     if input.verdict.verdict != Verdict::Unknown
         && let Some(gap) = gap(input)
     {
@@ -209,14 +206,13 @@ pub(super) fn alarms(input: &ReportInput<'_>, faults: &Faults) -> Vec<Alarm> {
         alarms.push(Alarm {
             kind: "interrupted",
             word: "INTERRUPTED",
-            text: "Somebody interrupted the run; what was recorded until then was judged."
+            text: "The run was interrupted; the verdict covers only what was recorded until then."
                 .to_owned(),
         });
     }
     alarms
 }
 
-/// A command with what it does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
     /// What it does: `the same plan on a fresh cluster`.
@@ -245,7 +241,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
             .any(|argument| !input.folder.is_empty() && argument.contains(input.folder));
         commands.push(Command {
             purpose: if names_files {
-                "Run it again: the same plan from the same seed, on a fresh cluster. Its files are in this run's folder: where that was moved, harness show FOLDER prints the line anew"
+                "Run it again: the same plan from the same seed, on a fresh cluster. The command uses files in this run's folder; if you move the folder, harness show FOLDER prints the updated command"
             } else {
                 "Run it again: the same plan from the same seed, on a fresh cluster"
             },
@@ -265,7 +261,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
         format!("harness check --checker {checker}{options} {folder}")
     };
     commands.push(Command {
-        purpose: "Judge what was recorded once more, without running anything",
+        purpose: "Check the recorded history again, without a cluster",
         verb: "check",
         line,
     });

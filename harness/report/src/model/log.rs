@@ -1,7 +1,7 @@
-//! Excerpts of product logs: the lines around faults and witnesses, and lines that sound an alarm.
+//! Excerpts of the system's logs: lines around faults and witnesses, and lines that indicate a crash.
 //!
-//! Laws:
-//! - whole logs are never shown; what is left out is said where it is left out;
+//! Rules:
+//! - logs are never shown in full, and each omission is marked;
 //! - a line without a time stamp belongs to the one before it, as a stack trace does;
 //! - a node's clock is corrected by its measured offset before times are compared.
 
@@ -17,7 +17,7 @@ const LINES_A_MOMENT: usize = 6;
 const BEFORE_NS: u64 = 300 * number::NS_PER_MS;
 /// How long after a moment lines are taken.
 const AFTER_NS: u64 = 1_500 * number::NS_PER_MS;
-/// Lines that sound an alarm, taken wherever they stand.
+/// Maximum number of lines matching `ALARMS`, from anywhere in the file.
 const ALARM_LINES: usize = 20;
 /// Lines that follow an alarm and are taken with it.
 const AFTER_ALARM_LINES: usize = 6;
@@ -27,7 +27,7 @@ const FILE_LINES: usize = 120;
 const LINE_CHARS: usize = 320;
 /// Bytes of one file that are searched, from its end.
 const SCAN_BYTES: usize = 64 * 1024 * 1024;
-/// What alarms.
+/// Lower-case substrings that indicate a crash.
 const ALARMS: [&str; 8] = [
     "panic:",
     "assertion",
@@ -39,14 +39,14 @@ const ALARMS: [&str; 8] = [
     "sigabrt",
 ];
 
-/// A moment of the run that makes lines around it worth showing.
+/// An event around which log lines are shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// Nanoseconds since the run began.
+    /// Nanoseconds since the run started.
     pub at_ns: u64,
-    /// What it was: `fault 2 observed`.
+    /// Example: `fault 2 observed`.
     pub what: String,
-    /// Where the page tells more.
+    /// Anchor of the fault or witness.
     pub anchor: String,
 }
 
@@ -55,15 +55,14 @@ pub struct Moment {
 pub enum Line {
     /// That many lines are left out here.
     LeftOut(u64),
-    /// The moments that the next lines are around.
+    /// The event to which the following lines belong.
     Mark(Moment),
     /// A line of the log.
     Text {
-        /// When it was written, since the run began; None if it has no time stamp.
+        /// When it was written, since the run started; None if it has no time stamp.
         at: Option<String>,
-        /// The line.
         text: String,
-        /// Whether it sounds an alarm.
+        /// Whether it matches `ALARMS`.
         alarm: bool,
     },
 }
@@ -76,21 +75,21 @@ pub struct Excerpt {
     pub size: String,
     /// The lines, in order.
     pub lines: Vec<Line>,
-    /// Why there is no line, or what could not be done.
+    /// Why the excerpt is empty or incomplete.
     pub remark: Option<String>,
 }
 
 /// How a node's time stamps become times of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    /// Nanoseconds since 1970 when the run began, on the controller.
+    /// Nanoseconds since 1970 when the run started, on the controller.
     pub started_wall_ns: u64,
     /// The node's clock minus the controller's.
     pub offset_ns: i64,
 }
 
 impl Clock {
-    /// Nanoseconds since the run began; negative before it.
+    /// Nanoseconds since the run started; negative before it.
     #[must_use]
     pub fn of_run(self, node_wall_ns: u64) -> i64 {
         let difference = i128::from(node_wall_ns)
@@ -106,7 +105,7 @@ struct Scanned<'a> {
     stamped: bool,
 }
 
-/// Takes the lines of one log that matter.
+/// Selects the relevant lines of one log.
 #[must_use]
 pub fn excerpt(log: &LogText<'_>, clock: Clock, moments: &[Moment]) -> Excerpt {
     let (bytes, cut) = tail(log.bytes);
@@ -135,7 +134,7 @@ pub fn excerpt(log: &LogText<'_>, clock: Clock, moments: &[Moment]) -> Excerpt {
         ));
     }
     if !has_stamps && !log.bytes.is_empty() {
-        remarks.push("no time stamps that we can read, so only alarms are shown".to_owned());
+        remarks.push("no recognised timestamps, so only crash messages are shown".to_owned());
     }
     if chosen.is_empty() {
         remarks.push("nothing was written around faults or witnesses".to_owned());
@@ -181,7 +180,7 @@ fn contains_ignoring_case(text: &[u8], lower: &[u8]) -> bool {
         .any(|window| window.eq_ignore_ascii_case(lower))
 }
 
-/// Chooses the lines around each moment; gives for the first line of each the moments that it is around.
+/// Selects the lines around each event. Returns the events, keyed by their first line.
 fn choose_around(
     lines: &[Scanned<'_>],
     moments: &[Moment],

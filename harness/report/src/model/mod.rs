@@ -1,7 +1,7 @@
-//! The one set of values that page, summary, JUnit and terminal are written from.
+//! The values from which page, summary, JUnit and terminal output are rendered.
 //!
-//! Laws:
-//! - a value is computed here or below here, once, and nowhere else;
+//! Rules:
+//! - each value is computed once, in this module or a submodule;
 //! - text is already short and on one line, but not escaped: each output escapes for itself;
 //! - anchors are unique in a report, and the same for the same run.
 
@@ -58,28 +58,26 @@ pub struct ReportInput<'a> {
     pub verdict: &'a VerdictFile,
     /// Logs of the nodes; excerpts are taken here.
     pub logs: &'a [LogText<'a>],
-    /// The run's folder as people type it: `results/runs/latest`.
+    /// The run's folder as a command-line argument: `results/runs/latest`.
     pub folder: &'a str,
     /// The folder's files.
     pub files: &'a [RunFile<'a>],
 }
 
-/// Everything that is shown. See the module's laws.
+/// Everything that is shown. See the module's rules.
 #[derive(Clone, Debug)]
 pub struct Model {
     /// All results merged, as in `verdict.json`.
     pub verdict: Verdict,
     /// No real node ran.
     pub simulated: bool,
-    /// What must be said before anything else: simulation, interruption, dirty lab, failures of the harness.
+    /// Warnings shown first: simulation, interruption, dirty lab, harness failures.
     pub alarms: Vec<headline::Alarm>,
-    /// What was run.
     pub headline: headline::Headline,
-    /// What happened, the worst first.
+    /// The main statements, worst first.
     pub sentences: Vec<sentence::Sentence>,
-    /// How many more there would have been.
     pub sentences_left_out: usize,
-    /// The path of the page, which short outputs name; whoever knows that it was not written takes it away.
+    /// The path of the page, for the short outputs. The caller clears it if the page was not written.
     pub page: Option<String>,
     /// How to repeat it.
     pub commands: Vec<headline::Command>,
@@ -93,16 +91,14 @@ pub struct Model {
     pub series: series::Series,
     /// Faults as planned and done.
     pub faults: fault::Faults,
-    /// What each checker found.
     pub checks: Vec<check::Check>,
     /// Membership over time and at the end, if the run has views.
     pub membership: Option<membership::Membership>,
-    /// Operations that have an anchor of their own: of witnesses, close to them, extreme.
+    /// Operations with their own row and anchor: those in or near witnesses, and outliers.
     pub operations: Vec<near::Listed>,
     pub nodes: Vec<node::Node>,
-    /// Log lines that were taken from whole logs, and what was left out.
+    /// Remarks about log files that are not shown.
     pub log_remarks: Vec<String>,
-    /// Everything else.
     pub rest: rest::Rest,
 }
 
@@ -159,7 +155,7 @@ impl Model {
         }
     }
 
-    /// The same for a run whose history was not read: it has no page, and nothing is said of its operations.
+    /// Adapts the model to a run whose history was not read: no page and no operation counts.
     #[must_use]
     pub fn without_history(mut self) -> Self {
         self.history_read = false;
@@ -174,7 +170,7 @@ impl Model {
         self.checks.iter().flat_map(|check| &check.witnesses)
     }
 
-    /// Whether a witness is about one member, and so has its place in that member's lane.
+    /// Whether a witness is about one member, and is therefore drawn in that member's lane.
     #[must_use]
     pub fn is_about_a_member(&self, witness: &witness::WitnessView) -> bool {
         self.membership.as_ref().is_some_and(|membership| {

@@ -1,7 +1,8 @@
-//! Which operations are shown one by one: those near a witness stay exact in plots, and some get a row and an anchor.
+//! Selects the operations that are shown individually: unbinned in plots, or with a table row and an anchor.
 //!
-//! Near is: drawn with a witness, or among the [`EACH_SIDE`] operations that were invoked before or after the
-//! start or the end of a named one. At most [`LIMIT`] in all, the first witnesses first.
+//! An operation is near a witness if it is drawn with it, or is among the [`EACH_SIDE`] operations invoked
+//! before or after the start or end of one of its operations. Earlier witnesses take priority up to
+//! [`LIMIT`].
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -17,10 +18,10 @@ use crate::{number, text};
 
 /// Operations on each side of a moment.
 pub const EACH_SIDE: usize = 40;
-/// Operations that are kept exact for this reason.
+/// Maximum number of operations that stay unbinned because they are near a witness.
 pub const LIMIT: usize = 4_000;
 
-/// Places in [`History::operations`].
+/// Positions in [`History::operations`].
 #[derive(Clone, Debug, Default)]
 pub struct Near(HashSet<usize>);
 
@@ -53,7 +54,7 @@ impl Near {
         Self(places)
     }
 
-    /// Whether the operation at that place is near a witness.
+    /// Whether the operation at that position is near a witness.
     #[must_use]
     pub fn contains(&self, place: usize) -> bool {
         self.0.contains(&place)
@@ -75,16 +76,13 @@ const OPEN_LISTED: usize = 20;
 /// An operation with its own row; its anchor is `op-<index>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Its identity.
     pub index: u64,
     pub process: String,
     /// The node that the process works on.
     pub node: String,
-    /// What kind of operation.
     pub f: String,
     /// Its arguments.
     pub input: String,
-    /// How it ended.
     pub outcome: Outcome,
     /// Its result, or why it is not ok.
     pub result: String,
@@ -116,7 +114,7 @@ pub(super) fn listed(input: &ReportInput<'_>, checks: &[Check], changes: &[Chang
     }
     for witness in checks.iter().flat_map(|check| &check.witnesses) {
         for shown in witness.operations.iter().filter(|shown| shown.neighbour) {
-            add(place_of(input.history, shown.index), "beside a witness");
+            add(place_of(input.history, shown.index), "near a witness");
         }
     }
     for change in changes.iter().take(CHANGES_LISTED) {
@@ -159,8 +157,10 @@ fn row(operation: &Operation, reason: &'static str) -> Listed {
         result: text::clip(&result, text::VALUE_CHARS),
         invoked: number::instant_fine(operation.invoked_ns),
         ended: match (operation.outcome, operation.completed_ns) {
-            (Outcome::Info, Some(end)) => format!("open (gave up {})", number::instant_fine(end)),
-            (Outcome::Info, None) => "open".to_owned(),
+            (Outcome::Info, Some(end)) => {
+                format!("unknown (abandoned at {})", number::instant_fine(end))
+            }
+            (Outcome::Info, None) => "unknown".to_owned(),
             (_, Some(end)) => number::instant_fine(end),
             (_, None) => "?".to_owned(),
         },

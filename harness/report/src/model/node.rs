@@ -17,17 +17,17 @@ use crate::{
 const EXIT_LIMIT: usize = 40;
 /// Log files that are shown of one node.
 const LOG_LIMIT: usize = 6;
-/// Moments that lines are looked for around.
+/// Maximum number of events around which log lines are selected.
 const MOMENT_LIMIT: usize = 60;
 
 /// How a process of the system ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExitRow {
-    /// When, since the run began.
+    /// When, since the run started.
     pub at: String,
     /// `process 812 ended by SIGKILL`.
     pub words: String,
-    /// Whether we ended it.
+    /// Whether the harness caused the exit.
     pub expected: bool,
 }
 
@@ -43,15 +43,14 @@ pub struct Node {
     pub clock: String,
     /// How processes ended.
     pub exits: Vec<ExitRow>,
-    /// What is known about exits when there is none.
+    /// Text to show if `exits` is empty.
     pub no_exits: String,
-    /// Exits that nobody asked for.
+    /// Number of exits that the harness did not cause.
     pub unexpected: u64,
     /// Core dumps by path.
     pub core_dumps: Vec<String>,
-    /// What is known about core dumps when there is none.
+    /// Text to show if `core_dumps` is empty.
     pub cores: String,
-    /// Log excerpts.
     pub excerpts: Vec<Excerpt>,
 }
 
@@ -100,7 +99,7 @@ pub(super) fn nodes(
         .count();
     if foreign > 0 {
         remarks.push(format!(
-            "{} of no node of this run not shown",
+            "not shown: {} from nodes that are not part of this run",
             number::counted(foreign as u64, "log file")
         ));
     }
@@ -119,7 +118,7 @@ fn moments(checks: &[Check], faults: &Faults) -> Vec<Moment> {
         .collect();
     for row in &faults.rows {
         let steps = [
-            (row.observed_ns.or(row.asked_ns), "began"),
+            (row.observed_ns.or(row.asked_ns), "started"),
             (row.healed_ns.or(row.heal_asked_ns), "was healed"),
         ];
         for (at, step) in steps {
@@ -134,7 +133,7 @@ fn moments(checks: &[Check], faults: &Faults) -> Vec<Moment> {
     moments
 }
 
-/// Why something of a node is not known, if the run says so.
+/// The recorded reason why this data could not be read from the node.
 fn unread(node: &NodeMeta, what: NodeData) -> Option<String> {
     let unread = node.unread.iter().find(|unread| unread.what == what)?;
     Some(format!("not read: {}", text::clip(&unread.why, 200)))
@@ -183,22 +182,22 @@ fn row(node: &NodeMeta, clock: Clock, excerpts: Vec<Excerpt>, anchors: &mut Anch
     }
 }
 
-/// What is known about core dumps where none was found.
+/// Text for a node on which no core dump was found.
 fn cores(node: &NodeMeta) -> String {
     match node.cores_visible {
-        Some(true) => "none; one would have been seen".to_owned(),
+        Some(true) => "none (core dumps are enabled)".to_owned(),
         Some(false) => format!(
             "unknown: {}",
             text::clip(
                 if node.cores_reason.is_empty() {
-                    "they would have been lost"
+                    "the node does not keep core dumps"
                 } else {
                     &node.cores_reason
                 },
                 200
             )
         ),
-        None => "unknown: nobody looked whether one would be kept".to_owned(),
+        None => "unknown: the node's core dump settings were not checked".to_owned(),
     }
 }
 
@@ -224,13 +223,13 @@ fn exit_words(exit: &ProcessExit) -> String {
     let how = match (exit.signal, exit.code) {
         (Some(signal), _) => format!("ended by {}", signal_name(signal)),
         (None, Some(code)) => format!("exited with code {code}"),
-        (None, None) => "ended, nobody saw how".to_owned(),
+        (None, None) => "ended with an unknown status".to_owned(),
     };
     let core = if exit.core { ", wrote a core dump" } else { "" };
     let why = if exit.expected {
-        "we ended it"
+        "caused by the harness"
     } else {
-        "nobody asked for that"
+        "unexpected"
     };
     format!("process {} {how}{core}; {why}", exit.pid)
 }

@@ -33,7 +33,7 @@ pub fn label(operation: &Operation, limit_chars: usize) -> String {
     label
 }
 
-/// A transaction's steps: `append x 1, read y=[1 2]`. None if it is no list of steps.
+/// A transaction's steps: `append x 1, read y=[1 2]`. None if it is not a list of steps.
 fn steps(value: &Value) -> Option<String> {
     let steps = value.as_array().filter(|steps| !steps.is_empty())?;
     let words = steps.iter().map(|step| {
@@ -52,7 +52,7 @@ fn steps(value: &Value) -> Option<String> {
     Some(words?.join(", "))
 }
 
-/// What was read or written at a key: `read 1=36`. None if that is not what it is.
+/// Formats a keyed read or write as `read 1=36`; `None` for any other operation.
 fn pair(f: &str, value: &Value) -> Option<String> {
     let [key, value] = value.as_array()?.as_slice() else {
         return None;
@@ -65,7 +65,7 @@ fn pair(f: &str, value: &Value) -> Option<String> {
     }
 }
 
-/// As sentences of witnesses write it: a list's elements stand apart by spaces.
+/// Formats a value as witnesses do, with spaces between list elements.
 fn plain(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -77,7 +77,7 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// The place of the operation with that index.
+/// The position of the operation with that index.
 #[must_use]
 pub fn place_of(history: &History, index: u64) -> Option<usize> {
     history

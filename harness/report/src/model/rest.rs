@@ -1,4 +1,4 @@
-//! Everything else: the configuration as merged, the environment, what made the run, its files.
+//! The run's details: merged configuration, environment, provenance and files.
 
 use harness_core::meta::{Meta, Setting};
 
@@ -12,11 +12,11 @@ const FILE_LIMIT: usize = 200;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rest {
-    /// The configuration as merged: a line an option with its origin; of an older run indented JSON.
+    /// One line per option, with its origin. Older runs have indented JSON instead.
     pub config: String,
-    /// What the workload's checkers were told, as JSON.
+    /// The options passed to the workload's checkers, as JSON.
     pub workload_options: String,
-    /// Name and value of what is known about how the run was made.
+    /// Provenance, as pairs of name and value.
     pub facts: Vec<(String, String)>,
     /// The controller's environment.
     pub environment: Vec<(String, String)>,
@@ -24,7 +24,7 @@ pub struct Rest {
     pub files: Vec<(String, String)>,
     /// Files that are not shown.
     pub files_left_out: usize,
-    /// What was noticed while the history was read.
+    /// Warnings from reading the history.
     pub remarks: Vec<String>,
 }
 

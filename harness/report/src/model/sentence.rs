@@ -7,21 +7,19 @@ use crate::text::full_stop;
 /// One sentence, with a headline before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence {
-    /// What it is about: invalid, unknown, valid.
     pub verdict: Verdict,
     /// A few words, ending in a full stop.
     pub lead: String,
-    /// The sentence, or a few.
     pub text: String,
-    /// What was in force then.
+    /// The faults that were active at the time.
     pub around: Option<String>,
     /// Known behaviour that explains it.
     pub explanation: Option<String>,
     /// The anchor of its proof, without `#`.
     pub anchor: String,
-    /// What the link says: `witness 1`.
+    /// Link text: `witness 1`.
     pub link: String,
-    /// Further proofs of the same: anchors, and what their links say.
+    /// Anchors and link texts of further witnesses.
     pub more: Vec<(String, String)>,
 }
 

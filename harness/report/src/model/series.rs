@@ -1,11 +1,11 @@
 //! Rates, quantiles and points over time.
 //!
-//! Laws:
-//! - an operation counts in the window in which it ended; an `info` in the one in which we stopped waiting, or in
-//!   which it began if nobody waited to the end;
-//! - a point stands where its operation was invoked; an `info` has no latency, so it is no point but an open line;
-//! - points are binned once there are more than [`EXACT_LIMIT`]. A bin shows a real operation of it, and how many it
-//!   stands for. The slowest of each window and everything near a witness are never binned.
+//! Rules:
+//! - An operation counts in the window in which it ended. An `info` counts where the client stopped waiting,
+//!   or where it started if no completion was recorded.
+//! - A point is drawn at its invocation time. An `info` has no latency and is drawn as an open-ended line.
+//! - Above [`EXACT_LIMIT`], points are binned. A bin shows one of its operations and a count. The slowest of
+//!   each window and all operations near a witness are never binned.
 
 use std::collections::HashMap;
 
@@ -23,22 +23,22 @@ use crate::number::NS_PER_S;
 
 /// Windows on the axis, at most.
 pub const WINDOW_LIMIT: u64 = 240;
-/// Up to here every operation is a point of its own.
+/// Up to this many operations, none is binned.
 pub const EXACT_LIMIT: usize = 8_000;
 /// Points, binned ones included, at most (near ones and extremes come on top).
 pub const POINT_LIMIT: usize = 20_000;
-/// Columns of bins to begin with.
+/// Initial number of bin columns.
 const COLUMNS: f64 = 1_000.0;
-/// Rows of bins in a factor of ten of latency, to begin with.
+/// Initial number of bin rows per decade of latency.
 const ROWS_PER_DECADE: f64 = 30.0;
 /// How much coarser than computed the next attempt is.
 const COARSER: f64 = 0.95;
-/// Lengths that a window may have, in milliseconds, below a minute; above, whole minutes.
+/// Allowed window durations below a minute. Longer windows are whole minutes.
 const NICE_WINDOWS_MS: [u64; 13] = [
     1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000,
 ];
 
-/// What ended in one window.
+/// The operations that ended in one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     /// Operations by outcome.
@@ -52,7 +52,6 @@ pub struct Window {
 pub struct Point {
     /// When it was invoked.
     pub at_ns: u64,
-    /// How long it took.
     pub latency_ns: u64,
     /// How it ended: ok or fail.
     pub outcome: Outcome,
@@ -61,7 +60,7 @@ pub struct Point {
     /// The operation.
     pub index: u64,
     pub process: u64,
-    /// The place of its kind in [`Tally::kinds`].
+    /// The index of its kind in [`Tally::kinds`].
     pub kind: usize,
 }
 
@@ -74,21 +73,19 @@ pub struct Open {
     pub at_ns: u64,
     /// When we stopped waiting.
     pub given_up_ns: Option<u64>,
-    /// The place of its kind in [`Tally::kinds`].
+    /// The index of its kind in [`Tally::kinds`].
     pub kind: usize,
 }
 
-/// A stretch of load in which nothing ended ok.
+/// An interval of the load in which no operation ended ok.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
     pub start_ns: u64,
     pub end_ns: u64,
 }
 
-/// Everything over time.
 #[derive(Clone, Debug)]
 pub struct Series {
-    /// Length of a window.
     pub window_ns: u64,
     /// The windows, from 0.
     pub windows: Vec<Window>,
@@ -129,7 +126,7 @@ impl Series {
     }
 }
 
-/// The smallest nice length of which at most [`WINDOW_LIMIT`] fill the axis.
+/// The shortest round duration that needs at most [`WINDOW_LIMIT`] windows.
 fn window_ns(end_ns: u64) -> u64 {
     let needed_ns = end_ns.div_ceil(WINDOW_LIMIT);
     NICE_WINDOWS_MS
@@ -179,7 +176,7 @@ fn points(
     near: &Near,
     window_ns: u64,
 ) -> (Vec<Point>, bool) {
-    // Computed anew for each pass: all points of a large history would take as much memory as half of its operations.
+    // Recomputed in each pass: storing all points would take half as much memory as the history.
     let all = || {
         let operations = history.operations.iter().enumerate();
         operations.filter_map(|(place, operation)| Some((place, point(operation, tally)?)))
@@ -198,7 +195,7 @@ fn points(
         if binned.len() <= POINT_LIMIT {
             break binned;
         }
-        // Cells have two sides; a little coarser than that, so that the next attempt is the last.
+        // Square root, because both axes scale. The margin makes the next attempt likely to be the last.
         scale *= (POINT_LIMIT as f64 / binned.len() as f64).sqrt() * COARSER;
     };
     points.extend(all().filter(is_exact).map(|(_, point)| point));

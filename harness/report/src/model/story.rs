@@ -1,10 +1,9 @@
-//! What happened, in sentences, the worst first.
+//! The "What happened" section, worst first.
 //!
-//! Laws:
-//! - at most [`LIMIT`] sentences, each with a link to its proof;
-//! - invalid is told from witnesses, unknown says what was missing and how to get it, valid says what was
-//!   really exercised;
-//! - nothing is said here that a table further down does not show.
+//! Rules:
+//! - There are at most [`LIMIT`] statements, each with a link to its evidence.
+//! - Invalid quotes witnesses, unknown gives the reason and a remedy, valid lists what the run exercised.
+//! - Every statement is backed by a table further down.
 
 use std::collections::BTreeSet;
 
@@ -47,8 +46,8 @@ pub(super) fn tell(scene: &Scene<'_>) -> Told {
     }
 }
 
-/// The first witness of each checker before the second of any; what membership invariants found about one member is told
-/// once, where the first of it stands.
+/// Takes the first witness of each checker before any second one. Membership findings about one member are
+/// combined at the position of the first.
 fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
     let checks: Vec<_> = scene
         .checks
@@ -81,21 +80,26 @@ fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
                     witness.story.clone(),
                 )
                 .proof(&witness.anchor, link);
-                // A story that names its fault need not be told it again.
+                // Do not repeat a fault that the story already names.
+                let names_fault = scene
+                    .faults
+                    .rows
+                    .iter()
+                    .any(|row| witness.story.contains(&format!("Fault {} ", row.id)));
                 sentence.around = witness
                     .around
                     .as_deref()
-                    .filter(|_| !witness.story.contains("was in force"))
+                    .filter(|_| !names_fault)
                     .map(capital)
                     .map(full_stop);
-                // The same explanation once; each witness has it where it stands.
+                // Give each explanation once here; every witness repeats it in its own section.
                 let told = |earlier: &Sentence| earlier.explanation == witness.explanation;
                 if !sentences.iter().any(told) {
                     sentence.explanation = witness.explanation.clone();
                 }
                 sentences.push(sentence);
             } else if round == 0 {
-                let lead = format!("{} is broken", check.name);
+                let lead = format!("{} found a violation", check.name);
                 sentences.push(
                     Sentence::new(Verdict::Invalid, lead, check.reason().to_owned())
                         .proof(&check.anchor, format!("checker {}", check.name)),
@@ -145,7 +149,7 @@ fn unknown(scene: &Scene<'_>) -> Vec<Sentence> {
     sentences
 }
 
-/// What of the run was not recorded, which explains most of what could not be judged.
+/// Reports data that the run failed to record, which explains most other unknown verdicts.
 fn incomplete(check: &Check) -> Sentence {
     let errors = check
         .notes
@@ -155,13 +159,13 @@ fn incomplete(check: &Check) -> Sentence {
         .skip(1)
         .map(|note| full_stop(capital(&note.text)))
         .collect();
-    let advice = "What was recorded until then was judged; repeat the run for the rest.";
+    let advice = "The verdict covers only what was recorded; repeat the run for a complete result.";
     let text = format!("{} {advice}", rest.join(" "));
     Sentence::new(Verdict::Unknown, capital(check.reason()), text.trim())
         .proof(&check.anchor, format!("checker {}", check.name))
 }
 
-/// One sentence for all invariants that lack the same.
+/// One sentence for all invariants that are unknown for the same reason.
 fn unjudged(reason: &str, checks: &[&Check], folder: &str) -> Option<Sentence> {
     let first = checks.first()?;
     let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
@@ -195,7 +199,7 @@ fn faults_without_effect(faults: &Faults) -> Option<Sentence> {
         .first()
         .map_or_else(|| first.state.words().to_owned(), Clone::clone);
     let lead = format!(
-        "{} of {} never took hold",
+        "{} of {} never took effect",
         number::count(faults.not_held),
         number::counted(faults.total, "fault")
     );
@@ -206,12 +210,12 @@ fn faults_without_effect(faults: &Faults) -> Option<Sentence> {
     )
 }
 
-/// How to judge with enough memory, by what a refusal says: `400 mib, and --memory allows 100`.
+/// The remedy for a memory refusal such as `400 mib, and --memory allows 100`.
 fn more_memory(refusal: &str, folder: &str) -> String {
     let is_by_system = refusal.contains("ulimit") || refusal.contains("the system's");
     let needed: Option<u64> = refusal.split(' ').next().and_then(|mib| mib.parse().ok());
     match needed.filter(|_| !is_by_system) {
-        // The need is that of one step; those after it take a little more.
+        // The estimate covers one step; later steps need a little more.
         Some(mib) => format!(
             "Judge the stored run with more memory: harness check --memory {} {folder}.",
             mib + mib / 4
@@ -220,7 +224,7 @@ fn more_memory(refusal: &str, folder: &str) -> String {
     }
 }
 
-/// How to get what was missing, from the words in which the checker says what that was.
+/// The remedy for an unknown verdict, chosen by phrases in the checker's summary and notes.
 fn how_to_know(check: &Check, folder: &str) -> String {
     let mut said = check.summary.to_lowercase();
     for note in &check.notes {
@@ -236,20 +240,25 @@ fn how_to_know(check: &Check, folder: &str) -> String {
             "Judge the stored run with a larger limit, --timeout or --memory: harness check {folder}."
         )
     } else if about(&["core dump", "core_pattern"]) {
-        "Let the nodes keep core dumps (harness doctor says what is missing), then repeat the run."
+        "Enable core dumps on the nodes (harness doctor shows what is missing), then repeat the run."
             .to_owned()
-    } else if about(&["not observed", "never took hold", "no evidence"]) {
-        "Repeat the run; harness doctor says what a node lacks to inject that fault.".to_owned()
+    } else if about(&[
+        "not observed",
+        "never took hold",
+        "never took effect",
+        "no evidence",
+    ]) {
+        "Repeat the run; harness doctor shows what a node lacks to inject that fault.".to_owned()
     } else if about(&["without an ok", "no ok"]) {
         "Repeat the run for longer, or with fewer faults, so that each kind ends ok at least once."
             .to_owned()
     } else if about(&["in common", "no sample of the views", "samples that show"]) {
-        "Repeat the run with a shorter sampling interval, and with more time between disturbances."
+        "Repeat the run with a shorter sampling interval, and with more time between joins, removes and faults."
             .to_owned()
     } else if about(&["never quiet", "still under way at the end"]) {
         "Repeat the run with more time at its end, so that the sources can settle.".to_owned()
     } else if about(&["could not be read", "was not read"]) {
-        "Repeat the run once that source can be read; what it said is under Final state.".to_owned()
+        "Repeat the run once that source can be read; the error is under Final state.".to_owned()
     } else if about(&[
         "not judged yet",
         "not implemented",
@@ -258,6 +267,6 @@ fn how_to_know(check: &Check, folder: &str) -> String {
     ]) {
         format!("It is recorded: once there is a checker, harness check {folder} judges it.")
     } else {
-        format!("Mend that and repeat the run, or judge it again: harness check {folder}.")
+        format!("Fix that and repeat the run, or judge it again: harness check {folder}.")
     }
 }

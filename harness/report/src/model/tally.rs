@@ -14,11 +14,8 @@ pub const ERROR_LIMIT: usize = 12;
 /// Numbers of operations by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// They took effect.
     pub ok: u64,
-    /// They did not.
     pub fail: u64,
-    /// Nobody knows.
     pub info: u64,
 }
 
@@ -29,7 +26,6 @@ impl Counts {
         self.ok + self.fail + self.info
     }
 
-    /// Counts one more.
     pub fn add(&mut self, outcome: Outcome) {
         match outcome {
             Outcome::Ok => self.ok += 1,
@@ -42,22 +38,18 @@ impl Counts {
 /// Latencies of ok operations, exact order statistics, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quantiles {
-    /// Half took at most this.
     pub p50_ns: u64,
-    /// 95 of 100.
     pub p95_ns: u64,
-    /// 99 of 100.
     pub p99_ns: u64,
-    /// The slowest.
     pub max_ns: u64,
 }
 
 impl Quantiles {
-    /// Of latencies in any order; None of none.
+    /// Sorts the latencies in place; `None` if there are none.
     pub fn of(latencies_ns: &mut [u64]) -> Option<Self> {
         let last = latencies_ns.len().checked_sub(1)?;
         latencies_ns.sort_unstable();
-        // The smallest element that at least that share of all are not above.
+        // Nearest-rank quantile.
         let at = |share: f64| {
             let rank = (share * latencies_ns.len() as f64).ceil() as usize;
             latencies_ns[rank.saturating_sub(1).min(last)]
@@ -82,18 +74,17 @@ pub struct Kind {
     pub latency: Option<Quantiles>,
 }
 
-/// Operations that ended alike.
+/// Operations with the same kind, outcome and error kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorRow {
     /// The kind of operation.
     pub f: String,
     /// `fail` or `info`.
     pub outcome: Outcome,
-    /// The error's stable word.
+    /// The error kind.
     pub kind: String,
-    /// How often.
     pub count: u64,
-    /// What the first of them was told.
+    /// The first error message.
     pub example: String,
 }
 
@@ -115,7 +106,7 @@ pub struct Tally {
     by_name: BTreeMap<Arc<str>, usize>,
 }
 
-/// How long an operation took, if that is known: an `info`'s end bounds nothing.
+/// `None` for an `info`, which may take effect after its recorded end.
 #[must_use]
 pub fn latency_ns(operation: &Operation) -> Option<u64> {
     match operation.outcome {
@@ -212,7 +203,7 @@ impl Tally {
             .collect();
     }
 
-    /// The place in [`Self::kinds`] of an operation's kind.
+    /// The index in [`Self::kinds`] of an operation's kind.
     #[must_use]
     pub fn kind_of(&self, operation: &Operation) -> usize {
         self.by_name.get(&operation.f).copied().unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Witnesses as they are drawn and told: the operations involved, a few close ones, and the reasons between them.
+//! Witnesses prepared for display: their operations, a few neighbours, and the edges between them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -15,7 +15,7 @@ use crate::{
     text::{self, Anchors},
 };
 
-/// Operations that are drawn of one witness; a longer one is cut, and says so.
+/// Maximum number of operations drawn per witness. The caption counts the rest.
 pub const DRAWN_LIMIT: usize = 40;
 /// Close operations that are drawn in grey.
 const NEIGHBOUR_LIMIT: usize = 8;
@@ -23,7 +23,7 @@ const NEIGHBOUR_LIMIT: usize = 8;
 const NEIGHBOUR_WITHIN_NS: u64 = 2 * number::NS_PER_S;
 /// Longest label of an operation, in characters.
 const LABEL_CHARS: usize = 40;
-/// Longest words of an edge, in characters.
+/// Limit for the text of an edge.
 const WORDS_CHARS: usize = 240;
 
 /// One operation in a witness' timeline.
@@ -31,7 +31,6 @@ const WORDS_CHARS: usize = 240;
 pub struct Shown {
     /// Its identity; its anchor is `op-<index>`.
     pub index: u64,
-    /// The lane that it is in.
     pub lane: usize,
     /// What it did, in a few words.
     pub label: String,
@@ -39,15 +38,14 @@ pub struct Shown {
     pub start_ns: u64,
     /// When it ended; None if it may still take effect.
     pub end_ns: Option<u64>,
-    /// How it ended.
     pub outcome: Outcome,
-    /// It cannot be placed, or shows the wrong value.
+    /// It cannot be ordered, or returned the wrong value.
     pub culprit: bool,
-    /// It is not of the witness, only close to it.
+    /// It is only near the witness, not part of it.
     pub neighbour: bool,
 }
 
-/// A reason between two operations.
+/// An explained edge between two operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
     /// Its number in this witness, from 1.
@@ -56,7 +54,6 @@ pub struct Reason {
     pub from: u64,
     /// Index of an operation.
     pub to: u64,
-    /// In words.
     pub words: String,
 }
 
@@ -65,21 +62,17 @@ pub struct WitnessView {
     pub anchor: String,
     /// Its number in this report, from 1.
     pub number: usize,
-    /// Its stable word.
     pub kind: String,
-    /// What the word means, if we know.
+    /// The glossary entry for `kind`, if any.
     pub term: Option<&'static Term>,
     /// A headline of a few words.
     pub title: String,
-    /// What happened.
     pub story: String,
     /// Known behaviour that explains it.
     pub explanation: Option<String>,
-    /// What was in force: `during fault 2 (…)`.
+    /// The active faults: `during fault 2 (…)`.
     pub around: Option<String>,
-    /// When it begins.
     pub start_ns: u64,
-    /// When it ends.
     pub end_ns: u64,
     /// The nodes concerned.
     pub nodes: Vec<String>,
@@ -87,7 +80,6 @@ pub struct WitnessView {
     pub lanes: Vec<String>,
     /// Its operations and their neighbours, by start.
     pub operations: Vec<Shown>,
-    /// Reasons between operations.
     pub reasons: Vec<Reason>,
     /// Operations that are too many to draw, or that the history does not have.
     pub left_out: usize,
@@ -183,7 +175,7 @@ fn reasons(witness: &Witness, operations: &[Shown]) -> Vec<Reason> {
         .collect()
 }
 
-/// One lane a process, in the order in which the witness names them.
+/// One lane per process, in the order in which the witness names them.
 fn lanes(history: &History, named: &[usize]) -> (Vec<String>, HashMap<Process, usize>) {
     let mut lane_of = HashMap::new();
     let mut lanes = Vec::new();
@@ -199,7 +191,7 @@ fn lanes(history: &History, named: &[usize]) -> (Vec<String>, HashMap<Process, u
     (lanes, lane_of)
 }
 
-/// What the same processes did directly before and after the named operations, if it was soon.
+/// The operations of the same processes directly before and after the named ones, if close in time.
 fn neighbours(history: &History, named: &[usize]) -> Vec<usize> {
     let operations = &history.operations;
     let mut found: BTreeMap<u64, usize> = BTreeMap::new();
@@ -222,7 +214,7 @@ fn neighbours(history: &History, named: &[usize]) -> Vec<usize> {
         for other in [before, after].into_iter().flatten() {
             if !named.contains(&other) {
                 let distance = operations[other].invoked_ns.abs_diff(centre.invoked_ns);
-                // Distances tie seldom; then the later one stays.
+                // Ties are rare; the last one found wins.
                 found.insert(distance, other);
             }
         }

@@ -1,9 +1,9 @@
 //! A plotters backend that writes small SVG whose colours the page decides.
 //!
-//! Plotters knows a style only as a colour. [`Paint::color`] therefore hides a style's number in a colour, and the
-//! backend finds it there again and writes a class; light, dark and print are then the style sheet's business.
-//! Consecutive shapes of one paint become one path, points as `h0` strokes with round or square ends: ten
-//! bytes a point instead of a hundred.
+//! Plotters passes a style only as a colour. [`Paint::color`] therefore encodes a style index in the colour,
+//! and the backend decodes it into a CSS class, so that the style sheet handles light, dark and print.
+//! Consecutive shapes of one paint become one path, and points become `h0` strokes with round or square caps:
+//! ten bytes per point instead of a hundred.
 
 use std::{cell::RefCell, convert::Infallible, fmt::Write as _, rc::Rc};
 
@@ -20,15 +20,14 @@ pub const X_UNITS: u32 = 200_000;
 /// Units of geometry in one pixel of height.
 pub const Y_UNITS_PER_PX: u32 = 10;
 
-/// How something is painted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Paint {
     pub ink: Ink,
-    /// Which kind of operation it belongs to, for filters; 0 for none, else its place + 1.
+    /// Which kind of operation it belongs to, for filters; 0 for none, else its index + 1.
     pub kind: u8,
 }
 
-/// What is painted. Its place in the list of inks travels in a colour.
+/// A drawing style. Its index in `INKS` is encoded in the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ink {
     /// A horizontal line of the mesh.
@@ -37,13 +36,10 @@ pub enum Ink {
     RateOk,
     /// The rate of failed ones.
     RateFail,
-    /// The rate of those of which nobody knows.
+    /// The rate of indeterminate ones.
     RateInfo,
-    /// Half took at most this.
     P50,
-    /// 95 of 100.
     P95,
-    /// 99 of 100.
     P99,
     /// One ok operation.
     PointOk1,
@@ -71,11 +67,8 @@ pub enum Ink {
     MemberUnreadIn,
     /// Some could not be read; none lists it.
     MemberUnread,
-    /// It votes.
     RoleVoter,
-    /// It stands by.
     RoleStandBy,
-    /// It is a spare.
     RoleSpare,
 }
 
@@ -113,21 +106,19 @@ impl From<Ink> for Paint {
 }
 
 impl Paint {
-    /// The colour in which it travels through plotters.
+    /// Encodes the paint as a plotters colour.
     #[must_use]
     pub fn color(self) -> RGBColor {
         let place = INKS.iter().position(|(ink, _)| *ink == self.ink);
         RGBColor(place.unwrap_or_default() as u8, self.kind, 0)
     }
 
-    /// As plotters takes it.
     #[must_use]
     pub fn style(self) -> ShapeStyle {
         self.color().filled()
     }
 }
 
-/// What has been drawn.
 #[derive(Debug, Default)]
 struct Canvas {
     svg: String,
@@ -182,7 +173,7 @@ impl Canvas {
     }
 }
 
-/// The drawing; clones share it, so that one is left when plotters has eaten the other.
+/// Clones share the drawing, so the result stays accessible after plotters consumes the backend.
 #[derive(Clone, Debug)]
 pub struct CompactSvg {
     canvas: Rc<RefCell<Canvas>>,
@@ -199,7 +190,7 @@ impl CompactSvg {
         }
     }
 
-    /// What was drawn: paths without an `<svg>` around them.
+    /// The drawn paths, without an enclosing `<svg>`.
     #[must_use]
     pub fn into_paths(self) -> String {
         let mut canvas = self.canvas.borrow_mut();

@@ -15,10 +15,10 @@ use super::{
 };
 use crate::{model::Model, number};
 
-/// Tick marks on a value axis, about.
+/// Approximate number of ticks on a value axis.
 const TICKS: usize = 4;
 
-/// Tick marks on the time axis, about.
+/// Approximate number of ticks on the time axis.
 const TIME_TICKS: usize = 8;
 
 pub(super) fn time_ticks(model: &Model) -> Vec<u64> {
@@ -101,7 +101,7 @@ pub(super) fn short(value: f64) -> String {
     }
 }
 
-/// Up to three decimals, none that are zero.
+/// Up to three decimals, without trailing zeros.
 pub(super) fn plain(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()

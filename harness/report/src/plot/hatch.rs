@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::escape;
 use crate::text;
 
-/// The looks of ledgers that do not record them, in the order of the palette. New kinds are not added.
+/// Fallback for ledgers that record no hatch, in palette order. Do not add new kinds.
 const UNRECORDED: [&str; 8] = [
     "partition",
     "kill",
@@ -34,7 +34,7 @@ pub struct Hatch {
     pub pattern: usize,
 }
 
-/// A look for each kind: the one that its ledger records, or else a free one.
+/// Assigns each kind the hatch that its ledger records, or else an unused one.
 #[must_use]
 pub fn hatches(kinds: &BTreeMap<&str, Option<u8>>) -> Vec<Hatch> {
     let fixed = |kind: &str| {

@@ -1,16 +1,16 @@
-//! Membership lanes: one lane a member, a stripe a source, brackets for its joins and removes, its role below.
+//! Draws one lane per member: a stripe per source, brackets for joins and removes, and the role below.
 //!
 //! ```text
 //! n4          + join · info ┌───────────────────────────
-//! database    ········████████████████████████████████     filled: every live node says so
+//! database    ········████████████████████████████████     filled: every live node lists it
 //! truststore          ▥▥██████████████████████████████     hatched: they disagree
 //! raft                                                     blank: none does
 //! cache       ┄┄┄┄                                         dotted: unread
-//!             pending                        ✗ 1 ✗ 2 ✗ 3   role, and the proofs about it
+//!             pending                        ✗ 1 ✗ 2 ✗ 3   role, and the witnesses about it
 //! ```
 //!
-//! Stripes are thick strokes that do not scale, so a dash pattern is a hatch at every width and every zoom, and hundreds of
-//! stretches are one path.
+//! Stripes are thick strokes that do not scale, so a dash pattern is a hatch at every width and every zoom,
+//! and hundreds of stretches are one path.
 
 use plotters::prelude::PathElement;
 
@@ -50,9 +50,9 @@ const BRACKET_LIMIT: usize = 300;
 /// Width of the page for which labels are laid out, and of one of their characters, in pixels.
 const REFERENCE_PX: f64 = 900.0;
 const CHARACTER_PX: f64 = 6.2;
-/// The shortest role that has its word beside it, in pixels.
+/// Minimum width of a role interval that gets a label.
 const SHORTEST_PX: f64 = 24.0;
-/// Stretches of one source that are told in words.
+/// Maximum number of intervals per source in the text for screen readers.
 const TOLD_LIMIT: usize = 8;
 
 /// The lanes, then leader and term.
@@ -87,12 +87,12 @@ fn caption(membership: &Membership) -> String {
         .iter()
         .any(|lane| lane.stripes.iter().any(|stripe| stripe.merged))
     {
-        words.push_str("; stretches too many to draw are merged, the worst of them shown");
+        words.push_str("; short intervals are merged and show their worst state");
     }
     words
 }
 
-/// Where things are in a lane, from its top.
+/// Vertical offsets within a lane.
 struct Layout {
     stripes_px: u32,
     role_px: u32,
@@ -228,7 +228,7 @@ fn paths(model: &Model, lane: &Lane, layout: &Layout) -> Result<String, super::P
             Some((role_ink(stretch.what)?, stretch.from_ns, stretch.to_ns, y))
         });
         strokes.extend(roles);
-        // One path an ink: consecutive shapes of one paint share it.
+        // Sort by ink, because consecutive shapes of one paint share a path.
         strokes.sort_by_key(|(ink, ..)| *ink as u8);
         let lines = strokes.into_iter().map(|(ink, from, to, y)| {
             let ends = [(seconds(from), y), (seconds(to), y)];
@@ -327,7 +327,7 @@ fn roles(model: &Model, lane: &Lane, layout: &Layout) -> String {
         let at_px = model.axis.share(stretch.from_ns) * REFERENCE_PX;
         let words = stretch.what.words();
         let width = words.chars().count() as f64 * CHARACTER_PX + 6.0;
-        // A role of a moment has no room for its word; the pointer tells it, and the lane in words.
+        // A short interval has no room for a label; the tooltip and the lane's text still show the role.
         let own_px = model.axis.share(stretch.to_ns) * REFERENCE_PX - at_px;
         if at_px < free_px || at_px + width > REFERENCE_PX || own_px < width.min(SHORTEST_PX) {
             continue;
@@ -350,7 +350,7 @@ fn roles(model: &Model, lane: &Lane, layout: &Layout) -> String {
     svg
 }
 
-/// A frame around what the proofs are about, and a link to each.
+/// A frame around the interval of the lane's witnesses, and a link to each.
 fn proofs(model: &Model, lane: &Lane, layout: &Layout) -> String {
     let witnesses: Vec<_> = model
         .witnesses()
@@ -371,7 +371,7 @@ fn proofs(model: &Model, lane: &Lane, layout: &Layout) -> String {
         (&y, &height),
         "",
     );
-    // From the right end to the left, so that they end where the proofs end.
+    // Lay out from right to left, so that the labels end where the frame ends.
     let mut right_px = 3.0;
     for witness in witnesses.iter().rev() {
         let words = format!("✗ {}", witness.number);
@@ -392,19 +392,19 @@ fn proofs(model: &Model, lane: &Lane, layout: &Layout) -> String {
         ));
         right_px += words.chars().count() as f64 * 6.9 + 7.0;
     }
-    // Where there is no room for all of them, one stands for them.
+    // Narrow screens show one link for all witnesses.
     if let Some(first) = witnesses.first() {
         svg.push_str(&format!(
             "<a href=\"#{}\" aria-label=\"the first of {}\">{}</a>",
             escape(&first.anchor),
-            number::counted(witnesses.len() as u64, "proof"),
+            number::counted(witnesses.len() as u64, "finding"),
             layer::label(
                 &model.axis,
                 "row-label halo bad brief end",
                 end_ns,
                 layout.role_px + 14,
                 -3,
-                &format!("✗ {}", number::counted(witnesses.len() as u64, "proof"))
+                &format!("✗ {}", number::counted(witnesses.len() as u64, "finding"))
             )
         ));
     }

@@ -1,7 +1,7 @@
-//! What lies behind and above a panel's geometry, placed in per cent of the time axis: bands, marks and text.
+//! The layers behind and above a panel's geometry: bands, marks and text, positioned in per cent of the axis.
 //!
-//! Each element carries its times in `data-a` and `data-b` (microseconds since the run began), by which the script places it
-//! again when the reader zooms.
+//! Each element carries its times in `data-a` and `data-b` (microseconds since the start of the run), so that
+//! the script can reposition it on zoom.
 
 use std::fmt::Write as _;
 
@@ -16,12 +16,11 @@ use crate::model::{
     fault::{FaultRow, State},
 };
 
-/// Microseconds of nanoseconds.
 fn us(ns: u64) -> u64 {
     ns / 1_000
 }
 
-/// A place on the axis, in per cent.
+/// A position on the axis, in per cent.
 #[must_use]
 pub fn percent(axis: &Axis, at_ns: u64) -> String {
     let text = format!("{:.3}", axis.share(at_ns) * 100.0);
@@ -57,7 +56,7 @@ pub fn line(axis: &Axis, class: &str, at_ns: u64, y1: &str, y2: &str) -> String 
     )
 }
 
-/// Text that begins at a time.
+/// Text that starts at a time.
 #[must_use]
 pub fn label(axis: &Axis, class: &str, at_ns: u64, y: u32, dx: i32, text: &str) -> String {
     format!(
@@ -68,8 +67,7 @@ pub fn label(axis: &Axis, class: &str, at_ns: u64, y: u32, dx: i32, text: &str) 
     )
 }
 
-/// Text that begins at a time, of something that lasts to another: it stays in sight while that is, however far the reader
-/// zooms in.
+/// The label of an interval. It stays visible at any zoom while part of the interval is.
 #[must_use]
 pub fn lasting_label(
     axis: &Axis,
@@ -107,8 +105,8 @@ pub fn hue_of(hatches: &[Hatch], kind: &str) -> usize {
         .map_or(0, |hatch| hatch.hue)
 }
 
-/// One fault's band: hatched while it was seen to hold, plain while it was only asked for (or only its healing was),
-/// an empty box if it was never seen.
+/// One fault's band: hatched while observed to be active, plain while injection or heal is in progress, and
+/// an empty box if the effect was never observed.
 #[must_use]
 pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -> String {
     let hue = hue_of(hatches, &fault.kind);
@@ -172,23 +170,23 @@ pub struct Row {
     pub id: String,
     /// Its class: `values`, `strip`, `member`.
     pub class: &'static str,
-    /// Its title; empty for a row whose gutter says it.
+    /// Its title; empty for a row whose gutter has the label.
     pub title: &'static str,
     /// One sentence on how to read it.
     pub caption: String,
-    /// What stands left of it.
+    /// The labels left of the panel.
     pub gutter: String,
     /// The panel, or why there is none.
     pub svg: Result<String, PlotError>,
 }
 
-/// A panel: what lies behind, the geometry that stretches, what lies above.
+/// A panel in three layers: background, scalable geometry and foreground.
 #[derive(Clone, Debug, Default)]
 pub struct Panel {
     pub height_px: u32,
-    /// What it says to those who do not see it; None if its parts speak for themselves.
+    /// Text for screen readers; `None` if the parts have their own labels.
     pub words: Option<String>,
-    /// Whether there are links in it, which one who does not see it must reach.
+    /// Whether it contains links that screen readers must reach.
     pub links: bool,
     /// Drawn first.
     pub behind: String,

@@ -1,9 +1,9 @@
 //! Plots as inline SVG: themed by the page's style sheet, readable without a script, small.
 //!
-//! Plotters maps values to coordinates and draws series; [`backend`] writes what it draws. A plot's geometry stretches
-//! to the width it is given (`preserveAspectRatio="none"` with strokes that do not scale), while text, bands and
-//! marks are placed in per cent and keep their shape: so one drawing serves 390 and 2,560 pixels, and a script
-//! zooms by changing one view box and those per cents.
+//! Plotters maps values to coordinates and draws series; [`backend`] writes what it draws. A plot's geometry
+//! stretches to the width it is given (`preserveAspectRatio="none"` with strokes that do not scale), while
+//! text, bands and marks are placed in per cent and keep their shape: so one drawing serves 390 and 2,560
+//! pixels, and a script zooms by changing one view box and those per cents.
 
 pub mod backend;
 mod chart;
@@ -14,7 +14,7 @@ pub mod panel;
 mod strip;
 pub mod timeline;
 
-/// A plot that could not be drawn. It leaves a sentence in its place.
+/// A plot that could not be drawn. The page shows a message instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("draw the plot: {0}")]
 pub struct PlotError(pub String);

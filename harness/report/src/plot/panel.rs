@@ -1,4 +1,4 @@
-//! The panels above the one time axis that show how much: rates, latencies, open operations.
+//! The panels that plot values over time: rates, latencies and indeterminate operations.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +31,13 @@ const RATE_PX: u32 = 96;
 /// Height of the latency panel.
 const LATENCY_PX: u32 = 220;
 
-/// Open operations that are drawn one by one.
+/// Up to this many indeterminate operations are drawn individually.
 const OPEN_LINES: usize = 64;
 
 /// Distance between two of them.
 const OPEN_STEP_PX: u32 = 5;
 
-/// Points that stand for more operations are drawn stronger from here on, and stronger still from there on.
+/// Bin counts from which a point is drawn in the second and third intensity.
 const DENSE: [u32; 2] = [2, 10];
 
 /// All panels, from top to bottom.
@@ -72,7 +72,7 @@ fn backdrop(model: &Model, hatches: &[Hatch]) -> String {
         svg.push_str(&layer::line(&model.axis, "grid", tick, "0", "100%"));
     }
     for witness in model.witnesses() {
-        // What is about a member is framed in its lane; its span would only redden everything else.
+        // A witness about a member is framed in its lane. Its long span would tint the whole plot red.
         if model.is_about_a_member(witness) {
             continue;
         }
@@ -100,12 +100,12 @@ fn rate_ok(model: &Model, behind: &str) -> Row {
     });
     let mean = model.tally.counts.ok as f64 / seconds(model.axis.end_ns);
     let words = format!(
-        "Operations that ended ok, a second: {} on average, {} at most.",
+        "Operations that ended ok per second: {} on average, {} at most.",
         number::rate(mean),
         number::rate(rates.iter().map(|(_, rate)| *rate).fold(0.0, f64::max))
     );
     let caption = format!(
-        "a second, in windows of {}",
+        "per second, in windows of {}",
         number::duration(model.series.window_ns)
     );
     value_row(
@@ -132,11 +132,11 @@ fn rate_not_ok(model: &Model, behind: &str) -> Row {
         Ok(())
     });
     let words = format!(
-        "Operations that ended fail ({} in all) and info ({} in all), a second.",
+        "Operations that ended fail ({} in all) and info ({} in all), per second.",
         number::count(model.tally.counts.fail),
         number::count(model.tally.counts.info)
     );
-    let caption = "a second; its own scale".to_owned();
+    let caption = "per second, on a separate scale".to_owned();
     value_row(
         "panel-rate-not-ok",
         "Operations that ended fail or info",
@@ -219,7 +219,7 @@ fn latency(model: &Model, behind: &str) -> Row {
         .collect();
     let words = match model.tally.latency {
         Some(all) => format!(
-            "Latencies of ok operations: half at most {}, 95 of 100 at most {}, 99 of 100 at most {}, the slowest {}.",
+            "Latency of ok operations: p50 {}, p95 {}, p99 {}, maximum {}.",
             number::duration(all.p50_ns),
             number::duration(all.p95_ns),
             number::duration(all.p99_ns),
@@ -228,9 +228,9 @@ fn latency(model: &Model, behind: &str) -> Row {
         None => "No operation ended ok, so there is no latency.".to_owned(),
     };
     let caption = if model.series.binned {
-        "by start, logarithmic; points that would cover each other are one, the slowest and those near a witness are exact"
+        "by start time, log scale; overlapping points are merged, except the slowest and those near a witness"
     } else {
-        "by start, logarithmic; every operation is a point"
+        "by start time, log scale; one point per operation"
     };
     let svg = paths.map(|paths| {
         Panel {
@@ -252,10 +252,10 @@ fn latency(model: &Model, behind: &str) -> Row {
     }
 }
 
-/// Whether they failed, how dense they are, which kind they are.
+/// Indices of outcome, density and operation kind.
 type Group = (usize, usize, usize);
 
-/// Points, grouped by paint: what is rare is drawn last, on top.
+/// Draws points grouped by paint, with the rare ones on top.
 fn points<Y>(chart: &mut Chart<'_, Y>, model: &Model) -> Result<(), PlotError>
 where
     Y: Ranged<ValueType = f64> + ValueFormatter<f64>,
@@ -323,7 +323,7 @@ where
     Ok(())
 }
 
-/// Operations that may still take effect, each open to the right end; many of them as a number.
+/// Draws indeterminate operations as lines to the right edge, or as a running count if there are many.
 fn open(model: &Model, behind: &str) -> Row {
     let open = &model.series.open;
     let one_by_one = open.len() <= OPEN_LINES;
@@ -353,13 +353,13 @@ fn open(model: &Model, behind: &str) -> Row {
         Ok(())
     });
     let words = format!(
-        "{} ended info: each may still take effect until the right end.",
+        "{} ended info: each may still take effect at any later time.",
         number::counted(open.len() as u64, "operation")
     );
     let caption = if one_by_one {
-        "each line begins where the operation was invoked, and nothing bounds its end"
+        "each line starts when the operation was invoked and has no known end"
     } else {
-        "how many there are by then; nothing bounds their ends"
+        "running total of operations with an unknown outcome"
     };
     let marks = if one_by_one {
         Vec::new()
@@ -389,7 +389,7 @@ fn open(model: &Model, behind: &str) -> Row {
     }
 }
 
-/// The number of open operations by window, as steps.
+/// The number of indeterminate operations by window, as steps.
 fn open_steps(model: &Model) -> Vec<(f64, f64)> {
     let mut steps = Vec::new();
     let mut begun = model.series.open.iter().peekable();

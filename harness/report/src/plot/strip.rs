@@ -1,4 +1,4 @@
-//! The strips of the time axis that show when, not how much: phases, faults, witnesses, and the axis itself.
+//! The strips that show events on the time axis: phases, faults, witnesses, leaders, and the axis itself.
 
 use super::{
     PlotError,
@@ -23,7 +23,7 @@ const REFERENCE_PX: f64 = 900.0;
 
 const CHARACTER_PX: f64 = 6.6;
 
-/// Stretches of leaders that are told in words.
+/// Maximum number of leader intervals in the text for screen readers.
 const LEADERS_TOLD: usize = 32;
 
 pub(super) fn phases(model: &Model) -> Row {
@@ -77,7 +77,7 @@ pub(super) fn phases(model: &Model) -> Row {
     )
 }
 
-/// Faults that overlap lie in different rows; each kind begins a row of its own.
+/// Assigns rows so that overlapping faults, and faults of different kinds, are in different rows.
 fn fault_rows(model: &Model) -> Vec<(usize, &FaultRow)> {
     let mut ends: Vec<(&str, u64)> = Vec::new();
     let mut placed = Vec::new();
@@ -215,7 +215,7 @@ fn label_px(words: &str) -> f64 {
     words.chars().count() as f64 * CHARACTER_PX + 10.0
 }
 
-/// What a label beside a place covers.
+/// The horizontal range that a label at `at_px` covers.
 fn covered(at_px: f64, width_px: f64, leftward: bool) -> (f64, f64) {
     match leftward {
         false => (at_px, at_px + width_px),
@@ -223,7 +223,7 @@ fn covered(at_px: f64, width_px: f64, leftward: bool) -> (f64, f64) {
     }
 }
 
-/// Whether a label has room left of its place, as none right of it is left; None: neither.
+/// The side on which a label fits: `Some(false)` for right (preferred), `Some(true)` for left.
 fn beside(at_px: f64, width_px: f64, taken: &[(f64, f64)]) -> Option<bool> {
     [false, true].into_iter().find(|leftward| {
         let (low, high) = covered(at_px, width_px, *leftward);
@@ -243,7 +243,7 @@ pub(super) fn time_axis(model: &Model) -> Row {
     let mut panel = Panel {
         height_px: 24,
         words: Some(format!(
-            "Time axis: 0 to {} since the run began.",
+            "Time axis: 0 to {} since the run started.",
             number::instant(model.axis.end_ns)
         )),
         ..Panel::default()
@@ -266,7 +266,7 @@ pub(super) fn time_axis(model: &Model) -> Row {
     )
 }
 
-/// Leader and term, as nodes say.
+/// Leader and term, as reported by the nodes.
 pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
     membership.led.first()?;
     let mut panel = Panel {
@@ -331,7 +331,7 @@ pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
         }
     }
     panel.words = Some(format!(
-        "Leader and term, as nodes say: {}.",
+        "Leader and term, as reported by the nodes: {}.",
         said.join("; ")
     ));
     Some(row(
@@ -381,7 +381,7 @@ mod tests {
             }
             sides.push(side);
         }
-        // The second would begin within the first's place on either side.
+        // The second would overlap the first on either side.
         assert_eq!(sides, [Some(false), None, None, Some(true), Some(false)]);
         assert_eq!(beside(499.0, 60.0, &taken), Some(true));
     }

@@ -1,4 +1,4 @@
-//! A sweep for people: a table for the terminal, a page, and commands that repeat each distinct outcome. Pure.
+//! Renders a sweep: a terminal table, a page, and commands that repeat each distinct outcome. Does no I/O.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub fn short(function: &str) -> &str {
     &function[start..]
 }
 
-/// What mended it, in words.
+/// Names the step that repaired the cluster; empty if the fault was not injected.
 fn mended(came: &Came) -> &'static str {
     match (came.struck, came.mended_by) {
         (false, _) => "",
@@ -32,11 +32,11 @@ fn mended(came: &Came) -> &'static str {
     }
 }
 
-/// How the operation ended and what was left, in words.
+/// Describes what the operation left in the sources.
 fn left(came: &Came) -> &str {
     match came.struck {
         true => &came.left,
-        false => "never entered, or not seen to hold",
+        false => "not reached, or fault not observed",
     }
 }
 
@@ -66,7 +66,7 @@ pub fn title(head: &Head) -> String {
     )
 }
 
-/// How long putting the fresh cluster back took, seconds: least to most. None if no point was tried, or files do not tell.
+/// The range of times taken to restore the fresh cluster; `None` if none was recorded.
 fn fresh(sweep: &Sweep) -> Option<String> {
     let took = sweep.results.iter().map(|result| result.fresh_ms);
     let (least, most) = (took.clone().min()?, took.max()?);
@@ -74,7 +74,7 @@ fn fresh(sweep: &Sweep) -> Option<String> {
     (most > 0).then(|| format!("{:.0} to {:.0} s", seconds(least), seconds(most)))
 }
 
-/// A result of each distinct outcome, the first of its kind.
+/// The first result of each distinct outcome.
 fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
     let mut seen: Vec<Came> = Vec::new();
     let mut found = Vec::new();
@@ -88,20 +88,20 @@ fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
     found
 }
 
-/// For each distinct outcome, one command that repeats it, behind a line that tells it.
+/// For each distinct outcome, a comment that describes it and a command that repeats it.
 #[must_use]
 pub fn minimal(sweep: &Sweep) -> String {
     let mut out = String::new();
     for result in distinct(sweep) {
         let came = Came::of(result);
         out.push_str(&format!(
-            "# {}: {}, {}; itself: {}; mended by {}\n{}\n",
+            "# {}: {}, {}; own view: {}; repaired by {}\n{}\n",
             short(&result.point.function),
             came.outcome,
             left(&came),
             came.own,
             match mended(&came) {
-                "" => "nobody",
+                "" => "nothing (no fault)",
                 by => by,
             },
             command(&sweep.head, &result.point)
@@ -255,11 +255,11 @@ mod tests {
         let expected = "\
 lxd 5.0.2 · join · kill · joiner of 3 members
 4 points of 142 functions entered (55 of them by an idle cluster too), 575 watched; 4 tried, 3 distinct outcomes
-putting the fresh cluster back took 5 to 7 s a point
-points  from                         to                  operation  left                                                          mended by
-1–2     main.clusterPutJoin          cluster.SetupTrust  info       nothing; itself: one member                                   the restart
-3       cluster.(*Gateway).init                          info       database (pending) + truststore, not raft; itself: one member  a forced removal
-4       main.clusterPutJoin.func3.5                      info       never entered, or not seen to hold
+restoring the fresh cluster took 5 to 7 s per point
+points  from                         to                  operation  left                                                          repaired by
+1–2     main.clusterPutJoin          cluster.SetupTrust  info       nothing; own view: one member                                   the restart
+3       cluster.(*Gateway).init                          info       database (pending) + truststore, not raft; own view: one member  a forced removal
+4       main.clusterPutJoin.func3.5                      info       not reached, or fault not observed
 ";
         let squeezed = |text: &str| {
             let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -280,7 +280,7 @@ points  from                         to                  operation  left        
                 r"harness sweep --system lxd --op join --victim joiner --fault kill --members 3 --match '^main\.clusterPutJoin\.func3\.5$'",
             ]
         );
-        assert!(told.contains("mended by a forced removal"), "{told}");
+        assert!(told.contains("repaired by a forced removal"), "{told}");
     }
 
     #[test]
@@ -296,7 +296,7 @@ points  from                         to                  operation  left        
             assert!(command.contains(&flags), "{command}");
             assert!(minimal(&sweep).contains(&flags));
         }
-        // Of a sweep from before there was a choice as well: the usual one may change.
+        // Older sweeps do not record the method. The command names it, because the default may change.
         let mut old = sweep();
         old.head.op = SweepOp::FailedJoin;
         assert!(minimal(&old).contains("--fail-by name-clash"));
@@ -309,9 +309,9 @@ points  from                         to                  operation  left        
             point.traced = Some(Traced { entered, of: 2 });
         }
         let told = table(&sweep);
-        assert!(told.contains("depend on chance: 2, 4\n"), "{told}");
+        assert!(told.contains("depend on timing: 2, 4\n"), "{told}");
         sweep.trace.points.retain(|point| point.number % 2 == 1);
-        assert!(!table(&sweep).contains("chance"));
+        assert!(!table(&sweep).contains("timing"));
     }
 
     #[test]

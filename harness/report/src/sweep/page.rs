@@ -8,7 +8,6 @@ use sha2::{Digest as _, Sha256};
 use super::{command, left, mended, minimal, numbers, short, title};
 use crate::RenderError;
 
-/// The page's style sheet.
 const CSS: &str = include_str!("../../assets/sweep.css");
 
 #[derive(Template)]

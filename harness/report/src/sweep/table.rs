@@ -9,7 +9,7 @@ use super::{left, mended, numbers, short, title};
 /// Columns before the last one are never wider than this.
 const COLUMN_LIMIT: usize = 60;
 
-/// Ranges of points that came to the same, one a line.
+/// One line per range of consecutive points with the same outcome.
 #[must_use]
 pub fn table(sweep: &Sweep) -> String {
     let mut out = format!("{}\n", title(&sweep.head));
@@ -34,20 +34,20 @@ pub fn table(sweep: &Sweep) -> String {
     if !chance.is_empty() {
         let _ = writeln!(
             out,
-            "entered in some of the traces only, so that they depend on chance: {}",
+            "points reached in only some traces, which depend on timing: {}",
             chance.join(", ")
         );
     }
     if let Some(took) = super::fresh(sweep) {
-        let _ = writeln!(out, "putting the fresh cluster back took {took} a point");
+        let _ = writeln!(out, "restoring the fresh cluster took {took} per point");
     }
     let rows: Vec<[String; 6]> = std::iter::once(
-        ["points", "from", "to", "operation", "left", "mended by"].map(str::to_owned),
+        ["points", "from", "to", "operation", "left", "repaired by"].map(str::to_owned),
     )
     .chain(sweep.ranges.iter().map(|range| {
         let own = match range.came.own.is_empty() || !range.came.struck {
             true => String::new(),
-            false => format!("; itself: {}", range.came.own),
+            false => format!("; own view: {}", range.came.own),
         };
         [
             numbers(range),

@@ -1,4 +1,5 @@
-//! The report of runs with membership: lanes against a brute-force oracle, the final state, sentences, goldens, hostile names.
+//! The report of runs with membership: lanes against a brute-force oracle, the final state, sentences,
+//! goldens, hostile names.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -90,11 +91,12 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
         .collect();
     assert_eq!(invalid.len(), 1, "{invalid:#?}");
     let told = invalid[0];
-    assert_eq!(told.lead, "n4 is half a member.");
+    assert_eq!(told.lead, "n4 is stuck half joined.");
     for words in [
-        "The database (as pending) and the truststore of every live node list it, raft and the cache do not, since 41.20 s.",
-        "It was joining (operation ",
-        "outcome unknown: timeout: no answer in 30 s) when fault 1 (kill n4 at cluster.Join) struck, seen 384 ms after it began.",
+        "Since 41.20 s every live node has it in its database (as pending) and truststore, but not in raft or the cache.",
+        "into its join (operation ",
+        "at 40.90 s, outcome unknown).",
+        "Fault 1 (kill n4 at cluster.Join) took effect 384 ms into its join",
         "Joining it again was refused: A cluster member already exists with this name: n4 (operation ",
         "Removing it was refused: Cluster member not found (operation ",
     ] {
@@ -103,7 +105,7 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
     assert!(
         told.explanation
             .as_ref()
-            .is_some_and(|known| known.contains("LJ4"))
+            .is_some_and(|known| known.contains("inside cluster.Join"))
     );
     let mut anchors: Vec<&str> = told
         .more
@@ -117,10 +119,10 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
         .collect();
     assert_eq!(anchors.len(), witnesses.len());
     assert!(witnesses.iter().all(|anchor| anchors.contains(anchor)));
-    // The same story once: a note that says what a witness says is not repeated.
+    // A note that repeats a witness is not shown.
     let page = html::render(&model).expect("a page");
     assert_eq!(
-        page.matches("though nothing is under way").count(),
+        page.matches("although no join is in progress").count(),
         2,
         "story and its timeline"
     );
@@ -147,8 +149,8 @@ fn the_lane_of_half_a_member_shows_where_it_is_and_links_the_proofs() {
         .map(Some)
     );
     assert_eq!(lane.witnesses, [1, 2, 3, 4, 5, 6]);
-    assert_eq!(lane.faults.len(), 1, "the partition struck n1");
-    assert_eq!(lane.changes[0].1.end_ns, None, "an info stays open");
+    assert_eq!(lane.faults.len(), 1, "the partition targeted n1");
+    assert_eq!(lane.changes[0].1.end_ns, None, "an info has no end");
     let page = html::render(&model).expect("a page");
     let start = page.find("id=\"lane-n4\"").expect("the lane");
     let end = page[start..].find("id=\"lane-n5\"").expect("the next") + start;
@@ -157,10 +159,10 @@ fn the_lane_of_half_a_member_shows_where_it_is_and_links_the_proofs() {
         assert!(drawn.contains(&format!("href=\"#{}\"", witness.anchor)));
     }
     assert!(drawn.contains("proof-frame") && drawn.contains("held pending"));
-    assert!(drawn.contains("n4. Database: not in from 0.20 s; in, pending from 41.20 s"));
+    assert!(drawn.contains("n4. Database: not listed from 0.20 s; listed as pending from 41.20 s"));
 }
 
-/// Kinds of proofs that say where a member is and is not.
+/// Witness kinds about which sources list a member.
 const WHEREABOUTS: [&str; 10] = [
     "half-a-member",
     "ghost",
@@ -193,16 +195,16 @@ fn of_model(run: selftest::Run) -> Run {
     }
 }
 
-/// Whether a text says `since 41.20 s` of that time, to however many digits.
+/// Whether the text gives this time as `since 41.20 s`, with any number of decimals.
 fn says_since(text: &str, since_ns: u64) -> bool {
-    text.split("since ").skip(1).any(|rest| {
+    text.to_lowercase().split("since ").skip(1).any(|rest| {
         let number = rest.split(' ').next().unwrap_or_default();
         let decimals = number.split_once('.').map_or(0, |(_, digits)| digits.len());
         number == format!("{:.decimals$}", since_ns as f64 / 1e9)
     })
 }
 
-/// Page, table, proofs and lanes give one time for where a member is, and not one before the operation that led to it.
+/// Page, table, witnesses and lanes give the same start time for a state, never one before its cause.
 #[test]
 fn one_fact_has_one_time() {
     let mut runs = vec![runs::killed_joiner(), runs::repaired()];
@@ -249,7 +251,7 @@ fn one_fact_has_one_time() {
                     told(),
                     lane.stripes
                 );
-                // The story is the checker's, in its own words.
+                // The checker writes the story independently of the report.
                 assert!(says_since(&witness.story, since_ns), "{}", told());
                 compared += 1;
             }
@@ -279,7 +281,7 @@ fn one_fact_has_one_time() {
     assert!(compared > 80, "{compared}");
 }
 
-/// What the load left behind is shown, and what the harness made of it is told apart.
+/// The table shows the state that the load left; the repairs are reported separately.
 #[test]
 fn the_final_state_is_that_before_the_harness_s_own_repairs() {
     let run = runs::repaired();
@@ -287,21 +289,21 @@ fn the_final_state_is_that_before_the_harness_s_own_repairs() {
     let membership = membership(&model);
     let words = membership.matrix.words();
     assert!(
-        words.starts_with("Places do not say the same of n4."),
+        words.starts_with("The sources disagree about n4."),
         "{words}"
     );
     let repairs = membership.repairs.as_ref().expect("repairs");
     let told = repairs.words();
     for part in [
-        "This is the state at 101.23 s, before the harness's own repairs: n4 (wiped and joined, removed).",
-        "After them: Every place that was read says the same of every member",
+        "The table shows the state at 101.23 s, before the harness's final repairs: n4 (wiped and joined, removed).",
+        "After the repairs: All sources that were read agree about every member",
     ] {
         assert!(told.contains(part), "{part} in {told}");
     }
     let page = html::render(&model).expect("a page");
     let shown = page.split("id=\"membership\"").nth(1).expect("the section");
     assert!(shown.contains("The state after the repairs"));
-    // n4 takes itself for a member, which is not known: what it lists has no tick.
+    // The membership of n4 is indeterminate, so its columns have no ticks.
     assert!(shown.contains("n4<small>in doubt</small>"));
     let cells: Vec<&str> = shown
         .split("<td class=\"")
@@ -335,10 +337,10 @@ fn number_of(member: &Member) -> usize {
             let number = u32::from_str_radix(&print[..8], 16).ok()? - 0x9f2c_0000;
             Some(number as usize / 0x1357 + 1)
         })
-        .expect("somebody")
+        .expect("a known node")
 }
 
-/// What one sample says of one member in one source: every place of it was read at nearly one moment.
+/// A member's presence in one source according to one sample, whose readings are nearly simultaneous.
 fn oracle(views: &[&View], number: usize) -> Option<Presence> {
     let stopped = |view: &&&View| {
         views.iter().any(|other| {
@@ -397,7 +399,7 @@ fn stripes_say_what_each_sample_says() {
         }
         let mut compared = 0;
         for ((sample, source), views) in &samples {
-            // When all of this sample has begun; nothing was done to the cluster in between.
+            // Just after all readings of the sample have started; the cluster does not change in between.
             let at_ns = views.iter().map(|view| view.start_ns).max().expect("one") + 1_000_000;
             for lane in &membership(&model).lanes {
                 let mut stripes = lane.stripes.iter();
@@ -447,7 +449,7 @@ fn the_final_state_marks_what_differs_and_says_why_something_is_unread() {
         membership(&half)
             .matrix
             .words()
-            .starts_with("Places do not say the same of n4.")
+            .starts_with("The sources disagree about n4.")
     );
 
     let run = runs::unread();

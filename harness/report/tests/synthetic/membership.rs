@@ -1,4 +1,4 @@
-//! Synthetic runs of membership on an LXD that never was.
+//! Synthetic membership runs, modelled on LXD.
 
 use harness_core::{
     event::EventType,
@@ -11,7 +11,7 @@ use super::{
     world::{EVER, World},
 };
 
-/// Five nodes: n4 is killed while it joins, and stays half a member; its name is burnt. n5 is the canary.
+/// Five nodes: n4 is killed during its join and can then be neither joined nor removed. n5 is the canary.
 pub fn killed_joiner() -> Run {
     let mut world = World::new(5, 120);
     world.canary_rows();
@@ -73,7 +73,8 @@ pub fn killed_joiner() -> Run {
     world.done(&["kill@function", "partition"])
 }
 
-/// The same, but the harness wipes n4 in its final phase, joins it and removes it, so that nothing is left at the end.
+/// The same, but the harness wipes n4 in its final phase, joins it and removes it, so that nothing is left at
+/// the end.
 pub fn repaired() -> Run {
     let mut world = World::new(5, 130);
     world.canary_rows();
@@ -82,7 +83,7 @@ pub fn repaired() -> Run {
     joiner.database.push((41_180 * MS, 105_400 * MS));
     joiner.pending.push((41_180 * MS, 103 * S));
     joiner.stopped = vec![(41_280 * MS, 46 * S)];
-    // Killed and started again, it takes itself for a member.
+    // After its restart, the node considers itself a member.
     joiner.runs = vec![(46 * S, 105 * S)];
     let repairs = [
         (40_900, 41_900, "join", EventType::Info),
@@ -141,7 +142,7 @@ pub fn unread() -> Run {
     world.done(&["kill"])
 }
 
-/// Twelve nodes for ten minutes, read so often that there are some 40,000 readings; members come and go all the time, and one node is read badly.
+/// Twelve nodes for ten minutes: about 40,000 readings, constant joins and removes, and failing reads on n2.
 pub fn long() -> Run {
     let mut world = World::new(12, 600);
     world.interval_ns = 600 * MS;

@@ -1,5 +1,4 @@
-//! Synthetic runs for tests and for the demonstration: made from a little generator of numbers, so that they are the
-//! same everywhere. Nothing here ran anywhere; what is shown to people says SIMULATION.
+//! Deterministic synthetic runs for tests and the demo report, which marks them as SIMULATION.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -35,7 +34,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Passes the run on as what the report takes.
+    /// Calls the closure with the run as report input.
     pub fn with<T>(&self, take: impl FnOnce(&ReportInput<'_>) -> T) -> T {
         let logs: Vec<LogText<'_>> = self
             .logs
@@ -74,7 +73,7 @@ impl Run {
     }
 }
 
-/// A little generator of numbers (Knuth's 64-bit multiplier), good enough to look natural.
+/// A linear congruential generator (Knuth's 64-bit multiplier).
 struct Dice(u64);
 
 impl Dice {
@@ -92,7 +91,7 @@ struct Raw {
     tag: &'static str,
 }
 
-/// A load on a register: `rate` operations a second from ten processes, slower and failing while faults hold.
+/// A register load from ten processes, slower and failing while faults are active.
 struct Load {
     dice: Dice,
     raw: Vec<Raw>,
@@ -145,7 +144,7 @@ impl Load {
         }
     }
 
-    /// One process from a time on; `hard` says how likely trouble is then.
+    /// Generates the operations of one process. `hard` gives the likelihood of errors at each time.
     fn process(&mut self, slot: u64, end_ns: u64, step_ns: u64, hard: impl Fn(u64) -> f64) {
         let mut process = slot;
         let mut now = (self.dice.roll() * step_ns as f64) as u64;
@@ -366,7 +365,7 @@ pub fn file(results: Vec<CheckResult>) -> VerdictFile {
     }
 }
 
-/// Sixty seconds of `bank` under partitions, all in order.
+/// A valid run: sixty seconds of `register` under partitions.
 pub fn valid() -> Run {
     let faults = vec![
         fault(
@@ -457,7 +456,7 @@ pub fn valid() -> Run {
     }
 }
 
-/// What the demonstration shows: a stale read during a partition, an unexpected abort, an undecided checker.
+/// The default demo: a stale read during a partition, an unexpected abort, an undecided checker.
 pub fn rich() -> Run {
     let mut faults = vec![
         fault(
@@ -767,7 +766,7 @@ fn rich_logs() -> Vec<(String, String, Vec<u8>)> {
     ]
 }
 
-/// The same, as a real run whose lab was left dirty: for the words that must not be missing.
+/// Like `rich`, but marked as a real run that left the lab dirty.
 pub fn invalid() -> Run {
     let mut run = rich();
     run.meta.simulated = false;
@@ -776,7 +775,7 @@ pub fn invalid() -> Run {
     run
 }
 
-/// A simulation that somebody interrupted, with faults that never took hold and checkers that could not look.
+/// An interrupted simulation with unobserved faults and undecided checkers.
 pub fn unknown() -> Run {
     let mut faults = vec![fault(
         1,

@@ -1,5 +1,5 @@
-//! A little world in which membership is kept: who is in which source when. Nodes are read once a second, and the real
-//! checker judges what they say.
+//! A model of which source lists which member over time. It is sampled once per second, and the real checker
+//! judges the views.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::{Load, MS, Run, S, file, meta, plan_of, result};
 
-/// From when to when.
+/// Start and end, in nanoseconds.
 pub(super) type Span = (u64, u64);
 pub(super) const EVER: u64 = u64::MAX;
 
@@ -31,9 +31,9 @@ pub(super) struct Life {
     pub trusted: Vec<Span>,
     pub raft: Vec<(Span, Role)>,
     pub cached: Vec<Span>,
-    /// When it is a member that runs: only then it is read.
+    /// When it is a running member, and therefore sampled.
     pub runs: Vec<Span>,
-    /// When the system was looked for on it and did not run.
+    /// When it is reported as stopped.
     pub stopped: Vec<Span>,
     /// Sources that cannot be read on it.
     pub unread: Vec<(Span, Source)>,
@@ -57,7 +57,7 @@ impl Life {
         }
     }
 
-    /// Joins from one moment on, source after source; `to` ends it everywhere.
+    /// Adds the node to one source after another, starting at `at_ns`.
     fn joins(&mut self, at_ns: u64, roles: &[(u64, Role)]) {
         self.trusted.push((at_ns + 210 * MS, EVER));
         self.database.push((at_ns + 340 * MS, EVER));
@@ -188,12 +188,12 @@ impl World {
         self.next_process += 5;
     }
 
-    /// The last moments: a write on each member, and a fresh node in and out again.
+    /// The final phase: a write on each member, then a join and remove of the canary.
     pub fn probes(&mut self, canary: usize) {
         let end = self.until_ns;
         for number in 0..self.lives.len() {
             if during(&self.lives[number].runs, end - 6 * S) {
-                // The process' number says on which node it is.
+                // The process number determines the node.
                 let process = 100_000 + (number as u64) + self.next_process / 5 * 5;
                 self.next_process += 5;
                 for (at, kind) in [(6_000, EventType::Invoke), (5_960, EventType::Ok)] {

@@ -2,8 +2,8 @@
 
 use harness_core::membership::known::KnownBehaviour;
 
-const UNCOMMITTED: &str = "dqlite answers a list from the configuration that its leader appended last, committed or not: one who joins may be \
-     listed, and be gone again when the next leader overwrites that entry. Views of raft with the label log say which configurations were committed.";
+const UNCOMMITTED: &str = "dqlite answers a list from the configuration that its leader appended last, committed or not: a joiner may be \
+     listed and then disappear when the next leader overwrites that entry. The raft views labelled log show which configurations were committed.";
 
 #[must_use]
 pub fn known_behaviour() -> KnownBehaviour {

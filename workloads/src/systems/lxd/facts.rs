@@ -37,10 +37,11 @@ mod tests {
         let said = known_behaviour()
             .explain_leftovers(Some(Join), [All, All, Absent], true)
             .unwrap();
-        for id in ["LJ2", "LJ3", "LJ4", "LJ5"] {
-            assert!(said.contains(&format!("{id} (")), "{said}");
-        }
-        assert!(!said.contains("LJ1 ("), "{said}");
-        assert!(!said.contains("LR1 ("), "{said}");
+        assert_eq!(
+            said,
+            "This state is left when the joiner dies after the leader's cluster.Accept, \
+             or after util.WriteCert, or inside cluster.Join after ReplaceRaftNodes, \
+             or after its global folder is removed and before client.Add."
+        );
     }
 }

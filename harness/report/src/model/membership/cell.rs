@@ -1,4 +1,4 @@
-//! One cell of the final state: what one place says of one member, and what of that is odd.
+//! One cell of the final state: a member's entry in one copy of a source, and how it deviates.
 
 use std::collections::BTreeMap;
 
@@ -14,27 +14,27 @@ use crate::{number, text};
 const PRINT_CHARS: usize = 8;
 /// Characters of an address that are shown.
 const ADDRESS_CHARS: usize = 60;
-/// Characters of a place's label that are shown.
+/// Characters of a source's label that are shown.
 const LABEL_CHARS: usize = 24;
-/// Characters that are shown of why a place could not be read.
+/// Characters of a read error that are shown.
 pub(super) const MESSAGE_CHARS: usize = 200;
 
-/// What a node is at the end.
+/// The state of a column's node. Only live nodes are compared; the others are only shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
-    /// It runs and is a member: what it says counts.
+    /// A running member.
     Live,
-    /// It is a member and does not run.
+    /// A member that is not running.
     Stopped,
-    /// It is no member: shown, held against nothing.
+    /// Not a member.
     Outside,
-    /// It is not known whether it is a member: shown, held against nothing.
+    /// Its membership is indeterminate.
     Doubtful,
-    /// It is a spare, and this place is raft: shown, held against nothing.
+    /// A spare, in a raft column.
     Spare,
 }
 
-/// A place that is shown, and its last reading.
+/// A displayed copy and its last reading.
 pub(super) struct Last<'s, 'a> {
     pub place: &'s Place<'a>,
     pub node: Id,
@@ -51,10 +51,9 @@ pub(super) fn place_name(place: &Place<'_>) -> String {
     }
 }
 
-/// What a cell is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The place lists the member.
+    /// The copy lists the member.
     In,
     /// It does not.
     Out,
@@ -64,17 +63,17 @@ pub enum Kind {
     Stopped,
 }
 
-/// What one place says of one member.
+/// One member in one copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
     pub kind: Kind,
-    /// What differs, in a word or two; empty if nothing does.
+    /// The deviation in a word or two; empty if there is none.
     pub differs: String,
-    /// What stands there, in full: `raft of n2 at 119.20 s: voter, raft id 2`.
+    /// Tooltip: `raft of n2 at 119.20 s: voter, raft id 2`.
     pub help: String,
     /// Whether it is the first cell of a source.
     pub first: bool,
-    /// Whether it is held against the row.
+    /// Whether it is compared with the expected state.
     pub counts: bool,
     /// Whether the node is not certainly a member itself.
     pub outside: bool,
@@ -83,14 +82,14 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// Whether it says the same as another of its row.
+    /// Whether both cells look the same, apart from the tooltip.
     pub(super) fn says(&self, other: &Self) -> bool {
         let said = |cell: &Self| (cell.kind, cell.differs.clone(), cell.counts, cell.why);
         said(self) == said(other)
     }
 }
 
-/// What most say; the first of those that as many say.
+/// The most frequent value; the smallest in a tie.
 pub(super) fn most<T: Ord + Clone>(said: impl Iterator<Item = T>) -> Option<T> {
     let mut counts: BTreeMap<T, usize> = BTreeMap::new();
     for one in said {
@@ -103,7 +102,7 @@ pub(super) fn most<T: Ord + Clone>(said: impl Iterator<Item = T>) -> Option<T> {
         .map(|(one, _)| one)
 }
 
-/// What a row is held against.
+/// The state that a row's cells are compared with.
 pub(super) struct Expected {
     pub inside: bool,
     pub member: Member,
@@ -123,7 +122,7 @@ pub(super) fn cell(
     let counts = last.state == NodeState::Live;
     let entries: Vec<&Member> = last.reading.said.entries(id).collect();
     let (kind, why, what) = match (&last.reading.said, entries.is_empty()) {
-        (Said::Stopped, _) => (Kind::Stopped, "", "the node does not run".to_owned()),
+        (Said::Stopped, _) => (Kind::Stopped, "", "the node is not running".to_owned()),
         (Said::Unread { kind, message }, _) => {
             let message = text::clip(message, MESSAGE_CHARS);
             (Kind::Unread, *kind, format!("unread, {kind}: {message}"))
@@ -157,11 +156,11 @@ pub(super) fn cell(
     }
 }
 
-/// What is odd about how a place lists a member; empty if nothing is.
+/// How the entries deviate from the expected state; empty if they do not.
 fn odd(entries: &[&Member], source: Source, expected: &Expected) -> String {
     let mut odd: Vec<String> = Vec::new();
     if !expected.inside {
-        odd.push("in".to_owned());
+        odd.push("listed".to_owned());
     }
     if entries.len() > 1 {
         odd.push(format!("{} times", entries.len()));
@@ -174,7 +173,7 @@ fn odd(entries: &[&Member], source: Source, expected: &Expected) -> String {
         if entry.role.is_some() && entry.role != usual.role {
             odd.extend(entry.role.map(|role| role.as_str().to_owned()));
         }
-        // A database numbers its own rows; only raft's numbers are held against each other.
+        // Ids in a database are row ids, so they are not compared with raft ids.
         if entry.raft_id.is_some() && entry.raft_id != usual.raft_id && source != Source::Database {
             odd.extend(entry.raft_id.map(|id| format!("id {id}")));
         }
@@ -251,7 +250,7 @@ mod tests {
             odd_with(&|entry| entry.fingerprint = Some("aa00bb11cc22".to_owned())),
             "aa00bb11"
         );
-        assert_eq!(odd(&[&usual], Source::Raft, &expected(false)), "in");
+        assert_eq!(odd(&[&usual], Source::Raft, &expected(false)), "listed");
         assert_eq!(
             odd(&[&usual, &usual], Source::Raft, &expected(true)),
             "2 times"

@@ -1,7 +1,6 @@
-//! Lanes: in which sources each member is over time, its role, its joins and removes, and the proofs about it.
+//! One lane per member: its presence in each source over time, its role, joins, removes and witnesses.
 //!
-//! What the places of one source say together is worked out in [`harness_core::membership::stripes`]; here it is made short
-//! enough to draw.
+//! [`harness_core::membership::stripes`] computes the presence; this module reduces it to a drawable size.
 
 use harness_core::{membership::stripes, view::Source};
 
@@ -12,9 +11,9 @@ pub use stripes::{Presence, RoleSaid, Stretch};
 
 /// Rows of brackets in a lane; later ones share the last.
 pub const LEVEL_LIMIT: usize = 3;
-/// Stretches of one stripe, at most; more are merged in windows, the worst of each is shown.
+/// Maximum number of intervals per stripe. More are merged into windows that show their worst value.
 pub const STRETCH_LIMIT: usize = 2_000;
-/// Words of a stretch, in characters.
+/// Limit for an interval's detail text.
 const WORDS_CHARS: usize = 200;
 
 /// One source in a lane.
@@ -23,7 +22,7 @@ pub struct Stripe {
     pub source: Source,
     /// From the first reading to the last.
     pub stretches: Vec<Stretch<Presence>>,
-    /// Whether some stretches stand for several.
+    /// Whether intervals were merged.
     pub merged: bool,
 }
 
@@ -38,7 +37,7 @@ impl Stripe {
     }
 }
 
-/// Few enough stretches to draw, with words that are safe to show; and whether some were merged.
+/// Limits the number of intervals and clips their texts. Also returns whether any were merged.
 pub(super) fn shortened<T: PartialOrd>(mut stretches: Vec<Stretch<T>>) -> (Vec<Stretch<T>>, bool) {
     let merged = coarsen(&mut stretches, STRETCH_LIMIT);
     for stretch in &mut stretches {
@@ -50,7 +49,7 @@ pub(super) fn shortened<T: PartialOrd>(mut stretches: Vec<Stretch<T>>) -> (Vec<S
     (stretches, merged)
 }
 
-/// Merges stretches in windows until there are few enough; each window shows the worst in it. Says whether it did.
+/// Merges intervals into at most `limit` windows, each with its worst value. Returns whether it merged any.
 fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool {
     let (Some(first), Some(last)) = (stretches.first(), stretches.last()) else {
         return false;
@@ -75,23 +74,21 @@ fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool
     true
 }
 
-/// One member.
 #[derive(Clone, Debug)]
 pub struct Lane {
     pub anchor: String,
     pub member: Id,
     pub name: String,
-    /// Its sources.
     pub stripes: Vec<Stripe>,
     /// Its roles; stretches without one are left out.
     pub roles: Vec<Stretch<RoleSaid>>,
-    /// When the system was looked for on its node and did not run.
+    /// Intervals in which the node was found stopped.
     pub stopped: Vec<(u64, u64)>,
     /// Its joins and removes, each with its row.
     pub changes: Vec<(usize, Change)>,
-    /// Places in `Faults::rows` of faults on this node.
+    /// Indices in `Faults::rows` of faults on this node.
     pub faults: Vec<usize>,
-    /// Numbers of the proofs about it, from 1.
+    /// Numbers of the witnesses about it, from 1.
     pub witnesses: Vec<usize>,
 }
 
@@ -104,7 +101,7 @@ impl Lane {
     }
 }
 
-/// Gives each operation the first row in which nothing is under way; what is open takes its row for good.
+/// Assigns each operation the first free row. An indeterminate operation occupies its row to the end.
 pub(super) fn levels(changes: Vec<Change>) -> Vec<(usize, Change)> {
     let mut free_ns = [0_u64; LEVEL_LIMIT];
     changes

@@ -1,7 +1,7 @@
-//! Leader and term over time, as nodes say in their views of raft.
+//! Leader and term over time, from the nodes' views of raft.
 //!
-//! At each moment the highest term that a node knows counts, and the leaders that are named in it. A node that says only
-//! one of the two has the other taken from what it said last.
+//! At each time, the highest reported term counts, with the leaders named for it. If a view has only term or
+//! leader, the other comes from that node's previous view.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,12 @@ use super::{
     roster::{Id, Roster},
 };
 
-/// Stretches, at most; later ones are left out, and the last one goes to the end.
+/// Maximum number of intervals. Later ones are dropped, and the last is extended to the end.
 pub const LIMIT: usize = 1_000;
 
-/// Who leads in which term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Led {
-    /// The highest term that was said.
+    /// The highest reported term.
     pub term: Option<u64>,
     /// Leaders named in it: none, one, or a contradiction.
     pub leaders: Vec<String>,
@@ -46,7 +45,7 @@ pub(super) fn led(seen: &Observations<'_>, roster: &Roster, until_ns: u64) -> Ve
     for lead in seen.leads.iter().filter(|lead| lead.at_ns < until_ns) {
         let entry = said.entry(lead.node).or_default();
         if lead.term.is_some() && lead.term != entry.0 {
-            // A leader is one of its own term only.
+            // A new term invalidates the previous leader.
             *entry = (lead.term, lead.leader);
         }
         entry.1 = lead.leader.or(entry.1);

@@ -1,13 +1,13 @@
-//! The state at one time: what the last reading of each place says of each member.
+//! The table of members against copies of sources, from the last reading of each copy.
 //!
-//! Laws:
-//! - what a row is held against is what operations say of its member; if they do not say, what most places say (in, if it is
-//!   half and half);
-//! - only places of live nodes, that is of running nodes that are certainly members, are held against it;
-//! - a cell that differs says so in words; an unread one says why; a stopped node says that;
-//! - raft sends a spare no log: what a spare says of raft is shown and held against nothing;
-//! - a node that is not certainly a member is shown only if it knows of a cluster: it has signs of its own, and never a tick;
-//! - a table too wide to be read at a glance has one column for those places of a source that say the same of everybody.
+//! Rules:
+//! - A row's expected state follows from the operations, or else from the majority of copies (listed, in a
+//!   tie).
+//! - Only live nodes (running and certainly members) are compared with it.
+//! - A cell names its deviation, its read error, or that the node is stopped.
+//! - A spare's view of raft is shown but not compared, because a spare receives no log.
+//! - A node that is not certainly a member is shown only if it lists other members, and never with a tick.
+//! - In a wide table, identical columns of a source are merged.
 
 use std::collections::BTreeMap;
 
@@ -28,12 +28,12 @@ use super::{
 };
 use crate::{number, text};
 
-/// A place that was not read for so long before the end counts as unread.
+/// A copy whose last reading is this much older than the end counts as unread.
 pub const STALE_NS: u64 = 30 * number::NS_PER_S;
 
 /// Rows, at most.
 pub const ROW_LIMIT: usize = 60;
-/// Columns from which on those that say the same become one: what a page of 1280 pixels shows.
+/// Identical columns are merged above this count, which is what fits into 1280 pixels.
 const FOLD_FROM: usize = 36;
 /// Nodes that are named at the head of a column.
 const HEAD_LIMIT: usize = 3;
@@ -41,14 +41,13 @@ const HEAD_LIMIT: usize = 3;
 /// Columns, at most.
 pub const COLUMN_LIMIT: usize = 144;
 
-/// A place, or several of a source that say the same.
+/// One copy, or several identical copies of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// The node's name; where they are several, the first few and how many more.
+    /// The heading: the node's name, or the first few names and a count.
     pub node: String,
     /// The names of all of them.
     pub nodes: Vec<String>,
-    /// What the node is.
     pub state: NodeState,
 }
 
@@ -66,9 +65,9 @@ pub struct Row {
     pub name: String,
     /// Its lane's anchor, if it has one.
     pub lane: Option<String>,
-    /// What operations say of it.
+    /// Its status according to the operations.
     pub standing: String,
-    /// Its role, raft id and the beginning of its certificate's fingerprint, as most places give them.
+    /// Role, raft id and fingerprint prefix according to the majority of copies.
     pub known: Vec<String>,
     /// How long before the last reading its last join or remove ended, if it may still be settling.
     pub fresh: Option<String>,
@@ -84,13 +83,11 @@ impl Row {
     }
 }
 
-/// The whole table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matrix {
-    /// Columns.
     pub groups: Vec<Group>,
     pub rows: Vec<Row>,
-    /// Places that could not be read, and why.
+    /// Copies that could not be read, and why.
     pub unread: Vec<String>,
     /// Members that are stopped.
     pub stopped: Vec<String>,
@@ -101,7 +98,7 @@ pub struct Matrix {
 }
 
 impl Matrix {
-    /// What the table shows, in a sentence.
+    /// Summarises the table.
     #[must_use]
     pub fn words(&self) -> String {
         let odd_of = |fresh: bool| {
@@ -110,12 +107,12 @@ impl Matrix {
         };
         let odd: Vec<&str> = odd_of(false).map(|row| row.name.as_str()).collect();
         let mut words = if odd.is_empty() && odd_of(true).next().is_some() {
-            "Every place that was read says the same of every member that had time to settle."
+            "All sources that were read agree about every member that had time to settle."
                 .to_owned()
         } else if odd.is_empty() {
-            "Every place that was read says the same of every member.".to_owned()
+            "All sources that were read agree about every member.".to_owned()
         } else {
-            format!("Places do not say the same of {}.", odd.join(", "))
+            format!("The sources disagree about {}.", odd.join(", "))
         };
         for row in odd_of(true) {
             words.push_str(&format!(
@@ -125,7 +122,7 @@ impl Matrix {
             ));
         }
         if !self.unread.is_empty() {
-            let count = number::counted(self.unread.len() as u64, "place");
+            let count = number::counted(self.unread.len() as u64, "source");
             words.push_str(&format!(" {count} could not be read at the end."));
         }
         if !self.stopped.is_empty() {
@@ -135,9 +132,9 @@ impl Matrix {
     }
 }
 
-/// What the table is made from, besides the readings.
+/// The table's input besides the readings.
 pub(super) struct Context<'a> {
-    /// Operations that began later do not count.
+    /// Operations that started later do not count.
     pub at_ns: u64,
     pub roster: &'a Roster,
     pub who: &'a Who,
@@ -161,7 +158,7 @@ pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
         .ids()
         .map(|id| Standing::of(id, who, proven, at_ns))
         .collect();
-    // Since when each is certainly a member, or is not.
+    // The last transition of each node: its time, and whether the node is certainly a member.
     let turns: Vec<(u64, bool)> = who
         .ids()
         .map(|id| {
@@ -201,7 +198,7 @@ pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
                 }
                 (false, _) => NodeState::Outside,
             };
-            // A node that is not certainly a member and knows of nobody but itself has nothing to say.
+            // Hide a node that is not certainly a member and lists only itself.
             let speaks = reading
                 .said
                 .members()
@@ -282,7 +279,7 @@ fn groups(last: &[Last<'_, '_>], roster: &Roster) -> Vec<Group> {
     groups
 }
 
-/// Makes columns of a source that say the same of everybody one.
+/// Merges identical columns within each source.
 fn fold(groups: Vec<Group>, rows: Vec<Row>) -> (Vec<Group>, Vec<Row>) {
     let mut folded: Vec<Row> = rows
         .iter()
@@ -355,7 +352,8 @@ fn unread(last: &[Last<'_, '_>], roster: &Roster, until_ns: u64) -> Vec<String> 
         .collect()
 }
 
-/// How long before the last reading the last join or remove of a member ended, if sources may still be settling.
+/// How long before the last reading the last join or remove of a member ended, if sources may still be
+/// settling.
 fn fresh(id: Id, seen: &Observations<'_>, context: &Context<'_>) -> Option<String> {
     let own = |change: &&Change| change.member == id && change.outcome == Outcome::Ok;
     let ends = context.changes.iter().filter(own);

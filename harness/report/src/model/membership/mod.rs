@@ -1,11 +1,11 @@
 //! Membership over time and at the end, from views and from joins and removes.
 //!
-//! Laws:
-//! - what could not be read is drawn and told as unread, never as absent;
-//! - only live nodes are held against each other: running, and certainly members;
-//! - who was a member when, and what sources said of it since when, is worked out in [`harness_core::membership`], as for the
-//!   checkers: page and proofs give one time for one fact;
-//! - nothing is judged here: that is the checker's; its proofs are linked from the lanes they are about.
+//! Rules:
+//! - A failed read is shown as unread, never as absent.
+//! - Only live nodes (running and certainly members) are compared.
+//! - Statuses and start times come from [`harness_core::membership`], as in the checkers, so that page and
+//!   witnesses give the same times.
+//! - This module judges nothing. It links the checker's witnesses from the lanes of their members.
 
 pub mod cell;
 pub mod lanes;
@@ -41,27 +41,26 @@ use repairs::Repairs;
 use roster::{Id, Roster};
 use standing::{Change, Standing};
 
-/// How long sources may differ if nothing is said, milliseconds: the checker's own default.
+/// Default settle time; must equal the checker's default.
 pub const SETTLE_MS: u64 = 30_000;
 /// Lanes, at most.
 pub const LANE_LIMIT: usize = 40;
 
-/// Everything about membership; only of runs that have views.
+/// The membership part of a report. Only runs with views have one.
 #[derive(Clone, Debug)]
 pub struct Membership {
-    /// Who is who.
     pub roster: Roster,
-    /// One lane a member, nodes of the lab first.
+    /// One lane per member, nodes of the lab first.
     pub lanes: Vec<Lane>,
     /// Members without a lane, because there are too many.
     pub lanes_left_out: usize,
-    /// Who led when.
+    /// Leader and term over time.
     pub led: Vec<Stretch<Led>>,
     /// Joins and removes.
     pub changes: Vec<Change>,
     /// The final state; where the harness repaired something, the state before that.
     pub matrix: Matrix,
-    /// What the harness repaired, and what it came to.
+    /// The harness's repairs and the state after them.
     pub repairs: Option<Repairs>,
     /// Number of readings.
     pub readings: u64,
@@ -189,7 +188,7 @@ impl Membership {
         })
     }
 
-    /// Whom a proof of the membership checker is about.
+    /// The member that a witness is about.
     #[must_use]
     pub fn subject(&self, witness: &WitnessView) -> Option<Id> {
         subject(witness, &self.roster, &self.changes)
@@ -201,7 +200,7 @@ impl Membership {
         self.lanes.iter().find(|lane| lane.member == member)
     }
 
-    /// Those that operations say are members at the end.
+    /// The members at the end, according to the operations.
     pub fn members(&self) -> impl Iterator<Item = &str> {
         let people = self.roster.people.iter().zip(&self.standings);
         people
@@ -210,14 +209,14 @@ impl Membership {
     }
 }
 
-/// Who was a member at first, if the run says so.
+/// The initial members, if the run recorded them.
 fn first_members(meta: &Meta) -> Option<Vec<String>> {
     let names = meta.workload_options.get("initial_members")?.as_array()?;
     let names = names.iter().filter_map(serde_json::Value::as_str);
     Some(names.map(str::to_owned).collect())
 }
 
-/// From when to when it matters whether a node runs: one that stands ready, or was removed, may be stopped.
+/// The interval in which a node should be running: not before its first join or after its removal.
 fn concerned(id: Id, was_first: bool, standing: &Standing, changes: &[Change]) -> (u64, u64) {
     let own = || changes.iter().filter(|change| change.member == id);
     let from_ns = match was_first {
@@ -237,7 +236,7 @@ fn concerned(id: Id, was_first: bool, standing: &Standing, changes: &[Change]) -
     (from_ns, to_ns)
 }
 
-/// How long sources may differ after a disturbance, as the checker was told.
+/// The settle time that the checker used.
 fn settle_ns(input: &ReportInput<'_>) -> u64 {
     let told = input.meta.workload_options.get("settle_ms");
     let settle_ms = told.and_then(serde_json::Value::as_u64);
@@ -246,7 +245,7 @@ fn settle_ns(input: &ReportInput<'_>) -> u64 {
         .saturating_mul(number::NS_PER_MS)
 }
 
-/// Whom the proofs of membership invariants are about, by number.
+/// Maps the number of each membership witness to its member.
 fn about(checks: &[Check], roster: &Roster, changes: &[Change]) -> BTreeMap<usize, Id> {
     checks
         .iter()
@@ -256,7 +255,7 @@ fn about(checks: &[Check], roster: &Roster, changes: &[Change]) -> BTreeMap<usiz
         .collect()
 }
 
-/// Whom its headline names, else the one member that its joins and removes are about.
+/// The member named in the title, or else the one that all joins and removes of the witness share.
 fn subject(witness: &WitnessView, roster: &Roster, changes: &[Change]) -> Option<Id> {
     roster.named_in(&witness.title).or_else(|| {
         let mut members = witness.operations.iter().filter_map(|shown| {

@@ -1,6 +1,6 @@
-//! What the harness itself did to members in doubt once the load was over, and what that came to.
+//! The harness's repairs of members in doubt after the load, and their result.
 //!
-//! The final phase joins and removes them to see whether that works. What the load left behind is the state before it.
+//! The final phase joins and removes these members, so the state that the load left is the one before it.
 
 use harness_core::{
     history::Outcome,
@@ -19,9 +19,9 @@ const NAMED_LIMIT: usize = 6;
 /// The repairs, and the state after them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repairs {
-    /// When places were last read before.
+    /// Time of the last reading before the repairs.
     until: String,
-    /// What worked of each member: `n4 (joined again, removed)`.
+    /// The successful steps per member: `n4 (wiped and joined, removed)`.
     done: Vec<String>,
     /// The state at the end.
     pub after: Matrix,
@@ -31,7 +31,7 @@ fn is_repair(change: &Change) -> bool {
     change.purpose == Purpose::Retry && change.outcome != Outcome::Fail
 }
 
-/// When the final phase began to change members, if it repaired something.
+/// When the final phase started to change members, if it repaired something.
 pub(super) fn began_ns(changes: &[Change]) -> Option<u64> {
     changes.iter().find(|change| is_repair(change))?;
     let by_harness = changes
@@ -50,7 +50,7 @@ impl Repairs {
             let worked: Vec<&str> = repairs()
                 .filter(|change| change.member == *id && change.outcome == Outcome::Ok)
                 .map(|change| match change.kind {
-                    ChangeKind::Join if change.f == RETRY_UNWIPED => "joined as it was",
+                    ChangeKind::Join if change.f == RETRY_UNWIPED => "joined without wiping",
                     ChangeKind::Join => "wiped and joined",
                     ChangeKind::Remove => "removed",
                 })
@@ -68,7 +68,7 @@ impl Repairs {
         }
     }
 
-    /// What was repaired and what it came to, in sentences.
+    /// Describes the repairs and their result.
     #[must_use]
     pub fn words(&self) -> String {
         let mut named = self.done[..self.done.len().min(NAMED_LIMIT)].join(", ");
@@ -76,7 +76,7 @@ impl Repairs {
             named.push_str(&format!(" and {} more", self.done.len() - NAMED_LIMIT));
         }
         format!(
-            "This is the state at {}, before the harness's own repairs: {named}. After them: {}",
+            "The table shows the state at {}, before the harness's final repairs: {named}. After the repairs: {}",
             self.until,
             self.after.words()
         )

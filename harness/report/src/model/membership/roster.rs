@@ -7,7 +7,7 @@ use crate::text;
 /// Longest name that is shown, in characters.
 const NAME_CHARS: usize = 40;
 
-/// A member: a place in [`Roster::people`].
+/// A member: an index in [`Roster::people`].
 pub type Id = roster::Id;
 
 /// A node of the lab, or a member that a view or an operation names.
@@ -15,11 +15,11 @@ pub type Id = roster::Id;
 pub struct Person {
     /// As shown: clipped, and on one line.
     pub name: String,
-    /// As it stands in the run.
+    /// As recorded in the run.
     pub exact: String,
 }
 
-/// All of them, by id.
+/// All members, by id.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     /// Nodes of the lab first, in their order.
@@ -37,7 +37,7 @@ impl Roster {
         }
     }
 
-    /// The member that a text names: the longest name that stands in it as a word of its own.
+    /// The member with the longest name that occurs in `text` as a whole word.
     #[must_use]
     pub fn named_in(&self, text: &str) -> Option<Id> {
         let stands = |name: &str| {
@@ -79,11 +79,11 @@ mod tests {
             Some(roster.people[id].exact.as_str())
         };
         for (text, name) in [
-            ("n11 is half a member.", Some("n11")),
-            ("The name n4 is burnt.", Some("n4")),
-            ("The join of n1-b took effect by halves.", Some("n1-b")),
+            ("n11 is stuck half joined.", Some("n11")),
+            ("The name n4 is taken.", Some("n4")),
+            ("The join of n1-b took effect only partly.", Some("n1-b")),
             ("It was n1.", Some("n1")),
-            ("n1.example is somebody else", None),
+            ("n1.example is another host", None),
             ("Nobody", None),
         ] {
             assert_eq!(exact(text), name, "{text}");

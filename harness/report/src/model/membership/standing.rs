@@ -1,4 +1,4 @@
-//! Joins and removes as the page shows them, and what they say of each member.
+//! Joins and removes formatted for the page, and the status that they give each member.
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -18,23 +18,20 @@ pub struct Change {
     pub member: Id,
     pub kind: ChangeKind,
     pub purpose: Purpose,
-    /// Its place in the history.
+    /// Its position in the history.
     pub place: usize,
     /// Its identity; its anchor is `op-<index>`.
     pub index: u64,
-    /// What it is called: `join`, `retry-remove`.
+    /// Example: `join`, `retry-remove`.
     pub f: String,
-    /// Whether the member was not to be asked.
     pub force: bool,
-    /// When it was invoked.
     pub start_ns: u64,
     /// When it ended; None if it may still take effect.
     pub end_ns: Option<u64>,
     /// When we stopped waiting, if it may still take effect.
     pub given_up_ns: Option<u64>,
-    /// How it ended.
     pub outcome: Outcome,
-    /// Why it is not ok: a stable word, and what was said.
+    /// Kind and message.
     pub error: Option<(String, String)>,
 }
 
@@ -73,18 +70,18 @@ fn one(
     }
 }
 
-/// What operations say of a member at a time.
+/// A member's status according to the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Joined, or there at first, and not removed.
+    /// An initial or joined member that was not removed.
     Member,
-    /// Removed; the operation.
+    /// Holds the index of the remove.
     Removed(u64),
-    /// Never let in.
+    /// Never joined.
     Never,
     /// An operation may or may not have taken effect: its index and name.
     Doubt(u64, String),
-    /// It is not known who was there at first, or ok operations overlapped.
+    /// The initial members are unknown, or ok operations overlapped.
     Unknown,
     /// It matches no node of the lab.
     Foreign,
@@ -108,14 +105,15 @@ impl Standing {
         }
     }
 
-    /// In words.
     #[must_use]
     pub fn words(&self) -> String {
         match self {
             Self::Member => "member".to_owned(),
             Self::Removed(index) => format!("removed by operation {index}"),
             Self::Never => "never joined".to_owned(),
-            Self::Doubt(index, f) => format!("in doubt: operation {index} ({f}) is info"),
+            Self::Doubt(index, f) => {
+                format!("in doubt: operation {index} ({f}) has an unknown outcome")
+            }
             Self::Unknown => "not known".to_owned(),
             Self::Foreign => "matches no node of the lab".to_owned(),
         }
@@ -129,7 +127,7 @@ impl Change {
         let force = if self.force { " by force" } else { "" };
         let until = match (self.end_ns, self.given_up_ns) {
             (Some(end), _) => format!("to {}", number::instant(end)),
-            (None, Some(end)) => format!("given up at {}", number::instant(end)),
+            (None, Some(end)) => format!("until abandoned at {}", number::instant(end)),
             (None, None) => "never answered".to_owned(),
         };
         format!(
@@ -151,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// What the page says of n4 after operations one after the other.
+    /// The displayed status of n4 after these sequential operations.
     fn words(operations: &[(&str, EventType)]) -> String {
         let events = operations.iter().zip(0..).flat_map(|((f, end), process)| {
             [EventType::Invoke, *end].map(|event_type| (process, *f, event_type))
@@ -179,7 +177,10 @@ mod tests {
             (vec![], "never joined"),
             (vec![("join", Ok)], "member"),
             (vec![("join", Ok), ("remove", Ok)], "removed by operation 2"),
-            (vec![("join", Info)], "in doubt: operation 0 (join) is info"),
+            (
+                vec![("join", Info)],
+                "in doubt: operation 0 (join) has an unknown outcome",
+            ),
             (vec![("join", Info), ("join", Ok)], "member"),
             (
                 vec![("join", Info), ("join", Ok), ("remove", Ok)],
@@ -187,7 +188,7 @@ mod tests {
             ),
             (
                 vec![("join", Ok), ("remove", Info)],
-                "in doubt: operation 2 (remove) is info",
+                "in doubt: operation 2 (remove) has an unknown outcome",
             ),
         ] {
             assert_eq!(words(&operations), expected, "{operations:?}");

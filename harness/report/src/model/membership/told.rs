@@ -1,4 +1,4 @@
-//! Membership in sentences: all that was found about one member is one sentence, with a link to each proof.
+//! Membership findings as text: one statement per member, with a link to each witness.
 
 use harness_core::{
     event::ANSWERED_ERROR,
@@ -19,11 +19,11 @@ use crate::{
     number, text,
 };
 
-/// Links to proofs beside the first.
+/// Maximum number of witness links after the first.
 const MORE_LIMIT: usize = 7;
-/// What a refusal said, in characters.
+/// Limit for the error message of a refusal.
 const REASON_CHARS: usize = 160;
-/// Kinds of witnesses that say where a member is and is not: one sentence on its lane says all of them.
+/// Witness kinds about which sources list a member. One sentence, derived from its lane, covers them all.
 const WHERE: [&str; 10] = [
     "half-a-member",
     "ghost",
@@ -36,15 +36,14 @@ const WHERE: [&str; 10] = [
     "harmed-by-a-refused-remove",
     "half-a-remove",
 ];
-/// A kind whose operation says what was tried.
+/// The witness kind for a refused join or remove of the final phase.
 const REFUSED: &str = "change-refused";
 /// The invariant whose figures are times of convergence.
 const CONVERGENCE: &str = "convergence-time";
 
-/// Proofs about one member.
 type Proofs<'a> = Vec<(&'a Check, &'a WitnessView)>;
 
-/// All proofs of invariants about one member, in the order of the checks.
+/// All witnesses of invariants about one member, in the order of the checks.
 pub(in crate::model) fn proofs<'a>(
     membership: &Membership,
     checks: &'a [Check],
@@ -58,7 +57,7 @@ pub(in crate::model) fn proofs<'a>(
         .collect()
 }
 
-/// What was found about one member, as one sentence.
+/// Combines all findings about one member.
 pub(in crate::model) fn about(
     membership: &Membership,
     checks: &[Check],
@@ -90,7 +89,7 @@ pub(in crate::model) fn about(
     for (_, witness) in refused {
         parts.extend(refusal(membership, witness));
     }
-    // Titles that none of the above tells.
+    // Add the titles of witnesses that the sentences above do not cover.
     let mut also: Vec<&str> = Vec::new();
     for (_, witness) in &proofs[1..] {
         let told = WHERE.contains(&witness.kind.as_str()) || witness.kind == REFUSED;
@@ -115,7 +114,7 @@ pub(in crate::model) fn about(
     Some(sentence)
 }
 
-/// Joins and removes that the proofs name, by when they were invoked.
+/// The joins and removes that the witnesses name, in invocation order.
 fn changes_of<'m>(membership: &'m Membership, proofs: &Proofs<'_>) -> Vec<&'m Change> {
     membership
         .changes
@@ -131,9 +130,9 @@ fn changes_of<'m>(membership: &'m Membership, proofs: &Proofs<'_>) -> Vec<&'m Ch
         .collect()
 }
 
-/// `The database (as pending) and the truststore of every live node list it; raft and the cache do not, since 41.20 s.`
+/// `Since 41.20 s every live node has it in its database and truststore, but not in raft or the cache.`
 ///
-/// `since_ns` is the proof's. A cache may have followed later, and then that is told with its own time.
+/// `since_ns` comes from the witness. A cache that changed later is reported with its own time.
 fn whereabouts(lane: &Lane, since_ns: u64, at_ns: u64) -> Option<String> {
     let (mut inside, mut outside, mut other, mut later) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -146,60 +145,58 @@ fn whereabouts(lane: &Lane, since_ns: u64, at_ns: u64) -> Option<String> {
             Source::Raft => "raft".to_owned(),
             source => format!("the {source}"),
         };
+        let own = match stripe.source {
+            Source::Raft => "raft configuration",
+            source => source.as_str(),
+        };
         let is_late = stripe.source == Source::Cache && stretch.from_ns > since_ns;
         let from = number::instant(stretch.from_ns);
         match stretch.what {
             Presence::Everywhere if is_late => {
-                later.push(format!("{source} lists it since {from}"))
+                later.push(format!("{source} has listed it since {from}"))
             }
             Presence::Nowhere if is_late => {
-                later.push(format!("{source} does not list it since {from}"));
+                later.push(format!("{source} has not listed it since {from}"));
             }
-            Presence::Everywhere => inside.push(source),
-            Presence::Pending => inside.push(format!("{source} (as pending)")),
+            Presence::Everywhere => inside.push(own.to_owned()),
+            Presence::Pending => inside.push(format!("{own} (as pending)")),
             Presence::Nowhere => outside.push(source),
             Presence::Unread(_) | Presence::Differ => {
-                let words = stretch.words.as_deref().unwrap_or(stretch.what.words());
+                let words = match (stretch.what, &stretch.words) {
+                    (Presence::Unread(None), _) | (_, None) => stretch.what.words(),
+                    (_, Some(words)) => words,
+                };
                 other.push(format!("in {source} it is {words}"));
             }
         }
     }
-    let mut words = Vec::new();
-    if let Some(listed) = joined(&inside) {
-        let verb = if inside.len() == 1 { "lists" } else { "list" };
-        words.push(format!("{listed} of every live node {verb} it"));
+    let agreed = match (joined(&inside, "and"), joined(&outside, "or")) {
+        (Some(inside), Some(outside)) => Some(format!(
+            "every live node has it in its {inside}, but not in {outside}"
+        )),
+        (Some(inside), None) => Some(format!("every live node has it in its {inside}")),
+        (None, Some(outside)) => Some(format!("no live node has it in {outside}")),
+        (None, None) => None,
+    };
+    let mut clauses: Vec<String> = agreed.into_iter().chain(other).collect();
+    if let Some(first) = clauses.first_mut() {
+        *first = format!("since {} {first}", number::instant(since_ns));
     }
-    if let Some(listed) = joined(&outside) {
-        let verb = if outside.len() == 1 { "does" } else { "do" };
-        words.push(match words.is_empty() {
-            false => format!("{listed} {verb} not"),
-            true => format!(
-                "{listed} of no live node {} it",
-                if outside.len() == 1 { "lists" } else { "list" }
-            ),
-        });
-    }
-    let mut words = words.join(", ");
-    if !other.is_empty() {
-        let gap = if words.is_empty() { "" } else { "; " };
-        words.push_str(&format!("{gap}{}", other.join("; ")));
-    }
-    if !words.is_empty() {
-        words.push_str(&format!(", since {}", number::instant(since_ns)));
-    }
-    later.splice(0..0, Some(words).filter(|words| !words.is_empty()));
-    Some(format!("{}.", text::capital(&later.join("; "))))
+    clauses.extend(later);
+    Some(format!("{}.", text::capital(&clauses.join("; "))))
 }
 
-fn joined(names: &[String]) -> Option<String> {
+fn joined(names: &[String], conjunction: &str) -> Option<String> {
     match names {
         [] => None,
         [one] => Some(one.clone()),
-        [first @ .., last] => Some(format!("{} and {last}", first.join(", "))),
+        [first @ .., last] => Some(format!("{} {conjunction} {last}", first.join(", "))),
     }
 }
 
-/// `It was joining (operation 812, outcome unknown: timeout: …) when fault 3 (kill n4) struck it, seen 0.3 s later.`
+/// `Fault 3 (kill n4) took effect 300 ms into its join (operation 812 at 40.90 s, outcome unknown).`
+///
+/// The operation's error message is left to the witness.
 fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
     let by_load = || {
         changes
@@ -209,21 +206,15 @@ fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
     let change = by_load()
         .rfind(|change| change.outcome == Outcome::Info)
         .or_else(|| by_load().next_back())?;
-    let doing = match change.kind {
-        ChangeKind::Join => "was joining",
-        ChangeKind::Remove => "was being removed",
+    let kind = match change.kind {
+        ChangeKind::Join => "join",
+        ChangeKind::Remove => "removal",
     };
     let outcome = match change.outcome {
-        Outcome::Ok => "ok".to_owned(),
-        Outcome::Fail => "refused".to_owned(),
-        Outcome::Info => "outcome unknown".to_owned(),
+        Outcome::Ok => "ok",
+        Outcome::Fail => "refused",
+        Outcome::Info => "outcome unknown",
     };
-    let because = change
-        .error
-        .as_ref()
-        .map_or_else(String::new, |(kind, said)| {
-            format!(": {kind}: {}", text::clip(said, REASON_CHARS))
-        });
     let end_ns = change.end_ns.or(change.given_up_ns).unwrap_or(u64::MAX);
     let meanwhile = || {
         faults.rows.iter().filter(|row| {
@@ -234,18 +225,18 @@ fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
     let fault = meanwhile()
         .find(|row| row.nodes.iter().any(|node| node == name))
         .or_else(|| meanwhile().next());
-    let told = match fault.and_then(|row| Some((row, row.observed_ns?))) {
-        None => String::new(),
+    let opening = match fault.and_then(|row| Some((row, row.observed_ns?))) {
+        None => "This followed".to_owned(),
         Some((row, observed_ns)) if observed_ns >= change.start_ns => format!(
-            " when fault {} ({}) struck, seen {} after it began",
+            "Fault {} ({}) took effect {} into",
             row.id,
             row.label,
             number::duration(observed_ns - change.start_ns)
         ),
-        Some((row, _)) => format!(" while fault {} ({}) was in force", row.id, row.label),
+        Some((row, _)) => format!("Fault {} ({}) was active during", row.id, row.label),
     };
     Some(format!(
-        "It {doing} (operation {} at {}, {outcome}{because}){told}.",
+        "{opening} its {kind} (operation {} at {}, {outcome}).",
         change.index,
         number::instant(change.start_ns)
     ))
@@ -269,8 +260,8 @@ fn refusal(membership: &Membership, witness: &WitnessView) -> Option<String> {
         .as_ref()
         .is_some_and(|(kind, _)| kind == ANSWERED_ERROR);
     let how = match change.outcome {
-        // What it may have done before it failed is not known: an answer all the same.
-        Outcome::Info if !answered => "gave no answer",
+        // The system answered with an error, but may have applied part of the change.
+        Outcome::Info if !answered => "got no answer",
         Outcome::Info => "failed",
         _ => "was refused",
     };
@@ -283,7 +274,7 @@ fn refusal(membership: &Membership, witness: &WitnessView) -> Option<String> {
     ))
 }
 
-/// What was done to membership, and how soon sources agreed again.
+/// Summarises joins, removes and convergence times.
 pub(in crate::model) fn exercised(membership: &Membership, checks: &[Check]) -> Option<Sentence> {
     if membership.changes.is_empty() {
         return None;
@@ -311,7 +302,7 @@ pub(in crate::model) fn exercised(membership: &Membership, checks: &[Check]) -> 
         .find(|row| row.what == "operation")
     {
         text.push_str(&format!(
-            " Sources agreed again after half of them within {}, after 99 of 100 within {}, at most {}.",
+            " Time until the sources agreed again: p50 {}, p99 {}, maximum {}.",
             row.p50, row.p99, row.max
         ));
     }
@@ -325,11 +316,8 @@ pub struct Convergence {
     pub what: &'static str,
     /// How often that was measured.
     pub count: String,
-    /// Half took at most this.
     pub p50: String,
-    /// 99 of 100.
     pub p99: String,
-    /// The longest.
     pub max: String,
 }
 
@@ -359,7 +347,7 @@ pub fn convergence(checks: &[Check]) -> Vec<Convergence> {
         .collect()
 }
 
-/// Invariants that could not be judged for one reason.
+/// Groups the unknown invariants by reason.
 pub(in crate::model) fn unjudged(checks: &[Check]) -> Vec<(String, Vec<&Check>)> {
     let mut reasons: Vec<(String, Vec<&Check>)> = Vec::new();
     let unknown = checks

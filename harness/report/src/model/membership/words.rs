@@ -1,9 +1,9 @@
-//! A lane in words: for those who do not see it, and for paper.
+//! A lane as text, for screen readers and print.
 
 use super::lanes::{Lane, Stretch};
 use crate::{number, text};
 
-/// A lane in words, for those who do not see it and for paper.
+/// Describes a lane, with at most `limit` items per list.
 #[must_use]
 pub fn of(lane: &Lane, limit: usize) -> String {
     let mut words = format!("{}.", lane.name);
