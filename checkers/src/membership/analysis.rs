@@ -234,12 +234,12 @@ impl<'a> Analysis<'a> {
         let clock = Clock::spanning([operation.invoked_ns, end_ns]);
         let member = self.name(change.member);
         let mut told = format!(
-            "Operation {} ({} {member}) ended {}; it ran from {} to {}{}.",
+            "Operation {} ({} {member}) ran from {} to {} and ended {}{}.",
             operation.index,
             operation.f,
-            operation.outcome.as_str(),
             clock.at(operation.invoked_ns),
             clock.at(end_ns),
+            operation.outcome.as_str(),
             because(operation)
         );
         for fault in self

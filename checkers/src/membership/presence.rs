@@ -54,7 +54,7 @@ pub(super) fn readings_that(
         .collect()
 }
 
-/// `database of n1, n2 and n3; raft (disk) of n2`.
+/// Names sources, grouped by their nodes: `database and truststore on n1 and n2; raft (disk) on n2`.
 pub(super) fn places_of<'b>(
     analysis: &Analysis<'_>,
     readings: impl IntoIterator<Item = &'b usize>,
@@ -65,22 +65,30 @@ pub(super) fn places_of<'b>(
         let of_kind = nodes.entry((place.source, place.label.as_deref()));
         of_kind.or_default().extend(place.node);
     }
-    let places = nodes.into_iter().map(|((source, label), nodes)| {
+    let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
+    for ((source, label), nodes) in nodes {
         let label = label.map_or_else(String::new, |label| format!(" ({label})"));
         let names: Vec<String> = nodes
             .into_iter()
             .map(|id| analysis.name(id).to_owned())
             .collect();
-        format!("{source}{label} of {}", listed(&names))
-    });
+        let source = format!("{source}{label}");
+        match groups.iter_mut().find(|(_, known)| *known == names) {
+            Some((sources, _)) => sources.push(source),
+            None => groups.push((vec![source], names)),
+        }
+    }
+    let places = groups
+        .iter()
+        .map(|(sources, names)| format!("{} on {}", listed(sources), listed(names)));
     places.collect::<Vec<_>>().join("; ")
 }
 
-/// `since 27.06 s and still at 63.17 s`.
+/// `since 27.06 s (last read at 63.17 s)`.
 pub(super) fn lasting(since_ns: u64, until_ns: u64) -> String {
     let clock = Clock::spanning([since_ns, until_ns]);
     format!(
-        "since {} and still at {}",
+        "since {} (last read at {})",
         clock.at(since_ns),
         clock.at(until_ns)
     )

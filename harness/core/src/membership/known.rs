@@ -77,24 +77,49 @@ impl KnownBehaviour {
                     *left == found || (*left == Listing::Any && found != Listing::Absent)
                 })
         };
-        let mut by_node: Vec<(&str, Vec<&str>)> = Vec::new();
-        for crash in self.crashes.iter().filter(fits) {
-            let (node, when) = crash.dies.split_once(", ").unwrap_or((&crash.dies, ""));
-            match by_node.iter_mut().find(|(known, _)| *known == node) {
-                Some((_, steps)) => steps.push(when),
-                None => by_node.push((node, vec![when])),
-            }
-        }
-        let causes: Vec<String> = by_node
-            .iter()
-            .map(|(node, steps)| {
-                let cause = format!("{node} dies {}", steps.join(", or "));
-                cause.trim_end().to_owned()
-            })
-            .collect();
-        (!causes.is_empty())
-            .then(|| format!("This state is left when {}.", causes.join("; or when ")))
+        describe_crashes(
+            self.crashes
+                .iter()
+                .filter(fits)
+                .map(|crash| crash.dies.as_str()),
+        )
     }
+}
+
+/// Rewrites an explanation from an older `verdict.json`, which lists crashes by id. Other text is unchanged.
+#[must_use]
+pub fn without_crash_ids(explanation: &str) -> String {
+    let rewritten = || {
+        let list =
+            explanation.strip_prefix("Crash points known to leave this, by who dies when: ")?;
+        let crashes: Option<Vec<&str>> = list
+            .strip_suffix(").")?
+            .split("); ")
+            .map(|crash| Some(crash.split_once(" (")?.1))
+            .collect();
+        describe_crashes(crashes?.into_iter())
+    };
+    rewritten().unwrap_or_else(|| explanation.to_owned())
+}
+
+/// Joins the `dies` texts of crashes into one sentence that names each node once.
+fn describe_crashes<'a>(crashes: impl Iterator<Item = &'a str>) -> Option<String> {
+    let mut by_node: Vec<(&str, Vec<&str>)> = Vec::new();
+    for dies in crashes {
+        let (node, when) = dies.split_once(", ").unwrap_or((dies, ""));
+        match by_node.iter_mut().find(|(known, _)| *known == node) {
+            Some((_, steps)) => steps.push(when),
+            None => by_node.push((node, vec![when])),
+        }
+    }
+    let causes: Vec<String> = by_node
+        .iter()
+        .map(|(node, steps)| {
+            let cause = format!("{node} dies {}", steps.join(", or "));
+            cause.trim_end().to_owned()
+        })
+        .collect();
+    (!causes.is_empty()).then(|| format!("This state is left when {}.", causes.join("; or when ")))
 }
 
 #[cfg(test)]

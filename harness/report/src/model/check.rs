@@ -153,6 +153,7 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
     result
         .figures
         .iter()
+        .filter(|(_, value)| !value.is_null())
         .take(FIGURE_LIMIT)
         .map(|(name, value)| {
             let (words, shown) = figure(name, value);

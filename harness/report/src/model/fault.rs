@@ -219,7 +219,7 @@ impl Faults {
             .iter()
             .filter(|row| {
                 row.in_force(u64::MAX)
-                    .is_some_and(|(from, to)| from <= end_ns && start_ns <= to)
+                    .is_some_and(|(from, to)| from <= end_ns && start_ns < to)
             })
             .collect();
         match during.as_slice() {
@@ -227,14 +227,16 @@ impl Faults {
                 let last = self
                     .rows
                     .iter()
-                    .filter(|row| row.healed_ns.is_some_and(|healed| healed < start_ns))
+                    .filter(|row| row.healed_ns.is_some_and(|healed| healed <= start_ns))
                     .max_by_key(|row| row.healed_ns)?;
                 let since = start_ns - last.healed_ns?;
+                let delay = match since {
+                    0 => "right".to_owned(),
+                    since => number::duration(since),
+                };
                 Some(format!(
-                    "{} after fault {} ({}) was healed",
-                    number::duration(since),
-                    last.id,
-                    last.label
+                    "{delay} after fault {} ({}) was healed",
+                    last.id, last.label
                 ))
             }
             [one] => Some(format!("during fault {} ({})", one.id, one.label)),

@@ -81,11 +81,12 @@ fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
                 )
                 .proof(&witness.anchor, link);
                 // Do not repeat a fault that the story already names.
+                let story = witness.story.to_lowercase();
                 let names_fault = scene
                     .faults
                     .rows
                     .iter()
-                    .any(|row| witness.story.contains(&format!("Fault {} ", row.id)));
+                    .any(|row| story.contains(&format!("fault {} ", row.id)));
                 sentence.around = witness
                     .around
                     .as_deref()

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use harness_core::{
     event::Process,
     history::{History, Outcome},
+    membership::known::without_crash_ids,
     verdict::Witness,
 };
 
@@ -137,7 +138,7 @@ pub(super) fn view(
         explanation: witness
             .explanation
             .as_ref()
-            .map(|explanation| text::clip(explanation, 900)),
+            .map(|explanation| text::clip(&without_crash_ids(explanation), 900)),
         around: faults.around(witness.start_ns, witness.end_ns),
         start_ns: witness.start_ns,
         end_ns: witness.end_ns,

@@ -647,3 +647,24 @@ fn ten_minutes_of_twelve_nodes_stay_small() {
     assert!(page.len() < 5_000_000, "{} bytes", page.len());
     well_formed(&page);
 }
+
+#[test]
+fn crash_ids_of_a_stored_verdict_are_not_shown() {
+    let mut run = runs::killed_joiner();
+    let stored = "Crash points known to leave this, by who dies when: \
+                  LJ2 (the joiner, after A); LJ3 (the joiner, after B); R4 (the leader, in C).";
+    run.verdict.results[0].witnesses[0].explanation = Some(stored.to_owned());
+    let expected = "when the joiner dies after A, or after B; or when the leader dies in C.";
+    let page = page(&run);
+    assert!(page.contains(expected) && !page.contains("LJ2"));
+}
+
+#[test]
+fn an_interval_that_starts_at_a_heal_is_not_during_the_fault() {
+    let faults = model(&runs::unread()).faults;
+    let healed_ns = faults.rows[0].healed_ns.expect("a heal");
+    assert_eq!(
+        faults.around(healed_ns, healed_ns + 1).as_deref(),
+        Some("right after fault 1 (kill n2) was healed")
+    );
+}

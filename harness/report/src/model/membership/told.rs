@@ -86,7 +86,10 @@ pub(in crate::model) fn about(
         ));
     }
     let refused = proofs.iter().filter(|(_, witness)| witness.kind == REFUSED);
-    for (_, witness) in refused {
+    // Without a presence witness, the first story is quoted above and already has its refusal.
+    for (_, witness) in
+        refused.filter(|(_, witness)| placed.is_some() || witness.number != first.number)
+    {
         parts.extend(refusal(membership, witness));
     }
     // Add the titles of witnesses that the sentences above do not cover.
