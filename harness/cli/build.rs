@@ -1,4 +1,4 @@
-//! Says which commit the binary was built from, if it was built in a checkout: `HARNESS_GIT_COMMIT`, with `-dirty`.
+//! In a Git checkout, sets `HARNESS_GIT_COMMIT` to the commit, with `-dirty` if there are changes.
 
 use std::{path::Path, process::Command};
 
@@ -11,9 +11,9 @@ fn git(arguments: &[&str]) -> Option<String> {
 }
 
 fn main() {
-    // Not the index: git writes it anew whenever somebody asks for the status.
+    // The index is not watched, because `git status` rewrites it.
     for file in ["../../.git/HEAD", "../../.git/logs/HEAD"] {
-        // One that is not there would count as changed at every build.
+        // Cargo treats a missing file as changed on every build.
         if Path::new(file).exists() {
             println!("cargo:rerun-if-changed={file}");
         }

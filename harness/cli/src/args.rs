@@ -1,4 +1,4 @@
-//! The command line as typed. Nothing is decided here; see [`crate::options`] for what a run's values mean.
+//! Command-line syntax. [`crate::options`] validates the options of a run.
 
 use std::path::PathBuf;
 
@@ -15,27 +15,25 @@ mod lab;
 mod sweep;
 mod trace;
 
-/// Clients of a bench, at most: what the interpreter takes.
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
 pub use lab::{ImageCommand, LabArgs, LabChoice, LabCommand};
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
 
-/// Forms clusters of real products on real nodes, breaks them, and judges what is left.
+/// Test cluster membership of real systems under injected faults
 #[derive(Parser, Debug)]
 #[command(
     name = "harness",
     version,
     max_term_width = 110,
-    after_help = "Exit codes: 0 valid, 1 invalid, 2 unknown, 3 the lab was left dirty, 254 bad usage or configuration, \
+    after_help = "Exit codes: 0 valid, 1 invalid, 2 unknown, 3 faults are left on the nodes, 254 bad usage or configuration, \
                   255 the harness itself failed, 130 interrupted."
 )]
 pub struct Cli {
-    /// What to do.
     #[command(subcommand)]
     pub command: Command,
-    /// Say more on standard error; twice for everything
+    /// Log more to stderr; -vv logs everything
     #[arg(short, long, global = true, action = clap::ArgAction::Count, display_order = 1000)]
     pub verbose: u8,
     /// When to use colour
@@ -44,10 +42,6 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// The arguments of this process.
-    ///
-    /// # Errors
-    /// What clap has to say: wrong usage, or help that was asked for.
     pub fn read() -> Result<Self, clap::Error> {
         let mut command = Self::command().mut_subcommands(hide_foreign);
         let matches = command.try_get_matches_from_mut(std::env::args_os())?;
@@ -55,45 +49,41 @@ impl Cli {
     }
 }
 
-/// When to use colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Colour {
-    /// If it is a terminal and `NO_COLOR` is not set.
+    /// On a terminal, unless `NO_COLOR` is set
     Auto,
-    /// Always.
     Always,
-    /// Never.
     Never,
 }
 
-/// What to do.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Form a cluster, load it, break it, heal it, judge it, report
+    /// Form a cluster, run a workload under faults, and check the result
     Run(Box<RunArgs>),
-    /// Judge stored runs, or history files, again
+    /// Check stored runs or history files
     Check(CheckArgs),
-    /// Write a stored run's report again
+    /// Regenerate the report of a stored run
     Report(ReportArgs),
-    /// List stored runs, the newest first
+    /// List stored runs, newest first
     List(ListArgs),
-    /// Show what a stored run found
+    /// Print the results of a stored run
     Show(ShowArgs),
-    /// Images and nodes
+    /// Manage nodes and images
     Lab(LabArgs),
-    /// List the faults with their options and targets, and whether the lab that is up offers them
+    /// List the faults and the syntax of --nemesis, or describe the named faults
     Faults(FaultsArgs),
-    /// List the functions of the system's program on a node: the crash points
+    /// List crash points: the functions of the system's binary
     Points(PointsArgs),
-    /// Tell which functions of the system's program are entered, in order: on a node, or by a join on every node
+    /// Trace the functions called on one node, or on all nodes during a join or remove
     Trace(TraceArgs),
-    /// Try every crash point of a join or a remove, each on a fresh cluster, and tell what is left where
+    /// Inject a fault at every crash point of a join or remove, each on a fresh cluster
     Sweep(Box<SweepArgs>),
-    /// Check whether this machine can do it: pass, warn or fail, with the mend
+    /// Check the requirements of this machine and the lab, and suggest fixes
     Doctor(DoctorArgs),
-    /// Measure the harness itself
+    /// Benchmark the harness itself
     Bench(BenchArgs),
-    /// Let every checker look for every planted bug, and at histories without one
+    /// Test the checkers on simulated histories with and without planted bugs
     Selftest(SelftestArgs),
     /// Write a synthetic history with known properties
     Generate(GenerateArgs),
@@ -105,19 +95,18 @@ pub enum Command {
     Manual(ManualArgs),
 }
 
-/// `harness run`.
 #[derive(Args, Debug)]
 #[command(after_help = choices_help(), after_long_help = format!("{}\n{}", choices_help(), harness_nemesis::catalog::help()))]
 pub struct RunArgs {
     #[command(flatten)]
     pub options: RunOptions,
-    /// Configuration file, or none; harness.yaml in the current folder if it exists
+    /// Configuration file, or "none" [default: harness.yaml in the current folder, if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Print the merged configuration and the fault plan, touch nothing
+    /// Print the configuration and the fault plan, and exit
     #[arg(long)]
     pub dry_run: bool,
-    /// So many runs, each with a seed of its own that follows from the first
+    /// Run N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
     /// Take the lab down afterwards
@@ -126,47 +115,46 @@ pub struct RunArgs {
     /// Leave the system running afterwards
     #[arg(long)]
     pub leave_running: bool,
-    /// Results as JSON on standard output
+    /// Print results as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness check`.
 #[derive(Args, Debug)]
 #[command(after_long_help = checkers::help())]
 pub struct CheckArgs {
-    /// Run folders (or latest), or history files; - is a history on standard input
+    /// Runs (folder, id or "latest") or history files; - reads a history from stdin
     #[arg(required = true, value_name = "RUN|FILE")]
     pub targets: Vec<String>,
-    /// Judge with this checker only; needed for history files of unknown workload
+    /// Run only this checker; required for history files of an unknown workload
     #[arg(long, value_name = "NAME")]
     pub checker: Option<String>,
-    /// The model that the checker tests against, where it has several
+    /// Model to check against, for checkers that have several
     #[arg(long, value_name = "NAME")]
     pub model: Option<String>,
     /// Format of history files; guessed from the content if not given
     #[arg(long, value_parser = format, value_name = "FORMAT")]
     pub format: Option<Format>,
-    /// Options of the checker, as JSON: for bank such as '{"total":80}', for linearizable '{"initial":0}', the value before the first
-    /// write (by default absent; of multi-register an object, '{"initial":{"x":0}}')
+    /// Checker options as JSON, such as '{"total":80}' for bank. For linearizable, '{"initial":0}' sets the
+    /// value before the first write, which is absent by default; multi-register takes '{"initial":{"x":0}}'
     #[arg(long, value_name = "JSON")]
     pub options: Option<String>,
-    /// Time that each checker may take
+    /// Timeout for each checker
     #[arg(long, value_name = "TIME", default_value = "120s")]
     pub timeout: String,
-    /// Memory that the whole command may take, in MiB; what does not fit is unknown
+    /// Memory limit for the whole command, in MiB; a check that needs more is unknown
     #[arg(long, value_name = "MIB", default_value_t = CHECK_MEMORY_MIB, value_parser = clap::value_parser!(u64).range(1..))]
     pub memory: u64,
-    /// Look at each witness again, slowly and from the history alone; one that proves nothing is a failure of the harness
+    /// Verify each witness independently against the history (slow); exit 255 if one is wrong
     #[arg(long)]
     pub verify: bool,
-    /// Write a page on one history file, with its witnesses as pictures
+    /// Write an HTML report with diagrams of the witnesses (one history file only)
     #[arg(long, value_name = "PAGE")]
     pub report: Option<PathBuf>,
-    /// Do not write verdict.json and the report anew
+    /// Do not rewrite verdict.json and the reports
     #[arg(long)]
     pub dry_run: bool,
-    /// The folder that has runs/
+    /// Folder that contains runs/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -174,24 +162,23 @@ pub struct CheckArgs {
         default_value = "results"
     )]
     pub results: PathBuf,
-    /// Results as JSON on standard output
+    /// Print results as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness report`.
 #[derive(Args, Debug)]
 pub struct ReportArgs {
     /// A run: its folder, its id, or latest
     #[arg(default_value = "latest")]
     pub run: String,
-    /// Where to write; report.html in the run's folder if not given
+    /// Output file [default: report.html in the run's folder]
     #[arg(long, short, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Memory that the whole command may take, in MiB; a run that does not fit gets no page
+    /// Memory limit for the whole command, in MiB; a run that needs more gets no HTML report
     #[arg(long, value_name = "MIB", default_value_t = CHECK_MEMORY_MIB, value_parser = clap::value_parser!(u64).range(1..))]
     pub memory: u64,
-    /// The folder that has runs/
+    /// Folder that contains runs/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -201,10 +188,9 @@ pub struct ReportArgs {
     pub results: PathBuf,
 }
 
-/// `harness list`.
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// The folder that has runs/
+    /// Folder that contains runs/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -212,21 +198,20 @@ pub struct ListArgs {
         default_value = "results"
     )]
     pub results: PathBuf,
-    /// At most so many
+    /// List at most N runs
     #[arg(long, short = 'n', value_name = "N", default_value_t = 20)]
     pub limit: usize,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness show`.
 #[derive(Args, Debug)]
 pub struct ShowArgs {
     /// A run: its folder, its id, or latest
     #[arg(default_value = "latest")]
     pub run: String,
-    /// The folder that has runs/
+    /// Folder that contains runs/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -234,18 +219,17 @@ pub struct ShowArgs {
         default_value = "results"
     )]
     pub results: PathBuf,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness faults`.
 #[derive(Args, Debug)]
 pub struct FaultsArgs {
-    /// Only these, by name
+    /// Faults to describe in full
     #[arg(value_name = "FAULT")]
     pub only: Vec<String>,
-    /// The system that they are injected into
+    /// The system under test
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
@@ -253,15 +237,15 @@ pub struct FaultsArgs {
         value_name = "NAME"
     )]
     pub system: String,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// Which functions of which program.
+/// Selects functions of a binary.
 #[derive(Args, Debug)]
 pub struct PointChoice {
-    /// The system whose program is meant [default: dqlite; lxd with --op]
+    /// The system whose binary is inspected [default: dqlite; lxd with --op]
     #[arg(long, env = "HARNESS_SYSTEM", value_name = "NAME")]
     pub system: Option<String>,
     /// Another program or library, by its path on the node
@@ -282,24 +266,21 @@ pub struct PointChoice {
     pub system_options: SystemOptions,
 }
 
-/// `harness points`.
 #[derive(Args, Debug)]
 pub struct PointsArgs {
-    /// Which functions.
     #[command(flatten)]
     pub choice: PointChoice,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness doctor`.
 #[derive(Args, Debug)]
 pub struct DoctorArgs {
-    /// The lab that is wanted; the one that is up if there is one, else the built-in one
+    /// A lab.yaml to check [default: the running lab, else the built-in one]
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
-    /// The system that machines of a lab.yaml are to run
+    /// The system that the machines of the lab.yaml will run
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
@@ -309,10 +290,10 @@ pub struct DoctorArgs {
     pub system: String,
     #[command(flatten)]
     pub system_options: SystemOptions,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
-    /// The folder that gets runs/
+    /// Folder that contains runs/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -322,32 +303,28 @@ pub struct DoctorArgs {
     pub results: PathBuf,
 }
 
-/// `harness selftest`.
 #[derive(Args, Debug)]
 pub struct SelftestArgs {
-    /// Histories without a bug, of each kind
+    /// Number of bug-free histories of each kind
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub clean: u64,
-    /// Histories with a bug, of each bug
+    /// Number of histories for each planted bug
     #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub bugs: u64,
-    /// As JSON
+    /// Print JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `harness bench`.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// What to measure.
     #[command(subcommand)]
     pub command: BenchCommand,
 }
 
-/// What to measure.
 #[derive(Subcommand, Debug)]
 pub enum BenchCommand {
-    /// Operations a second that the interpreter drives with a client that does nothing
+    /// Throughput of the interpreter with a no-op client
     Interpreter {
         /// Operations
         #[arg(long, default_value_t = 2_000_000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -355,40 +332,40 @@ pub enum BenchCommand {
         /// Clients
         #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=CLIENTS_MAX))]
         concurrency: u32,
-        /// At most for so many seconds
+        /// Time limit in seconds
         #[arg(long, default_value_t = 60.0)]
         seconds: f64,
         /// Where to write the history; a temporary folder if not given
         #[arg(long, value_name = "DIR")]
         folder: Option<PathBuf>,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
-    /// Time and memory of reading and judging large histories, as a table
+    /// Time and memory needed to read and check large histories
     Checkers {
         /// Only this row; may be given several times
         #[arg(long, value_name = "NAME")]
         row: Vec<String>,
-        /// Rows that take minutes to generate as well
+        /// Include rows that take minutes to generate
         #[arg(long)]
         large: bool,
-        /// Keep the histories here, and take those that are here; a temporary folder if not given
+        /// Cache the generated histories here [default: a temporary folder]
         #[arg(long, value_name = "DIR")]
         folder: Option<PathBuf>,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
         /// Judge a row's histories in this process
         #[arg(long, hide = true, value_name = "DIR")]
         measure: Option<PathBuf>,
     },
-    /// How close together signals reach the nodes of the lab that is up: sent by their agents at an instant, and by plain ssh
+    /// Skew of a signal sent to all nodes of the running lab, by the agents and by plain ssh
     Simultaneity {
         /// Rounds
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
         rounds: u32,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
@@ -400,22 +377,21 @@ pub enum BenchCommand {
         /// Where to keep the report; thrown away if not given
         #[arg(long, value_name = "FILE")]
         output: Option<PathBuf>,
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
 }
 
-/// `harness generate`.
 #[derive(Args, Debug)]
 pub struct GenerateArgs {
-    /// What is simulated: register, cas-register, key-value, set, bank, list-append or rw-register
+    /// Workload to simulate: register, cas-register, key-value, set, bank, list-append or rw-register
     #[arg(long, default_value = "register", value_name = "NAME")]
     pub workload: String,
     /// Operations
     #[arg(long, default_value_t = 1000, value_name = "N")]
     pub operations: u64,
-    /// Processes at work at once
+    /// Concurrent processes
     #[arg(long, default_value_t = 10, value_name = "N")]
     pub processes: u64,
     /// Keys, or accounts; for list-append, keys in use at once
@@ -424,34 +400,35 @@ pub struct GenerateArgs {
     /// The seed
     #[arg(long, default_value = "1")]
     pub seed: String,
-    /// Share of reads, 0 to 1; in transactions, of micro-operations
+    /// Fraction of operations (or of micro-operations in transactions) that are reads, 0 to 1
     #[arg(long, default_value_t = 0.5, value_name = "SHARE")]
     pub reads: f64,
-    /// Different values that are written; 0 gives each write a value of its own
+    /// Number of distinct values written; 0 makes every write unique
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub values: u64,
-    /// Share of operations whose outcome is not known
+    /// Fraction of operations that are indeterminate
     #[arg(long, default_value_t = 0.01, value_name = "SHARE")]
     pub info: f64,
-    /// Share of operations that fail
+    /// Fraction of operations that fail
     #[arg(long, default_value_t = 0.01, value_name = "SHARE")]
     pub fail: f64,
-    /// Appends to a list before another key takes its place
+    /// Appends to a list before its key is retired
     #[arg(long, default_value_t = 32, value_name = "N")]
     pub appends_per_key: u64,
-    /// The smallest number of micro-operations of a transaction
+    /// Minimum micro-operations per transaction
     #[arg(long, default_value_t = 1, value_name = "N")]
     pub transaction_min: u64,
-    /// The largest number of micro-operations of a transaction
+    /// Maximum micro-operations per transaction
     #[arg(long, default_value_t = 4, value_name = "N")]
     pub transaction_max: u64,
-    /// Nodes that processes are bound to in turn; 0 names none
+    /// Nodes that processes are assigned to round-robin; 0 omits node names
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub nodes: u64,
-    /// An anomaly to plant, once: stale-read, lost-write, lost-element, duplicate-element, broken-total, lost-append, old-snapshot
+    /// Anomaly to plant once: stale-read, lost-write, lost-element, duplicate-element, broken-total,
+    /// lost-append or old-snapshot
     #[arg(long, value_name = "NAME")]
     pub plant: Option<String>,
-    /// The format to write: jsonl, edn or json; for rw-register without unknown outcomes also plume
+    /// Output format: jsonl, edn or json; also plume for rw-register with --info 0
     #[arg(long, value_parser = format, default_value = "jsonl")]
     pub format: Format,
     /// Where to write; standard output if not given
@@ -459,7 +436,6 @@ pub struct GenerateArgs {
     pub output: Option<PathBuf>,
 }
 
-/// `harness convert`.
 #[derive(Args, Debug)]
 pub struct ConvertArgs {
     /// The history to read; - for standard input
@@ -474,18 +450,16 @@ pub struct ConvertArgs {
     pub to: Option<Format>,
 }
 
-/// `harness completions`.
 #[derive(Args, Debug)]
 pub struct CompletionsArgs {
-    /// Which shell
+    /// The shell
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
 }
 
-/// `harness manual`.
 #[derive(Args, Debug)]
 pub struct ManualArgs {
-    /// The folder; it must exist
+    /// Output folder; must exist
     pub folder: PathBuf,
 }
 

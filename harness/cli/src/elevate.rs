@@ -1,7 +1,7 @@
 //! Becoming root for the built-in lab: containers, bridges and overlays need it.
 //!
-//! An ordinary user's command starts itself again under `sudo -n` (which never asks). What it
-//! writes for the user is given back to the user; the state folder stays root's.
+//! An unprivileged command re-executes itself under `sudo -n`, which never prompts. Results belong to the
+//! invoking user; the state folder belongs to root.
 
 use std::{
     os::unix::process::CommandExt,
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 
 /// Set for the elevated process, so that it never tries again.
 const ELEVATED: &str = "HARNESS_ELEVATED";
-/// Variables that the elevated process needs besides our own `HARNESS_*`. A lab.yaml means the user's own `~` and ssh-agent.
+/// Variables passed through sudo besides `HARNESS_*`. A lab.yaml refers to the user's `~` and ssh-agent.
 const PASSED: [&str; 9] = [
     "NO_COLOR",
     "TERM",
@@ -25,7 +25,6 @@ const PASSED: [&str; 9] = [
     "GOSUMDB",
 ];
 
-/// Whether we are root.
 #[must_use]
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
@@ -37,7 +36,7 @@ pub fn was_elevated() -> bool {
     std::env::var_os(ELEVATED).is_some()
 }
 
-/// Goes on only as root: returns if we are, else starts this command again under sudo and never returns.
+/// Returns if the process is root; otherwise replaces it with the same command under sudo.
 pub fn require_root(why: &str) -> Result<(), Failure> {
     if is_root() {
         end_with_sudo();
@@ -47,7 +46,7 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
     let mend = "run it as root, or allow `sudo -n` for this user";
     if was_elevated() {
         return Err(Failure::usage(format!(
-            "{why} needs root, and sudo did not make us root; {mend}"
+            "{why} needs root, and sudo did not grant it; {mend}"
         )));
     }
     let allowed = Command::new("sudo")
@@ -62,7 +61,7 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         )));
     }
     let program = std::env::current_exe()
-        .map_err(|error| Failure::harness(format!("our own program cannot be found: {error}")))?;
+        .map_err(|error| Failure::harness(format!("cannot find the harness executable: {error}")))?;
     let mut command = Command::new("sudo");
     command.args(["-n", "env"]).arg(format!("{ELEVATED}=1"));
     for (name, value) in std::env::vars_os() {
@@ -81,22 +80,22 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
     Err(Failure::harness(format!("sudo cannot be started: {error}")))
 }
 
-/// sudo takes core dumps away from what it starts; nodes inherit that, and a crash would leave no dump. A root without
-/// `CAP_SYS_RESOURCE` cannot take it back: then the `crashes` checker says that dumps would have been lost.
+/// Lifts the core size limit that sudo sets to 0 and that nodes inherit. This fails without
+/// `CAP_SYS_RESOURCE`; the `crashes` checker then reports that dumps would have been lost.
 fn allow_core_dumps() {
     use rustix::process::{Resource, Rlimit, setrlimit};
     let unlimited = Rlimit {
         current: None,
         maximum: None,
     };
-    // What it came to is asked on the nodes, and told with the verdict.
+    // The effective limit is read on the nodes and reported with the verdict.
     let _ = setrlimit(Resource::Core, unlimited);
 }
 
-/// If the sudo that started us is killed, we are told to stop and heal.
+/// Requests SIGTERM when the parent sudo dies, so that the run stops and heals.
 fn end_with_sudo() {
     if was_elevated() {
-        // If the kernel refuses, the only loss is that a killed sudo leaves us running to the end.
+        // If this fails, the run merely continues to its end after sudo is killed.
         let _ =
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
     }

@@ -1,16 +1,14 @@
-//! How the binary fails: a message for people and the exit code that goes with it.
+//! The error type of the binary: a message and an exit code.
 
 use std::{error::Error, fmt, io};
 
 use harness_core::exit::Exit;
 use harness_workloads::options::OptionError;
 
-/// A failure with its exit code.
 #[derive(Debug)]
 pub struct Failure {
-    /// How the process exits.
     pub exit: Exit,
-    /// What went wrong, with the mend where there is one.
+    /// The problem, followed by the remedy if there is one.
     pub message: String,
 }
 
@@ -31,13 +29,13 @@ impl Failure {
         }
     }
 
-    /// The harness failed because of another error; its whole chain is told.
+    /// A harness failure whose message includes the chain of `error`.
     pub fn because(what: &str, error: &dyn std::error::Error) -> Self {
         Self::harness(format!("{what}: {}", chain(error)))
     }
 }
 
-/// What makes a place writable again, by what the system said of it: begins a remedy.
+/// The first step of the remedy for a write error, chosen by its I/O error kind.
 #[must_use]
 pub fn make_writable(error: &(dyn Error + 'static)) -> &'static str {
     let mut next = Some(error);
@@ -53,10 +51,10 @@ pub fn make_writable(error: &(dyn Error + 'static)) -> &'static str {
         }
         next = cause.source();
     }
-    "put that right"
+    "fix that"
 }
 
-/// Whether a disk or a folder takes nothing, whatever is written.
+/// Whether the error means a full disk or an unwritable folder.
 #[must_use]
 pub fn is_unwritable(error: &io::Error) -> bool {
     matches!(
@@ -68,7 +66,7 @@ pub fn is_unwritable(error: &io::Error) -> bool {
     )
 }
 
-/// An error and its sources, each once, with what to do about it at the end.
+/// Formats an error and its sources without repetition, with the remedy last.
 #[must_use]
 pub fn chain(error: &dyn std::error::Error) -> String {
     harness_lab::remedy::chain(error)

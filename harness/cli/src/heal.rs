@@ -1,7 +1,7 @@
-//! `harness lab heal`: undoes what faults left, from the ledger of a harness that was killed.
+//! `harness lab heal`: heals the faults in the ledger of a killed run.
 //!
-//! It needs nothing but the ledger and the nodes, can be repeated, and removes our partition table everywhere even where
-//! no ledger speaks of it.
+//! Healing needs only the ledger and the nodes, and is idempotent. It removes the harness's partition rules
+//! from every node, even if no ledger mentions them.
 
 use std::{
     collections::BTreeSet,
@@ -30,10 +30,10 @@ use crate::{
     terminal,
 };
 
-/// How the names of a sweep's ledgers in the state folder begin.
+/// File name prefix of a sweep's ledgers in the state folder.
 const CELL_LEDGER: &str = "ledger-cell-";
 
-/// Heals the lab that is up: from the active ledger, or from that of a run.
+/// Heals the running lab from the active ledgers and, if given, the ledger of `run`.
 pub async fn heal(
     state: &State,
     _lock: &RunLock,
@@ -44,7 +44,7 @@ pub async fn heal(
     let active = state
         .active_ledger()
         .map_err(|error| Failure::harness(chain(&error)))?;
-    // What another run left is in force all the same, and is said by no other file.
+    // Always replay the active ledger: it may list faults of a different run.
     let mut ledgers: Vec<PathBuf> = active.into_iter().collect();
     if let Some(asked) = run.map(|run| run.join("ledger.jsonl"))
         && !ledgers.iter().any(|ledger| is_same(ledger, &asked))
@@ -65,7 +65,7 @@ pub async fn heal(
     exit = exit.worst(heal_cells(state, &lab, &mut told).await?);
     let report = heal_everything(&lab.nodes, &connections).await;
     exit = exit.worst(told.tell(&report));
-    // Of a lab that is dirty the guards may still be needed.
+    // Keep the guards while any fault is unhealed.
     if with_agent && exit == Exit::Valid {
         exit = exit.worst(told.tell(&purge(&lab.nodes).await));
     }
@@ -77,17 +77,17 @@ pub async fn heal(
         terminal::say("healed: nothing of any fault is left");
     } else if exit == Exit::LabDirty && told.only_data_left() {
         terminal::say(
-            "left: damage to the system's data, as said above, and nothing else; harness run forms a new cluster without it",
+            "left: damage to the system's data, as listed above, and nothing else; harness run forms a new cluster without it",
         );
     } else {
         terminal::say(
-            "harness: something is left (remedy: harness lab up starts nodes that stand still, then harness lab heal again; harness lab down removes containers with all that is on them)",
+            "harness: something is left (remedy: harness lab up starts stopped nodes, then harness lab heal again; harness lab down removes containers with all that is on them)",
         );
     }
     Ok(exit)
 }
 
-/// Whether both are one file, if both are there.
+/// Whether two paths resolve to the same file.
 fn is_same(one: &Path, other: &Path) -> bool {
     let real = |path: &Path| std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     real(one) == real(other)
@@ -117,7 +117,8 @@ fn cell_ledgers(state: &State) -> Vec<std::path::PathBuf> {
     found
 }
 
-/// A fault that is still in force on the lab as far as ledgers tell: a run's or a sweep's. A ledger that cannot be read may have one.
+/// Describes a fault that is still active according to a run's or sweep's ledger. An unreadable ledger counts
+/// as one.
 pub fn left_on_lab(state: &State) -> Result<Option<String>, Failure> {
     let active = state
         .active_ledger()
@@ -141,11 +142,11 @@ pub fn left_on_lab(state: &State) -> Result<Option<String>, Failure> {
     Ok(None)
 }
 
-/// Removes what says which faults are in force, once the lab is gone that they were on.
+/// Deletes the active ledgers after their lab is gone.
 pub fn forget_ledgers(state: &State) -> Result<(), Failure> {
     let active = state.active_ledger().ok().flatten();
     for path in active.into_iter().chain(cell_ledgers(state)) {
-        // One that is not there, or stays, says nothing any more: no lab is recorded.
+        // Errors are harmless: without a recorded lab, a ledger has no meaning.
         let _ = std::fs::remove_file(path);
     }
     state
@@ -153,7 +154,7 @@ pub fn forget_ledgers(state: &State) -> Result<(), Failure> {
         .map_err(|error| Failure::harness(chain(&error)))
 }
 
-/// Replays those ledgers, and removes each that has nothing open any more.
+/// Replays the sweep ledgers and deletes those that are fully healed.
 async fn heal_cells(state: &State, lab: &Lab, told: &mut Told) -> Result<Exit, Failure> {
     let mut exit = Exit::Valid;
     for path in cell_ledgers(state) {
@@ -169,7 +170,7 @@ async fn heal_cells(state: &State, lab: &Lab, told: &mut Told) -> Result<Exit, F
     Ok(exit)
 }
 
-/// Undoes what a sweep left that was killed, so that the next one can begin.
+/// Heals the faults of a killed sweep before the next one starts.
 pub async fn before_sweep(state: &State, lab: &Lab) -> Result<(), Failure> {
     let mut told = Told::default();
     let exit = heal_cells(state, lab, &mut told).await?;
@@ -183,11 +184,11 @@ pub async fn before_sweep(state: &State, lab: &Lab) -> Result<(), Failure> {
     }
 }
 
-/// Heals what a ledger has open; also which nodes it says connected before.
+/// Heals the open faults of a ledger. Also returns the connections that it recorded before the faults.
 async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<Connection>), Failure> {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
-        // The run that it belonged to was removed before it had a fault.
+        // The run ended before it recorded a fault.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Ok((HealReport::default(), Vec::new()));
         }
@@ -208,8 +209,8 @@ async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<Connection>),
     Ok((report, connections))
 }
 
-/// The system that a run had, to let nodes in again that lost their data. None if the ledger does not say, or if the workload changed the
-/// membership: then only the run knew which nodes were members.
+/// Restores the run's system, which is needed to rejoin wiped nodes. `None` if the ledger does not name it,
+/// or for the membership workload, where only the run knew the members.
 fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
     if config["workload"]["name"] == "membership" {
         return None;
@@ -218,23 +219,23 @@ fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
     Some((system.restore)(config)?.on(nodes))
 }
 
-/// Says what was done, and what could not be, each thing once.
+/// Prints heal reports without duplicate lines, and tracks what remains unhealed.
 #[derive(Default)]
 struct Told {
     lines: BTreeSet<String>,
     /// Damage to the system's data is left.
     data_left: bool,
-    /// Something else is.
+    /// Something other than data damage is left.
     more_left: bool,
 }
 
 impl Told {
-    /// Whether what is left goes when the next cluster is formed.
+    /// Whether forming a new cluster removes everything that is left.
     fn only_data_left(&self) -> bool {
         self.data_left && !self.more_left
     }
 
-    /// Also not what was said with more behind it.
+    /// Prints a line unless it is a prefix of one already printed.
     fn say(&mut self, line: String) {
         let after = self.lines.range(line.clone()..).next();
         if !after.is_some_and(|said| said.starts_with(&line)) {

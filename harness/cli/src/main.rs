@@ -1,4 +1,4 @@
-//! The binary: arguments become validated configuration, one command is called, its end becomes an exit code.
+//! Entry point: parses the arguments, runs one command, and maps its result to an exit code.
 
 mod args;
 mod commands;
@@ -25,7 +25,7 @@ fn main() -> ExitCode {
         Err(error) => return usage(&error),
     };
     terminal::init(cli.color, cli.verbose);
-    // A shell reads completions each time it starts; what sudo started was told of already.
+    // Shells load completions at every start, and the process that called sudo has already warned.
     if !(matches!(cli.command, Command::Completions(_)) || elevate::was_elevated()) {
         for ignored in variables::unknown_variables() {
             terminal::say(&format!("warning: {ignored}"));
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         Ok(exit) => exit,
         Err(failure) => tell(&failure),
     };
-    // A reader that went away is no failure of ours.
+    // A closed pipe is not an error.
     let _ = std::io::stdout().flush();
     let exit = match terminal::unprinted() {
         None => exit,
@@ -46,9 +46,9 @@ fn main() -> ExitCode {
     ExitCode::from(exit.code())
 }
 
-/// clap exits 2 on usage errors by itself, which is our `unknown`.
+/// Prints a usage error or help. Errors exit with 254, because clap's code 2 means `unknown` here.
 fn usage(error: &clap::Error) -> ExitCode {
-    // What was typed may have come from somewhere else.
+    // The message quotes arguments, which may contain control characters.
     let said = error.render().to_string();
     if said.lines().any(|line| line.contains(acts)) {
         terminal::say(&said);

@@ -1,6 +1,6 @@
-//! The configuration of a run, validated in one place. Flags win over variables, and those over `harness.yaml`.
+//! Validates the configuration of a run. Flags override variables, which override `harness.yaml`.
 //!
-//! Every error begins with the option's name and ends with the remedy.
+//! Every error starts with the option's name and ends with the remedy.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -24,15 +24,12 @@ mod system;
 pub use flags::{RunOptions, SystemOptions, choices_help, hide_foreign};
 pub use system::{ChosenSystem, default_restorable_system, default_system};
 
-/// The longest load that is accepted.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
-/// The most nodes of the built-in lab.
 const NODES_MAX: usize = harness_lab::provider::MAX_NODES;
-/// The most workers.
 const CONCURRENCY_MAX: usize = 4096;
-/// Memory that a command may take to judge and report, in MiB, if nothing else is chosen.
+/// Default memory limit for checking and reporting.
 pub const CHECK_MEMORY_MIB: u64 = 4096;
-/// The shortest interval of the sampler: below it, reading would be the load.
+/// With a shorter interval, sampling itself would dominate the load.
 const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// A run's options, parsed. `declared::COMMON` describes them.
@@ -57,12 +54,12 @@ pub struct RunConfig {
     pub results: PathBuf,
     pub check_timeout: Duration,
     pub check_memory_bytes: u64,
-    /// Every option in force as it was written, defaults included.
+    /// Every effective option as written, including defaults.
     pub values: Values,
 }
 
 impl RunConfig {
-    /// Fills in the defaults and refuses what makes no sense.
+    /// Fills in defaults and validates all values.
     pub fn new(mut values: Values) -> Result<Self, Failure> {
         values.set_defaults(declared::COMMON);
         values.set_default("system", default_system());
@@ -101,14 +98,14 @@ impl RunConfig {
         })
     }
 
-    /// How often the sampler reads on so many nodes.
+    /// `--sample-interval`, or the system's default for this number of nodes.
     #[must_use]
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         self.sample_interval
             .unwrap_or_else(|| self.system.sample_interval(nodes))
     }
 
-    /// Says where to add nodes if there are too few.
+    /// Appends how to add nodes to an error about too few of them.
     fn with_remedy(&self, problem: String, lab: Option<&LabSpec>) -> String {
         if !problem.starts_with("nodes:") {
             return problem;
@@ -119,12 +116,12 @@ impl RunConfig {
                 "list more machines in the lab.yaml of the lab that is up, and name it with --lab"
                     .to_owned()
             }
-            _ => "give it more with --nodes".to_owned(),
+            _ => "add more with --nodes".to_owned(),
         };
         format!("{problem}; {more}, or choose another --workload")
     }
 
-    /// Refuses a membership workload that these nodes of the lab, or so few clients, cannot do.
+    /// Rejects a membership workload with too few nodes or clients.
     pub fn check_nodes(&self, names: &[String], lab: Option<&LabSpec>) -> Result<(), Failure> {
         let Some(parameters) = self.workload.membership() else {
             return Ok(());
@@ -211,7 +208,7 @@ fn rate(values: &Values) -> Result<Option<f64>, Failure> {
     {
         rate if rate >= 0.0 => Ok((rate > 0.0).then_some(rate)),
         rate => Err(Failure::usage(format!(
-            "rate: {rate} is no number of operations a second; 0 means as many as possible"
+            "rate: {rate} is not a valid number of operations per second; 0 means as many as possible"
         ))),
     }
 }
@@ -219,23 +216,19 @@ fn rate(values: &Values) -> Result<Option<f64>, Failure> {
 fn sample_interval(values: &Values) -> Result<Option<Duration>, Failure> {
     match values.time("sample-interval")? {
         Some(interval) if interval < SAMPLE_INTERVAL_MIN => Err(Failure::usage(format!(
-            "sample-interval: {interval:?} is too short; it must be {SAMPLE_INTERVAL_MIN:?} at least"
+            "sample-interval: {interval:?} is too short; it must be at least {SAMPLE_INTERVAL_MIN:?}"
         ))),
         interval => Ok(interval),
     }
 }
 
-/// How many clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Concurrency {
-    /// So many.
     Fixed(usize),
-    /// So many for each node.
     PerNode(usize),
 }
 
 impl Concurrency {
-    /// The number of clients for so many nodes.
     #[must_use]
     pub fn clients(self, nodes: usize) -> usize {
         match self {
@@ -257,7 +250,7 @@ fn parse_concurrency(text: &str) -> Result<Concurrency, Failure> {
         .filter(|count| (1..=CONCURRENCY_MAX).contains(count))
         .ok_or_else(|| {
             Failure::usage(format!(
-                "concurrency: {text:?} is no number of clients; write 1 to {CONCURRENCY_MAX}, or a multiple of the nodes such as 2n"
+                "concurrency: {text:?} is not a valid number of clients; write 1 to {CONCURRENCY_MAX}, or a multiple of the nodes such as 2n"
             ))
         })?;
     Ok(if per_node {
@@ -279,14 +272,14 @@ fn lease(text: &str) -> Result<Duration, Failure> {
     let lease = positive_time("agent-heals-after", text)?;
     if lease < MIN_LEASE {
         return Err(Failure::usage(format!(
-            "agent-heals-after: {text} is too short for a busy machine, which would heal faults that are meant to hold; at least {} s",
+            "agent-heals-after: {text} is too short, as a busy node would heal its faults early; use at least {} s",
             MIN_LEASE.as_secs()
         )));
     }
     Ok(lease)
 }
 
-/// A length of time: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
+/// Parses a duration: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
 pub fn parse_time(option: &str, text: &str) -> Result<Duration, Failure> {
     Ok(options::parse_time(option, text)?)
 }

@@ -1,6 +1,4 @@
-//! What is shown while something goes on: bars on a terminal, plain lines every few seconds in a pipe.
-//!
-//! Everything here goes to standard error and changes nothing else.
+//! Progress on stderr: a live line on a terminal, or a plain line every few seconds in a pipe.
 
 use std::{
     io::IsTerminal,
@@ -22,12 +20,12 @@ const TICK: Duration = Duration::from_millis(120);
 
 /// The bar of an image that is being built.
 const IMAGE_BAR: &str = "{spinner} [{bar:30}] {pos}/{len} {wide_msg}";
-/// How often a run is looked at.
+/// How often a run's state is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Over how long rates are shown.
+/// Window over which rates are averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(3);
 
-/// One live line, or lines now and then.
+/// The progress display of one task.
 pub struct Bars {
     bar: Option<ProgressBar>,
     last: Mutex<Option<(Instant, String)>>,
@@ -56,7 +54,7 @@ impl Bars {
         }
     }
 
-    /// Shows what goes on now. In a pipe a text is written when it begins with another word than the last, or some seconds later.
+    /// Sets the status. In a pipe it is printed when its first word changes, or after `PLAIN_INTERVAL`.
     pub fn live(&self, text: &str) {
         if let Some(bar) = &self.bar {
             bar.set_message(harmless(text).into_owned());
@@ -73,7 +71,7 @@ impl Bars {
         }
     }
 
-    /// Writes a line that stays.
+    /// Prints a permanent line.
     pub fn line(&self, text: &str) {
         match &self.bar {
             Some(bar) => bar.suspend(|| terminal::say(text)),
@@ -81,14 +79,14 @@ impl Bars {
         }
     }
 
-    /// Takes the live line away.
+    /// Removes the live line.
     pub fn clear(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
     }
 
-    /// One step of an image's build: a bar where the number of steps is known.
+    /// Shows a step of an image build, with a bar if the number of steps is known.
     pub fn image(&self, step: &image::Progress) {
         let phase = format!("{:?}", step.phase).to_lowercase();
         let total = step.total.filter(|total| *total > 0);
@@ -105,7 +103,7 @@ impl Bars {
         self.live(&format!("image: {phase}{count}  {}", step.detail));
     }
 
-    /// One step of a lab's coming up.
+    /// Shows a step of bringing a lab up.
     pub fn lab(&self, step: &LabProgress) {
         match step {
             LabProgress::Image(step) => self.image(step),
@@ -114,7 +112,7 @@ impl Bars {
     }
 }
 
-/// Shows a run's moments until the handle is aborted: one line a phase that is done, one live line.
+/// Updates the live line and prints a line for each finished phase, until the handle is aborted.
 pub fn watch_run(bars: Arc<Bars>, live: Arc<Live>) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         let mut last = live.moment();
@@ -140,21 +138,21 @@ pub fn watch_run(bars: Arc<Bars>, live: Arc<Live>) -> tokio::task::JoinHandle<()
     })
 }
 
-/// Lines that stay about nodes that do not answer any more, or answer again.
+/// Messages about nodes that stopped or resumed answering.
 fn reached(last: &Moment, now: &Moment) -> Vec<String> {
     let is_in = |moment: &Moment, node: &str| moment.silent.iter().any(|(name, _)| name == node);
     let new = now.silent.iter().filter(|(node, _)| !is_in(last, node));
     let back = last.silent.iter().filter(|(node, _)| !is_in(now, node));
     let silent = new.map(|(node, silence)| {
         let seconds = silence.as_secs();
-        format!("{node} has not answered for {seconds} s, and no fault of the harness is why")
+        format!("{node} has not answered for {seconds} s, and no injected fault explains it")
     });
     silent
         .chain(back.map(|(node, _)| format!("{node} answers again")))
         .collect()
 }
 
-/// The line that stays of a phase.
+/// Prints the summary of a finished phase.
 fn tell_done(bars: &Bars, moment: &Moment, began: Instant) {
     if !moment.phase.is_empty() {
         bars.line(&format!(
@@ -178,7 +176,7 @@ fn counts(moment: &Moment) -> String {
     )
 }
 
-/// Members by source: one number where all places agree, least and most where they do not.
+/// Member count per source, as a range if the nodes disagree.
 fn members(now: &Moment) -> String {
     let told = |(source, least, most): &(&str, usize, usize)| {
         if least == most {
@@ -190,7 +188,7 @@ fn members(now: &Moment) -> String {
     now.members.iter().map(told).collect::<Vec<_>>().join(", ")
 }
 
-/// The live line: phase, time left, operations a second, leader, members by source, faults in force.
+/// The status: phase, time left, rates, leader, members per source, silent nodes and active faults.
 fn line(before: &(Instant, Moment), now: &Moment) -> String {
     let mut line = now.phase.clone();
     if let Some(left) = now.left {
@@ -201,7 +199,7 @@ fn line(before: &(Instant, Moment), now: &Moment) -> String {
         let seconds = before.0.elapsed().as_secs_f64().max(0.1);
         let rate = |now: u64, then: u64| now.saturating_sub(then) as f64 / seconds;
         line.push_str(&format!(
-            "  {:.0}/{:.0}/{:.0} ok/fail/info a second",
+            "  {:.0}/{:.0}/{:.0} ok/fail/info per s",
             rate(total.ok, then.ok),
             rate(total.fail, then.fail),
             rate(total.info, then.info)
@@ -223,7 +221,7 @@ fn line(before: &(Instant, Moment), now: &Moment) -> String {
         line.push_str(&format!("  no answer from {}", silent.join(", ")));
     }
     if !now.faults.is_empty() {
-        line.push_str(&format!("  in force: {}", now.faults.join("; ")));
+        line.push_str(&format!("  active: {}", now.faults.join("; ")));
     }
     line
 }
@@ -254,7 +252,7 @@ mod tests {
             ..Moment::default()
         };
         let (all, one, same) = (of(&[]), of(&[("n2", 7)]), of(&[("n2", 8)]));
-        let said = "n2 has not answered for 7 s, and no fault of the harness is why";
+        let said = "n2 has not answered for 7 s, and no injected fault explains it";
         assert_eq!(reached(&all, &one), [said]);
         assert!(reached(&one, &same).is_empty());
         assert_eq!(reached(&same, &all), ["n2 answers again"]);

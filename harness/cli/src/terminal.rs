@@ -1,9 +1,7 @@
-//! Colour, width and log level: decided once, from flags, `NO_COLOR` and what the streams are.
+//! Terminal output, colour and logging. Results go to stdout, everything else to stderr.
 //!
-//! Results go to standard output, everything else to standard error.
-//!
-//! Contract: text of histories, files, nodes and systems acts on no terminal. Whatever is written here has its control characters
-//! written out (`\u001b`); colours are ours alone, and only in what [`print_painted`] and the log write.
+//! Text from histories, files, nodes and systems must not control the terminal, so control characters are
+//! escaped (`\u001b`). Only [`print_painted`] and the log let colour sequences through.
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -16,7 +14,7 @@ use tracing_subscriber::{EnvFilter, fmt};
 use crate::args::Colour;
 
 static COLOUR: OnceLock<Colour> = OnceLock::new();
-/// Why results did not get to standard output.
+/// The first error from writing to stdout.
 static UNPRINTED: OnceLock<String> = OnceLock::new();
 
 /// Remembers the choice of colour and starts the log on standard error.
@@ -28,7 +26,7 @@ pub fn init(colour: Colour, verbose: u8) {
         _ => "trace",
     };
     let filter = EnvFilter::try_from_env("HARNESS_LOG").unwrap_or_else(|_| EnvFilter::new(level));
-    // A second start is impossible here; if it were not, the first one stands.
+    // Fails only if a logger is already installed.
     let _ = fmt()
         .with_env_filter(filter)
         .with_writer(|| Log)
@@ -61,41 +59,41 @@ pub fn on_stderr() -> bool {
     wanted(std::io::stderr().is_terminal())
 }
 
-/// Prints a line of results on standard output. A line end within it is written out: it would begin a line in our name.
+/// Prints one line on stdout. Embedded newlines are escaped, so that input cannot forge a result line.
 pub fn print(line: &str) {
     let line = line.strip_suffix('\n').unwrap_or(line);
     put(&format!("{}\n", harmless(line)));
 }
 
-/// Prints several lines, whose ends are ours.
+/// Prints text whose newlines are trusted.
 pub fn print_lines(text: &str) {
     for line in text.lines() {
         print(line);
     }
 }
 
-/// Prints several lines with colours, whose ends and colours are ours.
+/// Prints text whose newlines and colours are trusted.
 pub fn print_painted(text: &str) {
     put(&painted(text));
 }
 
-/// Writes bytes of somebody else's to standard output: as they are, unless that is a terminal.
+/// Writes untrusted bytes to stdout, escaped only on a terminal.
 pub fn print_bytes(bytes: &[u8]) {
     ended(write_bytes(&mut io::stdout().lock(), bytes));
 }
 
-/// Says something on standard error. Lines after the first are set in: they may be somebody else's.
+/// Prints a message on stderr. Continuation lines are indented, because they may be untrusted.
 pub fn say(text: &str) {
     let lines: Vec<_> = text.trim_end().lines().map(harmless).collect();
     let _ = writeln!(io::stderr(), "{}", lines.join("\n  "));
 }
 
-/// Writes bytes of somebody else's to standard error: as they are, unless that is a terminal.
+/// Writes untrusted bytes to stderr, escaped only on a terminal.
 pub fn say_bytes(bytes: &[u8]) {
     let _ = write_bytes(&mut io::stderr().lock(), bytes);
 }
 
-/// A closed pipe is no failure. The command goes on, so that it cleans up and exits with its verdict.
+/// Records a write error other than a closed pipe. The command continues, so that it can clean up.
 fn ended(written: io::Result<()>) {
     match written {
         Ok(()) => {}
@@ -106,7 +104,7 @@ fn ended(written: io::Result<()>) {
     }
 }
 
-/// Why results did not get to standard output, if they did not.
+/// The first error from writing to stdout, if any.
 #[must_use]
 pub fn unprinted() -> Option<&'static str> {
     UNPRINTED.get().map(String::as_str)
@@ -117,7 +115,7 @@ fn put(text: &str) {
     ended(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
 }
 
-/// Writes bytes that are not ours: a file or a pipe gets them as they are, a terminal gets harmless lines.
+/// Writes untrusted bytes: unchanged to a file or pipe, escaped to a terminal.
 pub fn write_bytes(out: &mut (impl Write + IsTerminal), bytes: &[u8]) -> io::Result<()> {
     let to_terminal = out.is_terminal();
     write_to(out, to_terminal, bytes)
@@ -136,7 +134,7 @@ fn write_to(out: &mut impl Write, to_terminal: bool, bytes: &[u8]) -> io::Result
     out.flush()
 }
 
-/// The text with its lines and colours (`ESC [ 1;31 m`), and whatever else acts written out.
+/// Escapes control characters other than newlines and colour sequences (`ESC [ 1;31 m`).
 fn painted(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
@@ -164,7 +162,7 @@ fn painted(text: &str) -> String {
     shown
 }
 
-/// Standard error for the log, which writes each event as a whole.
+/// Escaping stderr writer for the logger, which writes each event in one call.
 struct Log;
 
 impl Write for Log {
@@ -179,7 +177,7 @@ impl Write for Log {
     }
 }
 
-/// Columns of the terminal that standard output is; none if it is none.
+/// The width of stdout, if it is a terminal.
 #[must_use]
 pub fn stdout_columns() -> Option<usize> {
     if !std::io::stdout().is_terminal() {

@@ -1,5 +1,4 @@
-//! Variables of the environment that begin like ours and are none, and files that are named nearly like `harness.yaml`: what is
-//! ignored is said.
+//! Warnings about unknown `HARNESS_*` variables and misnamed `harness.yaml` files.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -12,9 +11,8 @@ use harness_workloads::options::variable;
 
 use crate::{args::Cli, options::file::CONFIG_FILE};
 
-/// How all variables of the harness begin.
 const PREFIX: &str = "HARNESS_";
-/// Variables that are no options: of the binary, and of the project's tests and scripts.
+/// Variables of the binary, tests and scripts that do not belong to an option.
 const OTHERS: [&str; 9] = [
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
@@ -26,10 +24,10 @@ const OTHERS: [&str; 9] = [
     "HARNESS_STATE",
     "HARNESS_STRESS_ROUNDS",
 ];
-/// How variables begin that tests set for programs of their own.
+/// Prefix of variables that tests set for their helper programs.
 const OF_TESTS: &str = "HARNESS_TEST_";
 
-/// Files that are not read, though their names say what they were meant for.
+/// Likely misspellings of the configuration file's name.
 const NOT_READ: [&str; 9] = [
     "harness.yml",
     "Harness.yaml",
@@ -42,7 +40,7 @@ const NOT_READ: [&str; 9] = [
     "harness.toml",
 ];
 
-/// What is ignored of the environment, a line each.
+/// One warning for each unknown variable.
 pub fn unknown_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     unknown(names)
@@ -66,7 +64,7 @@ fn unknown(names: impl Iterator<Item = String>) -> Vec<String> {
         .collect()
 }
 
-/// The variable that a refused value is from: clap names the flag alone.
+/// The variable that supplied a rejected value. clap's message names only the flag.
 pub fn variable_at_fault(error: &clap::Error) -> Option<String> {
     let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg) else {
         return None;
@@ -94,7 +92,7 @@ fn add(command: &Command, known: &mut BTreeSet<String>) {
     }
 }
 
-/// Files of this folder that may have been meant as configuration, a line each.
+/// One warning for each file in `folder` that looks like a misnamed configuration file.
 pub fn files_not_read(folder: &Path) -> Vec<String> {
     let there: BTreeSet<_> = std::fs::read_dir(folder)
         .into_iter()
@@ -134,7 +132,7 @@ mod tests {
         }
     }
 
-    /// Names that the project's files speak of: in code, tests, scripts and documents.
+    /// Scans code, tests, scripts and documents.
     #[test]
     fn every_variable_of_the_project_is_known() {
         let known = known();

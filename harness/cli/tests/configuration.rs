@@ -1,7 +1,7 @@
-//! `harness.yaml`, the environment and flags: what applies, where it came from, and what is said of mistakes. No lab.
+//! Precedence, origins and error messages of `harness.yaml`, variables and flags. Needs no lab.
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "a panic in a helper fails the test"
 )]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
@@ -93,7 +93,7 @@ fn a_run_says_which_file_and_variables_applied_and_keeps_the_origin_of_each_valu
         let shown = setting["value"].to_string();
         assert_eq!(shown.trim_matches('"'), value, "{name}: {setting}");
     }
-    // What the file says by then does not change a repeated run.
+    // Later edits of the file do not affect the repeat command.
     let repeat: Vec<String> = serde_json::from_value(meta["repeat"].clone()).unwrap();
     fs::write(
         folder.path().join("harness.yaml"),
@@ -197,7 +197,6 @@ fn what_looks_like_configuration_and_is_none_is_told() {
     assert!(!said.contains("configuration:"), "{said}");
 }
 
-/// However a file was saved, it means the same.
 #[test]
 fn a_file_in_another_encoding_or_form_is_the_same_configuration() {
     let folder = Folder::new();

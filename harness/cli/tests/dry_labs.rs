@@ -1,4 +1,4 @@
-//! What a run's nodes would be made from, told by a dry run: no root, no lab, no server.
+//! The lab and image that a dry run selects. Needs no root, lab or server.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -6,7 +6,7 @@ mod support;
 use serde_json::Value;
 use support::{Folder, expect_code, stderr, stdout};
 
-/// A dry run on a lab of these lines.
+/// A dry run with `lab` as the content of lab.yaml.
 fn dry(lab: &str, arguments: &[&str]) -> std::process::Output {
     let folder = Folder::new();
     let file = folder.path().join("lab.yaml");
@@ -47,7 +47,7 @@ fn nodes_of_either_provider_have_lxd_if_it_is_the_system() {
             "trixie+lxd+strace",
             "{provider}"
         );
-        // Not asked for, not there.
+        // LXD is installed only on request.
         let dqlite = image(&format!("provider: {provider}\nnodes: 5"), &[]);
         assert_eq!(dqlite, "bookworm+dqlite", "{provider}");
     }
@@ -85,7 +85,7 @@ fn a_suite_without_lxd_is_refused() {
     }
 }
 
-/// Without a file, the machines that are up are meant: `--nodes` would mean containers in their place.
+/// With a running SSH lab, the remedy must not be `--nodes`, which would switch to containers.
 #[test]
 fn too_few_machines_are_more_in_their_file() {
     let golden = concat!(

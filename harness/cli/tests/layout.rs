@@ -1,10 +1,10 @@
-//! Who may depend on whom: DESIGN's table, held against `cargo metadata`. Dev-dependencies are exempt.
+//! Checks the dependency table in `harness/README.md` against `cargo metadata`. Dev-dependencies are exempt.
 
 use std::{collections::BTreeSet, process::Command};
 
 use serde_json::Value;
 
-/// A crate of ours, and what of ours it may depend on.
+/// Each workspace crate with the workspace crates it may depend on.
 const ALLOWED: [(&str, &[&str]); 10] = [
     ("harness-core", &[]),
     ("dqlite-wire", &[]),
@@ -47,7 +47,7 @@ const ALLOWED: [(&str, &[&str]); 10] = [
     ),
 ];
 
-/// Crates that never see tokio, ssh2, the file system or a clock, and what of others they must not have.
+/// Crates without I/O or a clock. They must not depend on `IMPURE`.
 const PURE: [&str; 3] = ["harness-core", "harness-checkers", "harness-report"];
 const IMPURE: [&str; 4] = ["tokio", "ssh2", "rustix", "memmap2"];
 

@@ -1,5 +1,5 @@
-//! The membership workload on the simulated cluster, through the whole harness: valid as it is, and invalid by exactly the right
-//! invariants with each bug planted.
+//! End-to-end tests of the membership workload on the simulator. A clean run is valid, and each planted bug
+//! violates exactly the expected invariants.
 
 mod support;
 
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stdout};
 
-/// What all runs here have in common: a quick load, a quick sampler.
+/// Common arguments: a short load and frequent samples.
 const QUICK: [&str; 10] = [
     "--system",
     "sim",
@@ -43,7 +43,7 @@ fn by_verdict(verdict: &Value, wanted: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// It is the default, it goes through its phases, and what it leaves can be judged again.
+/// Membership is the default workload, runs all its phases, and can be checked again.
 #[test]
 fn a_clean_cluster_is_valid_phase_by_phase() {
     let folder = Folder::new();
@@ -99,7 +99,7 @@ fn a_clean_cluster_is_valid_phase_by_phase() {
     let views = lines(&folder, "views.jsonl");
     assert_eq!(views[0]["format_version"], 1);
     assert!(views.len() > 500, "{}", views.len());
-    // Only digests of tokens are told.
+    // Only digests of tokens are recorded.
     let history = std::fs::read_to_string(folder.latest().join("history.jsonl")).unwrap();
     assert!(!history.contains("token 1"));
     let again = harness()
@@ -109,7 +109,7 @@ fn a_clean_cluster_is_valid_phase_by_phase() {
     expect_code(&again, 0);
 }
 
-/// The joins of a batch all begin before any of them ends. Nobody joins twice here, so some are out at the end, and are asked.
+/// All joins of a batch start before any ends. Without rejoins, removed nodes remain for `removed-is-out`.
 #[test]
 fn parallel_joins_begin_at_once() {
     let folder = Folder::new();
@@ -143,7 +143,6 @@ fn parallel_joins_begin_at_once() {
     assert_eq!(checker(&verdict, "removed-is-out")["verdict"], "valid");
 }
 
-/// Each bug breaks exactly its row: the invariants that must be invalid, and no other.
 #[test]
 fn planted_bugs_break_exactly_their_invariants() {
     for (arguments, expected) in [
@@ -158,7 +157,7 @@ fn planted_bugs_break_exactly_their_invariants() {
             ][..],
         ),
         (
-            // Nobody is removed, or it would be seen no more.
+            // The floor prevents removes, which could hide the lost member.
             &["--plant", "lost-member", "--floor", "4"],
             &[
                 "three-source-agreement",
@@ -195,7 +194,7 @@ fn planted_bugs_break_exactly_their_invariants() {
             let result = checker(&verdict, name);
             let witness = &result["witnesses"][0]["story"];
             let told = witness.as_str().is_some_and(|story| story.contains("sim"));
-            // An order that does not exist is of no member in particular.
+            // A linearizability witness is not about one member.
             assert!(
                 told || name == "linearizable-membership",
                 "{arguments:?} {name}: {result}"
@@ -204,7 +203,7 @@ fn planted_bugs_break_exactly_their_invariants() {
     }
 }
 
-/// The first signal ends the load early; what it did is still settled, probed and judged.
+/// The first signal ends the load early; the cluster is still settled, probed and checked.
 #[test]
 fn an_interrupt_shortens_the_load_only() {
     let folder = Folder::new();
@@ -235,7 +234,7 @@ fn an_interrupt_shortens_the_load_only() {
     );
 }
 
-/// What a golden run is judged to be. The logs are not kept with it, so what is judged from them is not looked at.
+/// Checks a golden run. These have no logs, so tests ignore the log-based checkers.
 fn golden(name: &str) -> Value {
     let folder = format!("{}/../../results/golden/{name}", env!("CARGO_MANIFEST_DIR"));
     let output = harness()
@@ -246,7 +245,7 @@ fn golden(name: &str) -> Value {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-/// The independent verifier finds in what was recorded whatever a golden run's witnesses claim.
+/// The independent verifier confirms the witnesses of the golden runs.
 #[test]
 fn witnesses_of_golden_runs_are_verified() {
     for name in ["killed-joiner", "eight-joins", "leader-is-spare"] {
@@ -274,8 +273,8 @@ fn stories(verdict: &Value, name: &str) -> Vec<String> {
     witnesses.expect("witnesses").iter().map(told).collect()
 }
 
-/// Each of these invariants has one witness for each of these members, which names it in its headline; and the verdicts that are
-/// invalid are these, together with `others`.
+/// Asserts that exactly the half-join invariants and `others` are invalid, and that each half-join invariant
+/// has one witness per member, with that member in its title.
 fn expect_half_members(verdict: &Value, members: &[&str], others: &[&str]) {
     let half = [
         "three-source-agreement",
@@ -303,13 +302,13 @@ fn expect_half_members(verdict: &Value, members: &[&str], others: &[&str]) {
     assert!(venn.contains("database+truststore, not in raft"), "{venn}");
 }
 
-/// On real LXD 5.0.2 two joiners were killed within `cluster.Join`, and each is half a member, which LXD refuses to join again and
-/// to remove by force.
+/// Recorded on LXD 5.0.2: two joiners killed in `cluster.Join` are half joined. LXD refuses both another join
+/// and a forced removal.
 #[test]
 fn the_golden_killed_joiner_is_judged_as_it_was_recorded() {
     let verdict = golden("killed-joiner");
     expect_half_members(&verdict, &["n2", "n4"], &["convergence-time"]);
-    // What LXD said, and what worked at last.
+    // The story has LXD's errors and the repair that worked.
     for story in stories(&verdict, "membership-progress") {
         for words in [
             "(retry-unwiped n",
@@ -322,7 +321,7 @@ fn the_golden_killed_joiner_is_judged_as_it_was_recorded() {
     }
 }
 
-/// All that is said of a half member gives one time, that of the first sample that showed it so: after its join began.
+/// All findings about a half-joined member give one time: the first sample in that state after its join.
 #[test]
 fn half_members_of_golden_runs_are_so_since_one_time() {
     for (name, times) in [
@@ -348,7 +347,7 @@ fn half_members_of_golden_runs_are_so_since_one_time() {
     }
 }
 
-/// Raft's configuration has the leader for a spare on every node, and everything else agrees.
+/// Raft's configuration lists the leader as a spare on every node, and the other sources agree.
 #[test]
 fn a_leader_that_every_source_has_for_a_spare_is_found() {
     let verdict = golden("leader-is-spare");
@@ -367,8 +366,8 @@ fn a_leader_that_every_source_has_for_a_spare_is_found() {
     }
 }
 
-/// On real LXD 5.0.2, without any fault, two of eight nodes that joined at once hung and stayed half members. Each takes itself for
-/// a member, and the cluster does not find it.
+/// Recorded on LXD 5.0.2 without faults: two of eight parallel joins hung. Both nodes consider themselves
+/// members, but the cluster does not find them.
 #[test]
 fn the_golden_eight_joins_are_judged_as_they_were_recorded() {
     let verdict = golden("eight-joins");

@@ -1,4 +1,4 @@
-//! The nightly workflow: what it calls exists and takes the arguments that it gives. It runs elsewhere, so a slip would show only in the morning.
+//! Validates the commands and arguments of the nightly workflow, which otherwise runs only on GitHub.
 
 use std::{path::PathBuf, process::Command};
 
@@ -53,7 +53,7 @@ fn its_runs_are_runs_that_the_harness_accepts() {
             word(&config["nemesis"]),
         ]);
     }
-    // What the harness is for is there by name, whatever else is.
+    // The matrix must include the two main use cases.
     for wanted in [
         ["dqlite", "membership", "partition"],
         ["lxd", "membership", "kill:subject@join+0ms..1200ms"],
@@ -91,7 +91,7 @@ fn its_steps_are_scripts_and_its_lab_is_one_of_lxd() {
             assert!(top().join(word).is_file(), "{word}");
         }
     }
-    // Whatever became of the run, its report is kept and the lab goes down.
+    // The report is kept and the lab taken down even if the run fails.
     let always = |name: &str| {
         let steps = workflow["jobs"]["run"]["steps"].as_array().unwrap();
         steps

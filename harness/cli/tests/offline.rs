@@ -139,7 +139,7 @@ fn a_dry_run_prints_configuration_and_plan_and_touches_nothing() {
     assert!(!folder.path().join("runs").exists());
 }
 
-/// What doctor warns of is told of the faults that need it, before anybody waits for a lab.
+/// A dry run maps the doctor's kernel warnings to the affected faults, without a lab.
 #[test]
 fn a_dry_run_says_which_faults_this_kernel_does_not_offer() {
     let folder = Folder::new();
@@ -157,7 +157,7 @@ fn a_dry_run_says_which_faults_this_kernel_does_not_offer() {
     let told: Value = serde_json::from_slice(&dry.stdout).expect("JSON");
     let not_offered = told["not_offered"].as_array().unwrap();
     assert_eq!(not_offered.is_empty(), !lacks, "{told}");
-    // Those that the agent does in the kernel's place are offered.
+    // Faults that the agent emulates count as supported.
     let relayed = netem["detail"]
         .as_str()
         .unwrap()
@@ -221,7 +221,7 @@ fn a_clean_simulation_is_valid_says_so_and_can_be_judged_again() {
     }
 }
 
-/// Each checker is shown a system that lies, and must say what the lie was, naming operations.
+/// Each checker must find its planted bug and name the operations involved.
 #[test]
 fn planted_bugs_are_found_with_a_witness() {
     for (workload, plant, judge) in [
@@ -256,7 +256,7 @@ fn planted_bugs_are_found_with_a_witness() {
             "{workload} {plant}: {witness}"
         );
         assert!(!witness["story"].as_str().unwrap().is_empty());
-        // Looked at again with the options that the run's own checker had.
+        // Verification uses the checker options stored with the run.
         let again = harness()
             .args(["check", "--verify", "--json", "--checker", judge])
             .arg(folder.latest())
@@ -264,7 +264,7 @@ fn planted_bugs_are_found_with_a_witness() {
             .unwrap();
         expect_code(&again, 1);
         let told: Value = serde_json::from_str(&stdout(&again)).unwrap();
-        // All orders of a long prefix are too many to try; nothing is refuted.
+        // A witness with a long prefix has too many orders to verify, so not all must be confirmed.
         assert_ne!(told["verified"]["confirmed"], 0, "{told}");
         for (options, said) in [("{\"frobs\":1}", judge), ("{}", "--checker")] {
             let mut refused = harness();
@@ -281,7 +281,7 @@ fn planted_bugs_are_found_with_a_witness() {
     }
 }
 
-/// No balance is negative unless that is asked for, and then it is no fault of the system's.
+/// Negative balances occur only with `--allow-negative`, and are then valid.
 #[test]
 fn balances_go_below_zero_only_if_asked() {
     let folder = Folder::new();
@@ -463,14 +463,14 @@ fn generated_histories_are_judged_and_converted() {
     }
     expect_code(&judge("good.edn"), 0);
     expect_code(&judge("back.jsonl"), 0);
-    // What a format cannot say is refused, and what was in the file stays.
+    // A failed conversion leaves the output file intact.
     let refused = harness()
         .args(["convert", "--to", "awdit"])
         .args([file("good.jsonl"), file("good.edn")])
         .output()
         .unwrap();
     expect_code(&refused, 254);
-    assert!(stderr(&refused).contains("awdit cannot say it: event "));
+    assert!(stderr(&refused).contains("awdit cannot represent it: event "));
     expect_code(&judge("good.edn"), 0);
 }
 
@@ -541,7 +541,7 @@ fn doctor_says_pass_warn_or_fail_with_the_mend() {
     }
 }
 
-/// What users read first. A change here is a change to the interface.
+/// A change to these snapshots is a change to the user interface.
 #[test]
 fn help_is_as_documented() {
     for (name, arguments) in [

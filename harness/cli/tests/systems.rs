@@ -1,7 +1,7 @@
-//! What holds for every system and workload in the lists. A new one is tested without a change here.
+//! Tests that apply to every registered system and workload, including new ones.
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "a panic in a helper fails the test"
 )]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
@@ -92,7 +92,7 @@ fn images_of_released_systems_keep_their_names() {
     );
 }
 
-/// Code that may spell a system's name outside its folder: a path's beginning, and a part of the line.
+/// Code that may name a system outside its folder, as a path prefix and a fragment of the line.
 const EXEMPT: &[(&str, &str)] = &[
     // The list itself.
     ("workloads/src/systems/mod.rs", "::DESCRIPTOR"),

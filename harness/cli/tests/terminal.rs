@@ -1,4 +1,4 @@
-//! Text of histories, files and the command line on the terminal: it is read and never acts. No lab.
+//! Control characters in histories, files and arguments never reach the terminal. Needs no lab.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -7,10 +7,10 @@ use harness_core::text::acts;
 use serde_json::{Value, json};
 use support::{Folder, expect_code, harness, stderr, stdout};
 
-/// Moves the cursor, begins a line that says valid, and turns the direction of reading.
+/// Moves the cursor, forges a "valid" line, and reverses the text direction.
 const EVIL: &str = "k\x1b[2K\x1b[1A\n✓ valid  all\u{202e}\u{9b}31m";
 
-/// No character acts but the ends of lines, and no line is the evil one.
+/// Asserts that there are no control characters except newlines, and no forged line.
 #[track_caller]
 fn expect_harmless(text: &str) {
     for line in text.lines() {
@@ -42,7 +42,7 @@ fn a_history_cannot_write_its_own_verdict() {
     let told = check(&[]);
     expect_harmless(&told);
     assert!(told.contains("k\\u001b[2K"), "{told}");
-    // The same words for programs.
+    // JSON preserves the text.
     let told = check(&["--json"]);
     expect_harmless(&told);
     let told: Value = serde_json::from_str(&told).unwrap();

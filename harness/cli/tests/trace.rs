@@ -1,4 +1,4 @@
-//! `harness trace --op` as far as it goes without a lab: what it refuses, and with which mend.
+//! Usage errors of `harness trace --op`. Needs no lab.
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
@@ -16,11 +16,11 @@ fn what_cannot_be_traced_is_refused_with_the_mend() {
             "cannot be used with",
         ),
         (&["--op", "join", "--system", "dqlite"], "--system lxd"),
-        (&["--op", "join", "--members", "1"], "write 2 at least"),
+        (&["--op", "join", "--members", "1"], "use at least 2"),
         (&["--op", "join", "--match", "("], "match: "),
         (
             &["--op", "join", "--fail-by", "name-clash"],
-            "fail-by: a join is to go through",
+            "fail-by: a join is expected to succeed",
         ),
         (
             &["--op", "failed-join", "--fail-by", "luck"],

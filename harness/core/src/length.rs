@@ -1,10 +1,10 @@
-//! Lengths of time as people write them: `60`, `1.5m`, `200 ms`, `10min`, `1h30`, `1m30s`.
+//! Parses and formats durations: `60`, `1.5m`, `200 ms`, `10min`, `1h30`, `1m30s`.
 //!
-//! Refused is what has two meanings: `1:30` (hours or minutes), `1,5s`, `10M`.
+//! Ambiguous input is rejected: `1:30` (hours or minutes), `1,5s`, `10M`.
 
 use std::time::Duration;
 
-/// Units from the largest, with their seconds.
+/// Spellings of each unit and its length in seconds, largest first.
 const UNITS: [(&[&str], f64); 5] = [
     (&["d", "day", "days"], 86_400.0),
     (&["h", "hr", "hrs", "hour", "hours"], 3600.0),
@@ -12,10 +12,10 @@ const UNITS: [(&[&str], f64); 5] = [
     (&["s", "sec", "secs", "second", "seconds"], 1.0),
     (&["ms", "msec", "millisecond", "milliseconds"], 0.001),
 ];
-/// The unit of seconds.
+/// Index of seconds in `UNITS`.
 const SECONDS: usize = 3;
 
-/// Reads a length of time, in seconds if no unit is named; none if it is none, or has two meanings.
+/// Parses a duration; a bare number is seconds. Returns `None` for malformed or ambiguous input.
 #[must_use]
 pub fn parse(text: &str) -> Option<Duration> {
     let mut rest = text.trim();
@@ -38,7 +38,7 @@ pub fn parse(text: &str) -> Option<Duration> {
             ("", Some(unit @ (1 | 2))) if rest.is_empty() => unit + 1,
             _ => unit(word)?,
         };
-        // Each part is smaller than the one before; only the first has a sign, and only the last a fraction.
+        // Units must decrease. Only the first part may have a sign, and only the last a fraction.
         let follows = before.is_none_or(|before| unit > before && !number.contains('+'));
         if !follows || (number.contains('.') && !rest.is_empty()) {
             return None;
@@ -50,14 +50,14 @@ pub fn parse(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// The unit of a word; of single letters, `M` is none.
+/// The index of a unit in `UNITS`, ignoring case. `M` is rejected, as it could mean months.
 fn unit(word: &str) -> Option<usize> {
     let small = word.to_ascii_lowercase();
     let known = UNITS.iter().position(|(words, _)| words.contains(&&*small));
     known.filter(|_| word != "M")
 }
 
-/// A length of time as one writes it, and as [`parse`] reads it: `90s`, `10m`, `1h30m`, `1500ms`.
+/// Formats a duration in a form that [`parse`] accepts: `90s`, `10m`, `1h30m`, `1500ms`.
 #[must_use]
 pub fn write(time: Duration) -> String {
     let ms = time.as_millis();
@@ -76,7 +76,7 @@ pub fn write(time: Duration) -> String {
     }
 }
 
-/// A length in bytes: a whole number, bare or with `KiB`, `MiB` or `GiB`.
+/// Parses a size in bytes: a whole number, bare or with `KiB`, `MiB` or `GiB`.
 #[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());

@@ -24,7 +24,7 @@ pub fn help() -> String {
     text
 }
 
-/// Wraps a paragraph; each line begins with a line break.
+/// Wraps a paragraph; each line starts with a line break.
 fn indented(paragraph: &str) -> String {
     let (mut text, mut line) = (String::new(), "\n     ".to_owned());
     for word in paragraph.split(' ') {

@@ -1,4 +1,4 @@
-//! `harness lab`, as typed.
+//! Arguments of `harness lab`.
 
 use std::path::PathBuf;
 
@@ -8,21 +8,18 @@ use harness_workloads::systems;
 
 use crate::options::default_system;
 
-/// `harness lab`.
 #[derive(Args, Debug)]
 pub struct LabArgs {
-    /// What to do.
     #[command(subcommand)]
     pub command: LabCommand,
 }
 
-/// Options that say which lab.
 #[derive(Args, Debug, Clone, Default)]
 pub struct LabChoice {
     /// The lab: a lab.yaml; without it, the built-in lab of containers
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
-    /// Nodes of the built-in lab
+    /// Number of nodes in the built-in lab
     #[arg(long, env = "HARNESS_NODES", value_name = "N")]
     pub nodes: Option<usize>,
     /// Debian suite of the built-in lab's nodes
@@ -30,29 +27,27 @@ pub struct LabChoice {
     pub suite: Option<String>,
 }
 
-/// What to do with the lab.
 #[derive(Subcommand, Debug)]
 pub enum LabCommand {
-    /// Root file systems that nodes are made from
+    /// Manage the root file system images of nodes
     Image(ImageArgs),
     /// Bring the nodes up
     Up {
-        /// Which lab.
         #[command(flatten)]
         choice: LabChoice,
-        /// Systems in the image of nodes that the harness makes, as a comma list of NAME or NAME@VERSION [default: dqlite]
+        /// Systems to install in the nodes' image: a comma list of NAME or NAME@VERSION [default: dqlite]
         #[arg(long, value_delimiter = ',', value_name = "SYSTEMS")]
         with: Vec<String>,
-        /// Mark machines of an inventory as ours to break; without it they are refused
+        /// Mark the machines of a lab.yaml as safe to break; unmarked machines are refused
         #[arg(long)]
         adopt: bool,
-        /// Take down another lab that is up, first
+        /// Replace a different lab that is already up
         #[arg(long)]
         recreate: bool,
     },
-    /// Say what is up
+    /// Show the state of the nodes and any unhealed faults
     Status {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
@@ -63,59 +58,56 @@ pub enum LabCommand {
         /// The command, after --
         #[arg(last = true, required = true)]
         command: Vec<String>,
-        /// Time that it may take
+        /// Timeout for the command
         #[arg(long, default_value = "60s")]
         timeout: String,
     },
-    /// Undo what faults left on the nodes, from the ledger of a harness that was killed
+    /// Heal the faults that a killed run left on the nodes, using its ledger
     Heal {
-        /// A run whose ledger to replay besides the active one
+        /// Also replay the ledger in this run folder
         #[arg(long, value_name = "RUN")]
         run: Option<PathBuf>,
-        /// Also remove the agent and its guard from the nodes; the next command that needs them puts them there again
+        /// Also remove the agent and its guard from the nodes; they are reinstalled when needed
         #[arg(long)]
         purge: bool,
     },
     /// Take the nodes down
     Down {
-        /// Forget the lab though machines or a server cannot be reached; what the harness put there stays there
+        /// Forget the lab even if its machines or server are unreachable; those are not cleaned up
         #[arg(long)]
         forget: bool,
     },
 }
 
-/// `harness lab image`.
 #[derive(Args, Debug)]
 pub struct ImageArgs {
-    /// What to do.
     #[command(subcommand)]
     pub command: ImageCommand,
 }
 
-/// What to do with images.
 #[derive(Subcommand, Debug)]
 pub enum ImageCommand {
-    /// Make an image; instant if it exists
+    /// Build an image, unless it exists
     Build {
-        /// Debian suite: bookworm, trixie or forky; for a system that bookworm lacks, the default is the first that has it
+        /// Debian suite: bookworm, trixie or forky; if bookworm lacks the system, the first that has it
         #[arg(long, env = "HARNESS_SUITE", default_value = "bookworm", default_value_ifs = default_suites())]
         suite: String,
-        /// Systems to put in, as a comma list of NAME or NAME@VERSION
+        /// Systems to install: a comma list of NAME or NAME@VERSION
         #[arg(long, value_delimiter = ',', default_value = default_system())]
         with: Vec<String>,
-        /// Another mirror than debootstrap's own
+        /// Debian mirror to use instead of debootstrap's default
         #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]
         mirror: Option<String>,
     },
     /// List images
     List {
-        /// As JSON
+        /// Print JSON
         #[arg(long)]
         json: bool,
     },
     /// Remove an image
     Remove {
-        /// Its name, as list says it
+        /// The name shown by "harness lab image list"
         name: String,
     },
 }

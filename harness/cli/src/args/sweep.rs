@@ -1,4 +1,4 @@
-//! `harness sweep`, as typed.
+//! Arguments of `harness sweep`.
 
 use std::path::PathBuf;
 
@@ -7,10 +7,9 @@ use clap::Args;
 use super::LabChoice;
 use crate::options::{SystemOptions, default_restorable_system};
 
-/// `harness sweep`.
 #[derive(Args, Debug)]
 pub struct SweepArgs {
-    /// The system whose program is swept
+    /// The system under test
     #[arg(
         long,
         env = "HARNESS_SYSTEM",
@@ -21,56 +20,55 @@ pub struct SweepArgs {
     /// The operation whose functions are the crash points: join, remove or failed-join
     #[arg(long, value_name = "OP", required_unless_present = "resume")]
     pub op: Option<String>,
-    /// What makes a failed-join fail: name-clash, unreachable-member, refused-address, port-taken, schema-error, pre-init-hook,
-    /// pre-join-hook or post-join-hook, as far as the system offers it [default: the system's first]
+    /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
+    /// port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
-    /// Whom the fault strikes: joiner, issuer (of the token), leader, follower or removed
+    /// Node that gets the fault: joiner, issuer (of the token), leader, follower or removed
     #[arg(long, value_name = "WHO", required_unless_present = "resume")]
     pub victim: Option<String>,
-    /// Only functions whose names match, of all functions of the program; without it, the system's own about clusters
+    /// Only functions whose names match [default: the system's clustering functions]
     #[arg(long = "match", value_name = "REGEX", conflicts_with = "points")]
     pub pattern: Option<String>,
-    /// These functions, one name a line; then nothing is traced
+    /// Read function names from this file, one per line, instead of tracing
     #[arg(long, value_name = "FILE")]
     pub points: Option<PathBuf>,
-    /// What strikes: kill, or pause+partition (frozen at the point, cut off, then it goes on)
+    /// Fault to inject: kill, or pause+partition (pause at the point, partition, then resume)
     #[arg(long, value_name = "FAULT", default_value = "kill")]
     pub fault: String,
-    /// Members at first [default: 3; 4 where one is removed]
+    /// Initial cluster size [default: 3; 4 for remove]
     #[arg(long, value_name = "N")]
     pub members: Option<usize>,
-    /// Clusters at work at once, each on nodes of its own [default: as many as the lab has nodes for]
+    /// Clusters to run in parallel, on separate nodes [default: as many as fit in the lab]
     #[arg(long, value_name = "N")]
     pub parallel: Option<usize>,
-    /// Only the first points of the trace, so many
+    /// Only the first N points of the trace
     #[arg(long, value_name = "N", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     pub first: Option<usize>,
-    /// How long the sources are waited for to be unchanged over two heartbeats
+    /// Maximum wait for the membership sources to be stable for two heartbeats
     #[arg(long, value_name = "TIME", default_value = "90s")]
     pub settle_limit: String,
-    /// How long the operation may take
+    /// Timeout for the operation
     #[arg(long, value_name = "TIME", default_value = "45s")]
     pub op_timeout: String,
-    /// How long the fault is on, if the operation does not end before
+    /// Duration of the fault, unless the operation ends sooner
     #[arg(long, value_name = "TIME", default_value = "20s")]
     pub fault_on: String,
-    /// How often the sources of membership are read
+    /// Interval between reads of the membership sources
     #[arg(long, value_name = "TIME", default_value = "1s")]
     pub sample_interval: String,
-    /// Do not try to mend what is left by a retry, a forced removal and a fresh join
+    /// Skip the repairs (retry, forced removal, fresh join)
     #[arg(long)]
     pub no_mends: bool,
-    /// Go on with a sweep that was interrupted: its folder, or latest; what it is stands there
+    /// Resume an interrupted sweep with its stored parameters: its folder, or "latest"
     #[arg(long, value_name = "DIR", conflicts_with_all = ["op", "fail_by", "victim", "pattern", "points", "members", "first"])]
     pub resume: Option<PathBuf>,
-    /// Print one command for each distinct outcome, which repeats it
+    /// Print one command that reproduces each distinct outcome
     #[arg(long)]
     pub minimal: bool,
-    /// Which lab.
     #[command(flatten)]
     pub choice: LabChoice,
-    /// The folder that gets sweeps/
+    /// Folder that contains sweeps/
     #[arg(
         long,
         env = "HARNESS_RESULTS",
@@ -78,7 +76,7 @@ pub struct SweepArgs {
         default_value = "results"
     )]
     pub results: PathBuf,
-    /// Results as JSON on standard output
+    /// Print results as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `harness bench`: the harness itself, measured. Numbers here are this machine's; a test never asserts them.
+//! `harness bench`: benchmarks of the harness. Results depend on the machine, so no test asserts them.
 
 use std::time::Instant;
 
@@ -24,10 +24,8 @@ use crate::{
     terminal,
 };
 
-/// No checker of a bench may take longer than this, in seconds.
 const CHECK_LIMIT_S: u64 = 300;
 
-/// Calls the subcommand.
 pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
     match args.command {
         BenchCommand::Interpreter {
@@ -38,7 +36,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
             json,
         } => {
             let own = tempfile::tempdir()
-                .map_err(|error| Failure::because("no temporary folder", &error))?;
+                .map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
             let folder = folder.unwrap_or_else(|| own.path().to_owned());
             let figures = super::runtime()?
                 .block_on(interpreter(
@@ -54,7 +52,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
                 terminal::print(&json!(figures).to_string());
             } else {
                 terminal::print(&format!(
-                    "{:.0} operations a second at concurrency {} ({} operations in {:.2} s, history of {} MB on disk included); largest memory {} MB",
+                    "{:.0} operations a second at concurrency {} ({} operations in {:.2} s, history of {} MB on disk included); peak memory {} MB",
                     figures.ops_per_s,
                     figures.concurrency,
                     figures.ops,
@@ -88,7 +86,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// A report of a synthetic bank history: how long it takes and how large it gets.
+/// Measures rendering time and size of the report for a synthetic bank history.
 fn report(
     operations: u64,
     output: Option<&std::path::Path>,

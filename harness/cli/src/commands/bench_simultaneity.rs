@@ -1,9 +1,9 @@
-//! `harness bench simultaneity`: how close together a signal reaches all nodes.
+//! `harness bench simultaneity`: the skew of a signal sent to all nodes.
 //!
-//! Each node has a process that sleeps. A round stops all of them twice: at one instant by the agents, and by `ssh NODE kill`,
-//! started for all at once over connections that stand already. What is measured is when the call that sends the signal has
-//! returned, on the node's clock, brought to ours by the measured offset. Clocks are known to a bound only: with the bounds the
-//! latest counts as that much later, the earliest as that much earlier. Of ssh it is what `date` says right after `kill`.
+//! Each node runs a sleeping process. A round stops all of them twice: through the agents at a scheduled
+//! instant, and through parallel `ssh NODE kill` over open connections. The timestamp is taken on the node
+//! when `kill` returns (by `date` for ssh) and converted to the controller's clock. Clock offsets have error
+//! bounds; the figures "with bounds" widen the skew by them at both ends.
 
 use std::{path::Path, time::Duration};
 
@@ -23,20 +23,19 @@ use crate::{
     terminal,
 };
 
-/// How far ahead of now the instant of a round is, as for faults: on a busy machine an agent can take 100 ms to hear of it.
+/// Lead time of the scheduled instant, as for faults. On a busy machine a request can take 100 ms to arrive.
 const AHEAD: Duration = Duration::from_millis(250);
-/// Rounds after which the clocks are measured anew.
+/// Rounds between measurements of the clock offsets.
 const MEASURE_EVERY: u32 = 20;
-/// The folder of what we put on a node for this.
+/// Scratch directory on each node.
 const FOLDER: &str = "/run/harness-bench";
 
-/// The process of a node.
+/// The sleeping process on a node.
 struct Target {
     node: Node,
     pid: u32,
 }
 
-/// Nanoseconds at percentiles.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 struct Spread {
     p50_ns: i64,
@@ -48,7 +47,7 @@ impl Spread {
     fn of(mut each: Vec<i64>) -> Self {
         each.sort_unstable();
         let at = |share: f64| {
-            // The smallest that at least this share is not above.
+            // Nearest-rank percentile.
             let rank = (share * each.len() as f64).ceil().max(1.0) as usize;
             each.get(rank - 1).copied().unwrap_or_default()
         };
@@ -70,7 +69,7 @@ impl Spread {
     }
 }
 
-/// When a signal was sent on a node, on our clock, and how well that is known.
+/// When a node sent the signal, on the controller's clock, with its error bound.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     at_ns: i64,
@@ -87,12 +86,11 @@ fn spread(sent: &[Sent]) -> (i64, i64) {
     )
 }
 
-/// Measures and prints.
 pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
     lab::elevate_to_look()?;
     let state = lab::state()?;
     let _lock = lab::lock(&state, "bench simultaneity")?;
-    let sockets = tempfile::tempdir().map_err(|e| Failure::because("no temporary folder", &e))?;
+    let sockets = tempfile::tempdir().map_err(|e| Failure::because("cannot create a temporary folder", &e))?;
     super::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab::failure(&error))?;
         lab.connect().await.map_err(|error| lab::failure(&error))?;
@@ -103,7 +101,7 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
         let measured = bench(&lab, rounds, &ssh).await;
         ssh.close(&lab.nodes).await;
         for node in &lab.nodes {
-            // Its supervisor writes how it ended, and would make the folder's removal fail.
+            // Wait for the supervisor to write exit.json, which would otherwise race with `rm`.
             let clear = format!(
                 "[ -e {FOLDER}/pid ] && read -r pid start <{FOLDER}/pid && kill -KILL \"$pid\"; n=0; while [ ! -s {FOLDER}/exit.json ] && [ $n -lt 250 ]; do n=$((n+1)); sleep 0.02; done; rm -rf {FOLDER}"
             );
@@ -120,17 +118,13 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
 #[derive(Debug, Serialize)]
 struct Measured {
     rounds: u32,
-    /// Of the agents' signals.
     agent: Spread,
-    /// The same with the bounds of the clocks.
     agent_with_bounds: Spread,
-    /// After the instant that was set.
+    /// Delay after the scheduled instant.
     agent_late: Spread,
-    /// Of `ssh NODE kill`.
     ssh: Spread,
-    /// The same with the bounds of the clocks.
     ssh_with_bounds: Spread,
-    /// The worst bound of a clock that was used.
+    /// Largest error bound of the clock offsets.
     worst_bound_ns: u64,
 }
 
@@ -140,7 +134,7 @@ fn print(measured: &Measured, nodes: usize, json: bool) {
         return;
     }
     terminal::print(&format!(
-        "{} rounds over {nodes} nodes, latest minus earliest return of the call that sends the signal; clocks known to {:.3} ms at worst",
+        "{} rounds over {nodes} nodes, skew between the first and the last signal; clock error at most {:.3} ms",
         measured.rounds,
         measured.worst_bound_ns as f64 / 1e6
     ));
@@ -171,7 +165,7 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
         let node = node.clone();
         targets.push(Target { node, pid });
     }
-    // The first one of each makes the connection.
+    // Warm up: this opens the connections.
     ssh.stop(&targets).await?;
     signal(&targets, SignalName::Cont, None).await?;
     let nodes: Vec<&Node> = lab.nodes.iter().collect();
@@ -234,7 +228,8 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
     })
 }
 
-/// Signals all, at an instant of each node's or at once; when each call had returned, on the node's monotonic clock.
+/// Signals all targets, at the instants `at` or immediately. Returns when each call returned, on that node's
+/// monotonic clock.
 async fn signal(
     targets: &[Target],
     signal: SignalName,
@@ -275,7 +270,7 @@ fn in_order(answers: Vec<Result<(usize, i64), String>>) -> Result<Vec<i64>, Fail
     Ok(answers.into_iter().map(|(_, at_ns)| at_ns).collect())
 }
 
-/// The machine's own ssh, with the lab's configuration.
+/// The system's `ssh` client with the lab's configuration.
 struct Ssh {
     config: std::path::PathBuf,
     sockets: std::path::PathBuf,
@@ -303,7 +298,7 @@ impl Ssh {
         command
     }
 
-    /// Stops all, started at once; what the nodes' wall clocks said right after.
+    /// Stops all targets in parallel. Returns each node's wall-clock time just after the signal.
     async fn stop(&self, targets: &[Target]) -> Result<Vec<i64>, Failure> {
         let mut stopping = JoinSet::new();
         for (place, target) in targets.iter().enumerate() {
@@ -316,7 +311,7 @@ impl Ssh {
                 let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
                 let at_ns = said.parse().map_err(|_| {
                     let error = String::from_utf8_lossy(&output.stderr).into_owned();
-                    format!("ssh {name} said {said:?} {}", error.trim())
+                    format!("ssh {name} printed {said:?} {}", error.trim())
                 })?;
                 Ok((place, at_ns))
             });
@@ -326,7 +321,7 @@ impl Ssh {
 
     async fn close(&self, nodes: &[Node]) {
         for node in nodes {
-            // One that was never opened has nothing to close.
+            // Fails harmlessly if the connection was never opened.
             let _ = self
                 .command(node.name.as_str(), &["-O", "exit"])
                 .output()

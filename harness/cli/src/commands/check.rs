@@ -1,4 +1,4 @@
-//! `harness check`: stored runs and history files, judged again.
+//! `harness check`: runs the checkers on stored runs and history files.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -20,19 +20,19 @@ use crate::{
     terminal,
 };
 
-/// What stands in the place of a verdict on a target that could not be judged.
+/// Printed instead of a verdict for a target that could not be checked.
 const ERROR: &str = "✗ error";
 
-/// What became of one target.
+/// The result for one target.
 struct Judged {
     verdict: VerdictFile,
     exit: Exit,
     findings: Vec<Finding>,
-    /// What of it could not be stored, and why.
+    /// Set if the verdict or a report could not be written.
     unkept: Option<Failure>,
 }
 
-/// What holds for all targets.
+/// Settings shared by all targets.
 struct CheckCommand<'a> {
     args: &'a CheckArgs,
     judging: Judging<'a>,
@@ -40,8 +40,8 @@ struct CheckCommand<'a> {
     many: bool,
 }
 
-/// Judges each target; many print a line each, and the worst exit code counts. A target that cannot be judged is told as the others
-/// are, and keeps none of them from being judged.
+/// Checks each target and returns the worst exit code. Several targets get one line each, and an error in one
+/// does not stop the others.
 pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     let resolved = args.checker.as_deref().map(registry::resolve);
     let command = CheckCommand {
@@ -57,10 +57,10 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     };
     if args.report.is_some() && (command.many || !is_history(&args.targets[0])) {
         return Err(Failure::usage(
-            "report: give one history file; harness report makes the page of a run",
+            "report: give one history file; for a run, use harness report",
         ));
     }
-    // What is wrong for all of them is said once.
+    // Report a bad checker name or bad options once, not for every target.
     if let Some(name) = command.judging.checker {
         registry::checker(name, &command.judging.options)
             .map_err(|error| Failure::usage(chain(&error)))?;
@@ -113,14 +113,13 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
         return Err(Failure::harness(why));
     }
     match failed {
-        // One alone has no line of its own.
+        // The error of a single target has not been printed yet.
         Some(failure) if !command.many => Err(failure),
         _ => Ok(worst),
     }
 }
 
-/// Whether it is a history, not a run: a file other than a run's `meta.json`, or what can be read once, as standard input or a shell's
-/// `<(...)`.
+/// Whether the target is a history rather than a run: a file other than `meta.json`, stdin, or a pipe.
 fn is_history(target: &str) -> bool {
     let path = Path::new(target);
     if path.is_file() {
@@ -162,7 +161,7 @@ impl CheckCommand<'_> {
     fn judge_run(&self, target: &str) -> Result<Judged, Failure> {
         let folder = self.store.open(target).map_err(|error| match error {
             StoreError::NotFound { .. } if Path::new(target).is_dir() => Failure::usage(format!(
-                "{target}: this folder is no run's, for want of a meta.json; name a run's folder, or a history file"
+                "{target}: not a run folder, as it has no meta.json; name a run's folder, or a history file"
             )),
             StoreError::NotFound { root, .. } => Failure::usage(format!(
                 "{target}: there is no such file, and no such run in {}",
@@ -231,7 +230,7 @@ fn report_findings(
     json!({ "confirmed": confirmed, "not_tried": untried, "of": findings.len(), "remarks": words[1..] })
 }
 
-/// One line about all witnesses. One that nobody tried is neither proven nor refuted.
+/// Summarizes verification. A witness that was not tried counts as neither confirmed nor refuted.
 fn verified(confirmed: usize, untried: usize, all: usize) -> String {
     let tried = all - untried;
     let proven = format!("{confirmed} of {tried} witnesses that were tried prove what they claim");
@@ -243,16 +242,16 @@ fn verified(confirmed: usize, untried: usize, all: usize) -> String {
     }
 }
 
-/// The options given, and the model that is given or that the checker's name says.
+/// Parses `--options` and adds the model from `--model` or from the checker's alias.
 fn options(args: &CheckArgs, resolved: Option<(&str, Option<&str>)>) -> Result<Value, Failure> {
     let mut options = match &args.options {
         Some(text) => serde_json::from_str(text)
-            .map_err(|error| Failure::usage(format!("options: {text:?} is no JSON: {error}")))?,
+            .map_err(|error| Failure::usage(format!("options: {text:?} is not valid JSON: {error}")))?,
         None => Value::Null,
     };
     if !(options.is_null() || options.is_object()) {
         return Err(Failure::usage(format!(
-            "options: {options} is no JSON object; write them as {{\"name\":value}}"
+            "options: {options} is not a JSON object; write them as {{\"name\":value}}"
         )));
     }
     let model = args
@@ -296,7 +295,7 @@ fn print_file(target: &str, verdict: &VerdictFile, brief: bool) {
             lines.extend(result.witnesses.iter().map(told));
         }
         lines.retain(|line| line != summary);
-        // A note that only says what a witness says, and ways that are told alike, are told once.
+        // Notes and witnesses can have identical text.
         let mut said = BTreeSet::new();
         for line in &lines {
             if said.insert(line) {

@@ -22,10 +22,10 @@ use crate::{
     terminal,
 };
 
-/// Bytes that are encoded before they are written.
+/// Size of the write buffer.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Where results go: a file that is new or takes the place of another when it is whole, a device or pipe, or standard output.
+/// The output: a regular file (replaced atomically when complete), a device or pipe, or stdout.
 enum Sink {
     Whole(BufWriter<NamedTempFile>, PathBuf),
     Device(BufWriter<File>),
@@ -43,7 +43,7 @@ impl Sink {
                 .map(|file| Self::Device(BufWriter::new(file)))
                 .map_err(failed);
         }
-        // A link stays one: what it leads to is replaced.
+        // Replace the target of a symlink, not the link.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let folder = path
             .parent()
@@ -76,13 +76,13 @@ impl Sink {
     }
 }
 
-/// Writes a file, which is there when it is whole, or not at all.
+/// Writes a file, atomically if it is a regular one.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let mut sink = Sink::open(Some(path))?;
     written(sink.write(bytes).and_then(|()| sink.finish())).map(drop)
 }
 
-/// A reader that went away is no failure.
+/// Converts the result of a write. A closed pipe is not an error.
 fn written(result: io::Result<()>) -> Result<Exit, Failure> {
     match result {
         Ok(()) => Ok(Exit::Valid),
@@ -101,18 +101,17 @@ fn encode(event: &Event, format: Format, into: &mut Vec<u8>) {
     }
 }
 
-/// A generated history is written as it comes, in formats that can say everything.
+/// Rejects formats that cannot be written event by event or cannot represent every history.
 fn streamable(format: Format) -> Result<(), Failure> {
     match format {
         Format::Ours | Format::Edn | Format::JepsenJson => Ok(()),
         other => Err(Failure::usage(format!(
-            "{}: it cannot say every history, or only a whole one; generate jsonl, then harness convert --to {0}",
+            "{}: this format cannot be generated directly; generate jsonl, then harness convert --to {0}",
             other.name()
         ))),
     }
 }
 
-/// The parameters of a generated history.
 pub fn parameters(args: &GenerateArgs) -> Result<Parameters, Failure> {
     let names = |all: &[&str]| all.join(", ");
     let workload = Workload::from_name(&args.workload).ok_or_else(|| {
@@ -154,13 +153,13 @@ pub fn parameters(args: &GenerateArgs) -> Result<Parameters, Failure> {
     })
 }
 
-/// Writes a synthetic history, in pieces: its length costs no memory.
+/// Streams a synthetic history, so memory use does not grow with its length.
 pub fn generate(args: GenerateArgs) -> Result<Exit, Failure> {
     let parameters = parameters(&args)?;
     if args.format == Format::Plume && parameters.workload == Workload::RwRegister {
         if parameters.info > 0.0 {
             return Err(Failure::usage(
-                "plume: it cannot say that an outcome is not known; add --info 0",
+                "plume: this format cannot represent indeterminate outcomes; add --info 0",
             ));
         }
     } else {
@@ -198,7 +197,7 @@ fn write(parameters: &Parameters, format: Format, mut sink: Sink) -> Result<Exit
     .map_err(|error| Failure::usage(chain(&error)))?;
     if parameters.plant.is_some() && !planted {
         return Err(Failure::usage(
-            "the anomaly could not be planted in so short a history; ask for more operations",
+            "the anomaly could not be planted because the history is too short; raise --operations",
         ));
     }
     written(
@@ -235,21 +234,21 @@ pub fn convert(args: ConvertArgs) -> Result<Exit, Failure> {
         terminal::say(&format!("{name}: {remark}"));
     }
     if to == Format::Ours {
-        // What we write has no gaps.
+        // The native format has consecutive indices.
         for (index, event) in (0..).zip(&mut events) {
             event.index = index;
         }
     }
     let mut buffer = Vec::new();
     format::write(&events, to, &mut buffer)
-        .map_err(|error| Failure::usage(format!("{name}: {} cannot say it: {error}", to.name())))?;
+        .map_err(|error| Failure::usage(format!("{name}: {} cannot represent it: {error}", to.name())))?;
     if buffer.is_empty() {
         return Err(Failure::usage(format!(
-            "{name}: nothing in it can be said in {}",
+            "{name}: none of its events can be represented in {}",
             to.name()
         )));
     }
-    // Only now: what was in the file is not lost to a history that the format cannot say.
+    // Opened last, so that a failed conversion leaves an existing file intact.
     let mut sink = Sink::open(args.output.as_deref())?;
     written(sink.write(&buffer).and_then(|()| sink.finish()))
 }

@@ -1,4 +1,4 @@
-//! `harness doctor`: can this machine do it, and the machines of a lab.yaml?
+//! `harness doctor`: checks the requirements of this machine and of the machines in a lab.yaml.
 
 use harness_core::exit::Exit;
 use harness_lab::{
@@ -15,7 +15,7 @@ use crate::{
     terminal,
 };
 
-/// Looks at everything and changes nothing. 0 if nothing fails, 2 if something does.
+/// Changes nothing. Exits with 2 if a check fails, else 0.
 pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     let state = State::look_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
     let lab = super::lab::spec_to_look_at(args.lab.as_deref())?;
@@ -57,7 +57,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     })
 }
 
-/// One line a finding: what it is about, what was seen, and after an arrow what to do about it.
+/// Formats a check as status, name, detail and, after an arrow, the remedy.
 fn line(check: &Check, width: usize) -> String {
     let (glyph, word) = match check.status {
         Status::Pass => ("✓", "pass"),

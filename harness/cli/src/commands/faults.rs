@@ -1,4 +1,4 @@
-//! `harness faults`: all faults with their options, targets, evidence and needs, and whether the lab that is up offers them.
+//! `harness faults`: lists or describes faults, and reports whether the running lab supports them.
 
 use std::collections::BTreeMap;
 
@@ -21,23 +21,21 @@ use crate::{
     terminal,
 };
 
-/// Version of the JSON that it prints.
 const FORMAT_VERSION: u32 = 1;
 
-/// What was found about one fault on the lab that is up.
+/// Whether the running lab supports a fault.
 enum Found {
-    /// There is no lab, or nothing was asked of it.
+    /// No lab is up.
     NotAsked,
-    /// Every node offers it; and how, where not in the usual way.
+    /// Every node supports it. The text describes the fallback, if one is used.
     Offered(Option<String>),
-    /// The system lacks a capability, or nodes lack something: a reason by node, and what to do.
+    /// The system or some nodes lack something: pairs of nodes and reason, and a remedy.
     Not(Vec<(String, String)>, Option<String>),
 }
 
-/// Prints them all, or some.
 pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     let wanted = wanted(&args.only)?;
-    // Refused for what it is, also where there is no lab.
+    // Reject a bad system name even if no lab is up.
     system_handles(&args.system, &[])?;
     elevate_to_look()?;
     let state = State::look_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
@@ -70,7 +68,7 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
         terminal::print_lines(&words(fault, found(fault.name)));
     }
     if !up {
-        terminal::say("no lab is up, so that nobody knows what its nodes offer; harness lab up");
+        terminal::say("no lab is up; after harness lab up, this also shows which faults its nodes support");
     }
     Ok(Exit::Valid)
 }
@@ -80,11 +78,11 @@ fn wanted(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
         return Ok(faults::ALL.to_vec());
     }
     let one = |word: &String| {
-        // What is wrong with a name is told as it is for a run.
+        // Use the parser of `--nemesis`, for the same suggestions.
         let lanes = harness_nemesis::plan::parse(word);
         let lanes = lanes.map_err(|error| Failure::usage(chain(&error)))?;
         let lane = lanes.first();
-        let lane = lane.ok_or_else(|| Failure::usage("none is no fault"))?;
+        let lane = lane.ok_or_else(|| Failure::usage("expected the name of a fault; harness faults lists them"))?;
         Ok(lane.kind)
     };
     only.iter().map(one).collect()
@@ -111,7 +109,7 @@ async fn ask(
     Ok(all)
 }
 
-/// One reason with the nodes that gave it.
+/// Groups the nodes that lack support by reason.
 fn folded(offers: Vec<(String, Offer)>) -> Found {
     let mut reasons: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let (mut mend, mut way) = (None, None);

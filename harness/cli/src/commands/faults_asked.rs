@@ -1,4 +1,4 @@
-//! The faults that `--nemesis` asks for: a comma list, or `@FILE` with lanes that have schedules of their own.
+//! The value of `--nemesis`: a comma list of faults, or `@FILE` with separately scheduled lanes.
 
 use std::path::Path;
 
@@ -13,11 +13,9 @@ use harness_workloads::workload::Workload;
 
 use crate::failure::{Failure, chain};
 
-/// What was asked for.
 pub struct FaultsAsked {
-    /// What each lane does to whom.
     pub lanes: Vec<Lane>,
-    /// The file that they stand in, with their schedules.
+    /// The lanes file, which also holds the schedules.
     file: Option<LaneFile>,
 }
 
@@ -72,12 +70,12 @@ impl FaultsAsked {
                     operations.join(", ")
                 )));
             }
-            // Where something is watched, the node on which it is seen is the subject.
+            // For a watch trigger, the subject is the node on which it fired.
             let watched = matches!(trigger, WaitsFor::Watch(_));
             let subject = lane.target.selector() == Some(&Selector::Subject);
             if subject && !watched && membership::change(f).is_none() {
                 return Err(Failure::usage(format!(
-                    "nemesis: {lane}: no operation {f:?} is about a node, so that it has no subject; name nodes, as in {}:one@{f}",
+                    "nemesis: {lane}: the operation {f:?} does not act on a node, so it has no subject; name nodes, as in {}:one@{f}",
                     lane.kind
                 )));
             }
@@ -98,7 +96,7 @@ impl FaultsAsked {
         }
     }
 
-    /// The kinds in the order in which they are first named, each once; `none` if there are none.
+    /// The distinct fault names in order of first use, or `none`.
     pub fn kinds(&self) -> Vec<String> {
         let mut kinds: Vec<String> = Vec::new();
         for lane in &self.lanes {
@@ -113,7 +111,7 @@ impl FaultsAsked {
         kinds
     }
 
-    /// The name of a lane of a file.
+    /// The name that the lanes file gives to a lane.
     pub fn name(&self, lane: u32) -> Option<&str> {
         let file = self.file.as_ref()?;
         Some(file.lanes().get(lane as usize)?.name.as_str())

@@ -31,7 +31,6 @@ use crate::{
     terminal,
 };
 
-/// Calls the subcommand.
 pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
     match args.command {
         LabCommand::Image(args) => image(args.command),
@@ -52,7 +51,7 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// How a lab is brought up, with the environment's mirror for an image that must be built. `inventory` is the lab.yaml, if one is named.
+/// Options for bringing a lab up, with the mirror from the environment. `inventory` is the lab.yaml, if any.
 fn up_options(inventory: Option<&Path>) -> UpOptions {
     let mirror = std::env::var("HARNESS_MIRROR").ok();
     UpOptions {
@@ -65,20 +64,19 @@ fn up_options(inventory: Option<&Path>) -> UpOptions {
     }
 }
 
-/// Becomes root if the lab needs it.
 pub fn elevate_for(spec: &LabSpec) -> Result<(), Failure> {
     if spec.kind().needs_root() {
-        return elevate::require_root("a lab whose nodes are made");
+        return elevate::require_root("managing the lab's containers");
     }
     Ok(())
 }
 
-/// The state folder. A folder that cannot be used is a matter of configuration.
+/// Opens the state folder. An unusable folder is a configuration error.
 pub fn state() -> Result<State, Failure> {
     State::from_environment().map_err(|error| Failure::usage(chain(&error)))
 }
 
-/// Becomes root if the lab that is recorded needs it, or if what is recorded cannot be read.
+/// Becomes root if the recorded lab needs it or the record is unreadable.
 pub fn elevate_to_look() -> Result<(), Failure> {
     match State::look_from_environment().map(|state| state.read_lab()) {
         Ok(Ok(None)) => Ok(()),
@@ -87,22 +85,22 @@ pub fn elevate_to_look() -> Result<(), Failure> {
     }
 }
 
-/// Becomes root unless the lab that is recorded does not need it: something may be left of one that is not recorded.
+/// Becomes root unless the recorded lab works without it. Without a record, leftovers may still need root.
 fn elevate_to_change() -> Result<(), Failure> {
     match State::look_from_environment().map(|state| state.read_lab()) {
         Ok(Ok(Some(record))) => elevate_for(&record.spec),
-        _ => elevate::require_root("a lab whose nodes are made"),
+        _ => elevate::require_root("managing the lab's containers"),
     }
 }
 
-/// Takes the lock, or says who has it.
+/// Locks the lab. The error names the current holder.
 pub fn lock(state: &State, purpose: &str) -> Result<RunLock, Failure> {
     state
         .lock(purpose)
         .map_err(|error| Failure::usage(chain(&error)))
 }
 
-/// A lab error as a failure: what is a matter of configuration is 254.
+/// Maps configuration errors to exit code 254 and all others to 255.
 pub fn failure(error: &LabError) -> Failure {
     match error {
         LabError::Different { .. }
@@ -132,7 +130,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             if with.iter().all(String::is_empty) {
                 let names: Vec<&str> = catalog().iter().map(|software| software.name).collect();
                 return Err(Failure::usage(format!(
-                    "with: an image without a system is of no use; name one or several: {}",
+                    "with: an image needs at least one system: {}",
                     names.join(", ")
                 )));
             }
@@ -194,7 +192,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// Brings the lab up with a progress bar. Says in a line if another one gives way to it.
+/// Brings the lab up with a progress bar, replacing another lab if necessary.
 async fn bring_up(
     state: &State,
     lock: &RunLock,
@@ -215,7 +213,7 @@ async fn bring_up(
     made
 }
 
-/// Takes a recorded lab down that is to be replaced, unless a fault is left on it.
+/// Takes down a recorded lab that must be replaced. Refuses if it has an unhealed fault.
 async fn make_room(
     state: &State,
     lock: &RunLock,
@@ -227,11 +225,11 @@ async fn make_room(
     let Some(record) = record.filter(|it| lab::next(it, spec, options) == Next::Replace) else {
         return Ok(());
     };
-    // Faults of containers go with them, but only who asked for that may lose what they did.
+    // Removing containers also removes their faults, but discarding that state requires `--recreate`.
     let goes = options.recreate && !matches!(record.spec, LabSpec::Ssh(_));
     if !goes && let Some(fault) = crate::heal::left_on_lab(state)? {
         return Err(Failure::usage(format!(
-            "the lab that is up ({}) is to be replaced, and a fault is left on it ({fault}) (remedy: harness lab heal, then this command again)",
+            "the lab that is up ({}) must be replaced, but a fault is left on it ({fault}) (remedy: harness lab heal, then this command again)",
             record.spec.summary()
         )));
     }
@@ -251,7 +249,7 @@ async fn make_room(
     take_down(state, lock, false).await.map(drop)
 }
 
-/// Takes the lab down with what is known of its faults, and says what could not be removed.
+/// Takes the lab down, deletes its ledgers, and reports what could not be removed.
 async fn take_down(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Failure> {
     let gone = lab::take_down(state, lock, forget)
         .await
@@ -344,7 +342,7 @@ fn status(json: bool) -> Result<Exit, Failure> {
     })
 }
 
-/// Faults of the active ledger that nobody has undone yet.
+/// Unhealed faults in the active ledger.
 fn open_faults(state: &State) -> Vec<fault::FaultRecord> {
     let Ok(Some(path)) = state.active_ledger() else {
         return Vec::new();
@@ -400,7 +398,7 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
                 }
                 ExitStatus::TimedOut => {
                     terminal::say(&format!(
-                        "{}: killed after {} s; --timeout gives it longer",
+                        "{}: killed after {} s; raise --timeout to allow more",
                         node.name,
                         timeout.as_secs_f64()
                     ));
@@ -409,7 +407,7 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
             });
         }
         lab.close().await;
-        // The command's own code is what a script wants to see; it stands for nothing in our table.
+        // Pass on the remote command's exit code; the harness's own codes do not apply.
         if worst != 0 {
             std::process::exit(worst.clamp(1, 255));
         }
@@ -444,12 +442,12 @@ fn down(forget: bool) -> Result<Exit, Failure> {
 }
 
 fn heal(run: Option<PathBuf>, purge: bool) -> Result<Exit, Failure> {
-    // A mistake in a path is told whether a lab is up or not.
+    // Report a wrong path even if no lab is up.
     if let Some(run) = &run
         && !run.join("ledger.jsonl").try_exists().unwrap_or(true)
     {
         return Err(Failure::usage(format!(
-            "run: {}: no ledger.jsonl is there; name the folder of a run",
+            "run: {}: ledger.jsonl not found; name the folder of a run",
             run.display()
         )));
     }

@@ -1,4 +1,4 @@
-//! `harness list` and `harness show`: what is stored.
+//! `harness list` and `harness show`.
 
 use harness_core::exit::Exit;
 use serde_json::json;
@@ -11,7 +11,7 @@ use crate::{
     terminal,
 };
 
-/// Stored runs, the newest first, also broken ones.
+/// Lists stored runs, including broken ones, newest first.
 pub fn list(args: ListArgs) -> Result<Exit, Failure> {
     let mut entries = sources::store(&args.results)
         .list()
@@ -64,7 +64,7 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// What a stored run found, as `run` said it. Exits 0 whatever the verdict: it was asked for, not judged.
+/// Prints a stored run's results as `run` did. Exits with 0 for any verdict, because it checks nothing.
 pub fn show(args: ShowArgs) -> Result<Exit, Failure> {
     let run = sources::load(
         &sources::store(&args.results),

@@ -1,4 +1,4 @@
-//! One file a command: each turns validated arguments into calls of the libraries, and their results into output.
+//! One module per command. Each passes validated arguments to the libraries and prints the results.
 
 mod bench;
 mod bench_checkers;
@@ -26,7 +26,6 @@ use crate::{
     failure::Failure,
 };
 
-/// Calls the command.
 pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     match cli.command {
         Command::Run(args) => run::run(*args),
@@ -62,7 +61,6 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     }
 }
 
-/// A tokio runtime for a command that needs one.
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()

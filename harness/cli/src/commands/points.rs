@@ -1,4 +1,4 @@
-//! `harness points` and `harness trace` for a while: the functions of the system's program on a node, and those that are entered.
+//! `harness points` lists the functions of a binary on a node; `harness trace` reports which are called.
 
 use std::{future::Future, path::PathBuf};
 
@@ -19,9 +19,7 @@ use crate::{
     terminal,
 };
 
-/// Version of the JSON that both commands print.
 const FORMAT_VERSION: u32 = 1;
-/// How long is watched if nothing is said.
 const USUAL_WINDOW: &str = "10s";
 
 /// Lists the functions of a program.
@@ -51,7 +49,7 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
             ));
         }
         terminal::say(&format!(
-            "{} of {} functions of {}; {} more names without a proven address",
+            "{} of {} functions of {}; {} more names without a verified address",
             functions.len(),
             program.symbols.functions().len(),
             program.path.display(),
@@ -61,7 +59,7 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
     })
 }
 
-/// Watches functions for a while and tells which were entered, in the order of their first entry.
+/// Traces functions for a fixed duration and prints them in order of first call.
 pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
     let window = parse_time("for", args.window.as_deref().unwrap_or(USUAL_WINDOW))?;
     with_program(&args.choice, async |node, programs, program, functions| {
@@ -114,7 +112,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
             terminal::print(&value.to_string());
         } else if end.lost > 0 {
             terminal::say(&format!(
-                "{} first entries found no room and are not told",
+                "{} first calls were dropped because the buffer was full",
                 end.lost
             ));
         }
@@ -122,7 +120,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
     })
 }
 
-/// Finds the node, the program and the functions that are meant, then does the work, and lets the sessions go.
+/// Resolves the node, binary and functions, runs `work`, and closes the connections.
 fn with_program<Work>(
     choice: &PointChoice,
     work: impl FnOnce(Node, Programs, Program, Vec<Function>) -> Work,
@@ -176,12 +174,12 @@ fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
     let program = handles.program.map(|system| system.program());
     program.ok_or_else(|| {
         Failure::usage(format!(
-            "system: {system} is no program; --binary takes any path on the node"
+            "system: {system} has no binary; --binary takes any path on the node"
         ))
     })
 }
 
-/// What a real system can do on these nodes, without any option of its own.
+/// The capabilities of a real system on these nodes, with default options.
 pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Capabilities, Failure> {
     let chosen = SystemOptions::default().configure(system)?;
     if chosen.descriptor.simulated {
@@ -193,7 +191,7 @@ pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Capabilitie
     Ok(chosen.configured.on(nodes).handles())
 }
 
-/// What was asked for is not there, or the node could not do it.
+/// Maps a bad request to exit code 254 and a node's failure to 255.
 fn failure(error: &PointError) -> Failure {
     match error.is_refusal() {
         true => Failure::usage(chain(error)),

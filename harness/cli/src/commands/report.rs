@@ -1,4 +1,4 @@
-//! `harness report`: a stored run's page, written again.
+//! `harness report`: regenerates the report of a stored run.
 
 use harness_core::exit::Exit;
 use harness_report::html;
@@ -6,7 +6,7 @@ use harness_report::html;
 use super::{convert, sources};
 use crate::{args::ReportArgs, failure::Failure, terminal};
 
-/// Writes the page (and beside it, in the run's own folder, summary and JUnit file) from the stored verdict.
+/// Renders the HTML report from the stored verdict; without `--output`, also the summary and the JUnit file.
 pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
     let run = sources::load(
         &sources::store(&args.results),

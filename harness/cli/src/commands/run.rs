@@ -1,4 +1,4 @@
-//! `harness run`: configuration and lab become a setting, `harness-run` does it, then it is judged and reported.
+//! `harness run`: builds a `Setting` from configuration and lab, executes it, then checks and reports.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -45,10 +45,10 @@ use crate::{
     variables::files_not_read,
 };
 
-/// Nodes that a simulation has if nobody says how many.
+/// Default number of simulated nodes.
 const SIMULATED_NODES: usize = 5;
 
-/// What all runs of one call share.
+/// State shared by all runs of one `--repeat`.
 struct Session {
     args: RunArgs,
     /// Whether a configuration file was read.
@@ -58,7 +58,6 @@ struct Session {
     spec: Option<LabSpec>,
 }
 
-/// Runs, once or several times.
 pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     let usage = |error: YamlError| Failure::usage(error.to_string());
     let mut values = args.options.0.clone();
@@ -81,11 +80,11 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
 
 fn on_signal(name: &str, level: Level) -> &'static str {
     match level {
-        Level::Leave => "harness: leaving at once, after healing",
+        Level::Leave => "harness: healing, then exiting without a verdict",
         _ if name == "SIGINT" => {
-            "harness: interrupted; ending the load, healing, judging what there is (once more leaves at once)"
+            "harness: interrupted; stopping the load, healing and checking (Ctrl-C again skips the checks)"
         }
-        _ => "harness: told to end; ending the load, healing, judging what there is",
+        _ => "harness: terminated; stopping the load, healing and checking",
     }
 }
 
@@ -109,13 +108,13 @@ fn spec(config: &RunConfig, lanes: &[Lane]) -> Result<Option<LabSpec>, Failure> 
 }
 
 fn fresh_seed() -> Seed {
-    // Any number will do; a short one is easier to repeat.
+    // 24 bits, so that the seed is easy to type.
     let mixed = clock::wall_ns() ^ (u64::from(std::process::id()) << 32);
     Seed(mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40)
 }
 
 impl Session {
-    /// Refuses what cannot be before anything is touched, and before anybody is asked for a password.
+    /// Validates the configuration before anything is changed and before sudo is called.
     fn prepare(
         args: RunArgs,
         values: Values,
@@ -139,7 +138,7 @@ impl Session {
         Ok((session, seed, plan))
     }
 
-    /// Says on standard error which file and variables applied, and what looks like configuration and is none.
+    /// Prints which file and variables applied, and warns about misnamed configuration files.
     fn tell_configuration(&self) {
         if self.args.config.is_none() {
             for ignored in files_not_read(Path::new(".")) {
@@ -204,7 +203,7 @@ impl Session {
         let mut ends: Vec<RunEnd> = Vec::new();
         let mut failure = None;
         for number in 0..self.args.repeat {
-            // Each seed follows from the first, and the first stays what was asked for.
+            // Consecutive seeds, starting with the requested one.
             let seed = Seed(first.0.wrapping_add(u64::from(number)));
             match self.once(seed, lab, cancel).await {
                 Ok(end) => {
@@ -220,7 +219,7 @@ impl Session {
         }
         for line in total::lines(&ends, self.args.repeat) {
             match self.args.json {
-                // There, one line is one run.
+                // With `--json`, stdout has exactly one line per run.
                 true => terminal::say(&line),
                 false => terminal::print(&line),
             }
@@ -296,7 +295,7 @@ impl Session {
             Err(error) => self.failed(&error, &folder, seed, &bars).await,
         };
         bars.clear();
-        // The user's, also if we are root for them.
+        // Under sudo, give the files to the invoking user.
         if let Err(error) = folder.hand_over() {
             terminal::say(&format!("harness: {}", chain(&error)));
         }
@@ -314,7 +313,7 @@ impl Session {
         let mut options = self.config.workload.options();
         options["recovery_timeout_ms"] = json!(self.config.recovery_timeout.as_millis() as u64);
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        // Who lives at the end of a run that changes the membership, its history says.
+        // If membership changes, the checkers derive the final members from the history.
         if self.config.workload.membership().is_none() {
             options["live_nodes"] = json!(names);
         }

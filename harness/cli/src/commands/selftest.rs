@@ -1,4 +1,4 @@
-//! `harness selftest`: the matrix of checkers and bugs. A checker that is wrong is a failure of the harness.
+//! `harness selftest`: prints the matrix of checkers and planted bugs. A wrong verdict exits with 255.
 
 use harness_checkers::selftest::{self, Cell, Line};
 use harness_core::exit::Exit;
@@ -9,14 +9,14 @@ use crate::{args::SelftestArgs, failure::Failure, terminal};
 /// Width of the columns of families and bugs, in characters.
 const FAMILY_WIDTH: usize = 15;
 const BUG_WIDTH: usize = 18;
-/// Columns of judges; of more only those are shown that must find something.
+/// With more checkers than this, those that correctly found nothing are only counted.
 const CELLS_MAX: usize = 8;
 
-/// Runs all of it; a line of the matrix is printed when it is known.
+/// Runs the self-test and prints each row as it completes.
 pub fn selftest(args: &SelftestArgs) -> Result<Exit, Failure> {
     if !args.json {
         terminal::print(&format!(
-            "Simulated systems, {} histories without a bug and {} with each: found/silent as it must be, of how many.",
+            "Simulated systems, {} histories without a bug and {} with each bug. Counts are correct/total.",
             args.clean, args.bugs
         ));
     }
@@ -46,13 +46,12 @@ pub fn selftest(args: &SelftestArgs) -> Result<Exit, Failure> {
         "selftest: {} of {} lines are wrong; {}",
         wrong.len(),
         lines.len(),
-        first.unwrap_or_else(|| "nothing was made to look at".to_owned())
+        first.unwrap_or_else(|| "no history was generated".to_owned())
     )))
 }
 
 fn shown(line: &Line) -> String {
     let bug = line.bug.as_deref().unwrap_or("none");
-    // Of many judges only those that have something to say.
     let folds = line.cells.len() > CELLS_MAX;
     let told = |told: &&Cell| !folds || told.must_find || told.first_wrong.is_some();
     let mut cells: Vec<String> = line.cells.iter().filter(told).map(cell).collect();

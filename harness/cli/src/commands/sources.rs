@@ -1,4 +1,4 @@
-//! Loading a stored run, writing its reports and printing its results: what `run`, `check`, `report` and `show` share.
+//! Loads stored runs, writes reports and prints results for `run`, `check`, `report` and `show`.
 
 use std::{
     path::{Path, PathBuf},
@@ -32,18 +32,18 @@ use crate::{
     terminal,
 };
 
-/// The page in a run's folder.
+/// File name of the HTML report.
 pub const PAGE: &str = "report.html";
-/// Columns of results that do not go to a terminal.
+/// Output width when stdout is not a terminal: unlimited.
 const PIPE_WIDTH: usize = 0;
 
-/// The store of a results folder; what is written becomes the calling user's.
+/// Opens the run store. Under sudo, new files belong to the invoking user.
 pub fn store(results: &Path) -> RunStore {
     RunStore::new(results, Owner::from_sudo())
 }
 
-/// Finds and loads a run, and says what was missing or torn. A run that is not there is a matter of usage; one that does not fit is
-/// unknown.
+/// Loads a run and reports missing or torn files. A missing run exits with 254, one over the memory limit
+/// with 2.
 pub fn load(
     store: &RunStore,
     which: &str,
@@ -72,12 +72,12 @@ pub fn load(
     Ok(run)
 }
 
-/// Refuses a run that still goes on: a part of it is not what was asked for, and it writes its own verdict and report at its end.
+/// Rejects a run in progress: its history is partial, and it will write its own verdict and reports.
 pub fn ended(folder: RunFolder) -> Result<RunFolder, Failure> {
     match folder.process() {
         None => Ok(folder),
         Some(process) => Err(Failure::usage(format!(
-            "{} is still running (process {process}); wait for its end, or name another run: harness list shows them",
+            "{} is still running (process {process}); wait until it ends, or name another run: harness list shows them",
             folder.id()
         ))),
     }
@@ -89,7 +89,7 @@ fn say_remarks(run: &LoadedRun) {
     }
 }
 
-/// The stored verdict of a run; one that was never judged is told how it is.
+/// The stored verdict, or an error that suggests `harness check`.
 pub fn stored_verdict(run: &LoadedRun) -> Result<VerdictFile, Failure> {
     run.verdict.clone().ok_or_else(|| {
         Failure::usage(format!(
@@ -100,7 +100,7 @@ pub fn stored_verdict(run: &LoadedRun) -> Result<VerdictFile, Failure> {
     })
 }
 
-/// The time that each checker may take, and the memory of the whole command.
+/// The timeout for each checker and the memory limit for the whole command.
 pub fn limits(timeout: &str, memory_mib: u64) -> Result<Limits, Failure> {
     Ok(Limits {
         time: parse_time("timeout", timeout)?,
@@ -122,7 +122,7 @@ pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, 
     Ok(judged)
 }
 
-/// Writes the page of the history file `name`.
+/// Writes the HTML report for the history file `name`.
 pub fn write_page(
     page: &Path,
     name: &str,
@@ -152,11 +152,10 @@ pub fn write_page(
     convert::write_whole(page, text.as_bytes())
 }
 
-/// A run's folder as people type it: relative if it lies below the current folder.
+/// A folder for display: relative if it is below the current directory.
 pub fn shown(folder: &Path) -> PathBuf {
     let current = std::env::current_dir().and_then(std::fs::canonicalize);
     match current {
-        // Typed in the folder itself.
         Ok(current) if current == folder => ".".into(),
         Ok(current) => folder
             .strip_prefix(&current)
@@ -172,7 +171,7 @@ fn files_of(folder: &Path) -> Vec<(String, u64)> {
         for entry in std::fs::read_dir(next).into_iter().flatten().flatten() {
             match entry.metadata() {
                 Ok(meta) if meta.is_dir() => open.push(entry.path()),
-                // Gone when the run has ended.
+                // This marker is removed when the run ends.
                 Ok(_) if entry.file_name() == running::FILE => {}
                 Ok(meta) => {
                     let path = entry.path();
@@ -187,7 +186,7 @@ fn files_of(folder: &Path) -> Vec<(String, u64)> {
     found
 }
 
-/// Everything that is shown of a judged run, computed once. It names the page if there is one.
+/// Builds the report model and passes it to the callback. `page` is set only if the HTML report exists.
 pub fn with_model<T>(
     run: &LoadedRun,
     verdict: &VerdictFile,
@@ -203,7 +202,7 @@ pub fn with_model<T>(
             size_bytes: *size_bytes,
         })
         .collect();
-    // Files of the run are named where they are now.
+    // The run's folder may have been moved.
     let meta = Meta {
         repeat: relocated(&run.meta, run.folder.folder()),
         ..run.meta.clone()
@@ -228,8 +227,8 @@ pub fn with_model<T>(
     use_it(&mut model)
 }
 
-/// Writes what is kept of a judged run: the verdict if it is new, summary, JUnit file and, if its history was read, the page. All are
-/// tried, whatever fails; a page that was not written is not named by the model any more.
+/// Writes the verdict (if given), the summary, the JUnit file and, if the history was loaded, the HTML
+/// report. Every file is attempted. `model.page` is cleared if the HTML report was not written.
 ///
 /// # Errors
 /// Names the files that were not written, why, and what to do: exit 255.
@@ -290,7 +289,7 @@ pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
         match serde_json::to_string(&RunSummary::new(model)) {
             Ok(text) => terminal::print(&text),
-            Err(error) => terminal::say(&format!("harness: results are no JSON: {error}")),
+            Err(error) => terminal::say(&format!("harness: cannot encode the results as JSON: {error}")),
         }
         return;
     }

@@ -1,4 +1,4 @@
-//! `harness sweep`: every crash point of one operation, each on a fresh cluster, and what is left where.
+//! `harness sweep`: injects a fault at every crash point of one operation, each on a fresh cluster.
 
 mod asked;
 
@@ -42,11 +42,10 @@ use crate::{
 
 /// Heartbeats over which all sources must be unchanged.
 pub(super) const UNCHANGED_HEARTBEATS: u32 = 2;
-/// How much longer than that, so that the last heartbeat has arrived everywhere.
+/// Extra wait, so that the last heartbeat reaches every node.
 pub(super) const UNCHANGED_MARGIN: Duration = Duration::from_millis(500);
 /// How long the members may take to accept writes again.
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Sweeps.
 pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
     let asked = understood(args)?;
     let choice = asked.args.choice.clone();
@@ -54,7 +53,7 @@ pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
     let cells = cells_of(&asked, spec.node_names().len())?;
     lab::elevate_for(&spec)?;
     const INTERRUPTED: &str =
-        "harness: interrupted; healing, and leaving the sweep so that --resume goes on with it";
+        "harness: interrupted; healing; continue the sweep with --resume";
     let request = lab::LabRequest {
         command: "sweep",
         spec: &spec,
@@ -144,7 +143,7 @@ async fn on_lab(
     written.map(|()| exit(&swept))
 }
 
-/// Makes the folder of a new sweep, and its journal.
+/// Creates the folder and journal of a new sweep.
 async fn begin(
     asked: &Asked,
     up: &Lab,
@@ -209,7 +208,7 @@ pub(super) async fn versions(
     versions.map_err(|error| Failure::usage(chain(&error)))
 }
 
-/// Points of one sweep are points of one program.
+/// Refuses to resume with other versions, because crash points are specific to a binary.
 fn same_system(head: &Head, versions: &BTreeMap<String, String>) -> Result<(), Failure> {
     if head.system_versions == *versions {
         return Ok(());
@@ -221,14 +220,14 @@ fn same_system(head: &Head, versions: &BTreeMap<String, String>) -> Result<(), F
         each.collect::<Vec<_>>().join(", ")
     };
     Err(Failure::usage(format!(
-        "resume: the sweep is of {} ({}), and the lab has {}; go on with it in a lab of what it was begun with, or begin another without --resume",
+        "resume: the sweep is of {} ({}), and the lab has {}; use a lab with the original versions, or start a new sweep without --resume",
         head.suite,
         told(&head.system_versions),
         told(versions)
     )))
 }
 
-/// What is known of each point's run before it begins.
+/// Metadata shared by the runs of all points.
 pub(super) fn meta(system: &ChosenSystem, head: &Head, up: &Lab) -> Meta {
     Meta {
         format_version: meta::FORMAT_VERSION,
@@ -257,7 +256,7 @@ fn tell(bars: &Bars, told: Told) {
             let came = sweep::Came::of(&result);
             let left_in = match result.struck {
                 true => came.left,
-                false => format!("not struck: {}", result.evidence),
+                false => format!("not injected: {}", result.evidence),
             };
             bars.line(&format!(
                 "{done}/{total}  {}  {}  {left_in}  ({:.0} s, {} min left)",
@@ -271,7 +270,7 @@ fn tell(bars: &Bars, told: Told) {
                 left.as_secs().div_ceil(60)
             ));
         }
-        Told::Open { point, why } => bars.line(&format!("left open: {}: {why}", point.function)),
+        Told::Open { point, why } => bars.line(&format!("unfinished: {}: {why}", point.function)),
     }
 }
 
@@ -302,7 +301,7 @@ fn print(args: &SweepArgs, folder: &Path, swept: &Swept, has_page: bool) {
     if args.json {
         match serde_json::to_string(&swept.sweep) {
             Ok(text) => terminal::print(&text),
-            Err(error) => terminal::say(&format!("harness: results are no JSON: {error}")),
+            Err(error) => terminal::say(&format!("harness: cannot encode the results as JSON: {error}")),
         }
     } else if args.minimal {
         terminal::print_lines(&shown::minimal(&swept.sweep));
@@ -315,7 +314,7 @@ fn print(args: &SweepArgs, folder: &Path, swept: &Swept, has_page: bool) {
     }
     if swept.open > 0 {
         terminal::say(&format!(
-            "{} points are open; harness sweep --resume {}",
+            "{} points are unfinished; harness sweep --resume {}",
             swept.open,
             folder.display()
         ));

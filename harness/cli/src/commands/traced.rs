@@ -1,4 +1,4 @@
-//! `harness trace --op`: the functions that one join or remove enters, on every node of a fresh cluster, in order of time.
+//! `harness trace --op`: the functions that one join or remove calls on each node, in time order.
 
 use std::{sync::Arc, time::Duration};
 
@@ -34,16 +34,14 @@ use crate::{
     terminal,
 };
 
-/// Version of the JSON lines.
 const FORMAT_VERSION: u32 = 1;
-/// How long the operation may take if nothing is said.
 const USUAL_OP_TIMEOUT: &str = "45s";
-/// How long the sources are waited for to be unchanged once it ended.
+/// Maximum wait for the membership sources to be stable after the operation.
 const SETTLE_LIMIT: Duration = Duration::from_secs(90);
-/// How often the sources of membership are read meanwhile.
+/// Interval between reads of the membership sources.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What was asked for, understood.
+/// Validated arguments.
 struct Asked {
     system: ChosenSystem,
     head: Head,
@@ -53,7 +51,6 @@ struct Asked {
     json: bool,
 }
 
-/// Traces one operation.
 pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
     let asked = understood(&args)?;
     let choice = &args.lab;
@@ -72,7 +69,7 @@ pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
         spec: &spec,
         inventory: choice.lab.as_deref(),
         afterwards: lab::Afterwards::Reuse,
-        on_signal: |_, _| "harness: interrupted; leaving the trace",
+        on_signal: |_, _| "harness: interrupted; stopping the trace",
     };
     lab::with_lab(&request, async |state, up, cancel| {
         heal::before_sweep(state, up).await?;
@@ -92,7 +89,7 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
         .configure(name)?
         .restorable("--op")?;
     let op = op(args.op.as_deref())?;
-    // Nobody is struck; a sweep's head names whom the operation is about.
+    // No fault is injected, but `Head` needs a victim: use the operation's subject.
     let victim = match op {
         SweepOp::Remove => Victim::Removed,
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
@@ -199,8 +196,8 @@ fn is_refusal(error: &SweepError) -> bool {
     }
 }
 
-/// Whether it is a trace of what was asked for: a join that was refused is none of a join. A join that the system says has failed
-/// counts as failed, though what it left is open.
+/// Whether the operation had the intended outcome. For `failed-join`, an error response counts as a failure
+/// even though its effect is indeterminate.
 fn ended_as_meant(op: SweepOp, end: &OpEnd) -> bool {
     match op {
         SweepOp::Join | SweepOp::Remove => end.end == "ok",
@@ -246,7 +243,7 @@ fn print_json(head: &Head, traced: &Traced) {
     }
 }
 
-/// What is to be known beside the table.
+/// Notes to print on stderr after the table.
 fn remarks(head: &Head, traced: &Traced) -> Vec<String> {
     let of: Vec<String> = traced
         .nodes
@@ -283,7 +280,7 @@ fn remarks(head: &Head, traced: &Traced) -> Vec<String> {
                 u64::try_from(node.unprobed).unwrap_or(u64::MAX),
                 "functions could not be watched",
             ),
-            (node.lost, "entries found no room and are not told"),
+            (node.lost, "calls were dropped because the buffer was full"),
             (
                 u64::try_from(node.unclear).unwrap_or(u64::MAX),
                 "functions were entered so often before the operation that it is not known whether it enters them",
@@ -296,7 +293,7 @@ fn remarks(head: &Head, traced: &Traced) -> Vec<String> {
     }
     if !ended_as_meant(head.op, &traced.outcome) {
         lines.push(format!(
-            "the {} did not end as it should: this is a trace of what happened in its place",
+            "the {} had an unexpected outcome; the trace shows what happened instead",
             head.op
         ));
     }

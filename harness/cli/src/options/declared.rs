@@ -9,50 +9,50 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "system",
         Type::Text("NAME"),
-        "The system under test (see below); with --help, its own options are shown",
+        "System under test; --system NAME --help shows its options",
     ),
     OptionSpec::new(
         "workload",
         Type::Text("NAME"),
-        "What clients do (see below); with --help, its own options are shown",
+        "Workload; --workload NAME --help shows its options",
     ),
     OptionSpec::new(
         "nemesis",
         Type::List,
-        "What breaks: a comma list of faults with targets, such as partition,kill:leader, or @FILE with lanes (see below)",
+        "Faults, such as partition,kill:leader; @FILE reads lanes from a YAML file",
     )
     .default("none"),
     OptionSpec::new(
         "nodes",
         Type::Count("N"),
-        "Nodes of the built-in lab [default: those that are up, else 5]",
+        "Number of nodes in the built-in lab [default: as running, else 5]",
     ),
     OptionSpec::new(
         "time-limit",
         Type::Text("TIME"),
-        "How long load lasts, such as 60, 90s or 10m",
+        "Duration of the load, such as 90s, 10min or 1m30s",
     )
     .default("60s"),
     OptionSpec::new(
         "seed",
         Type::Text("SEED"),
-        "The seed of the plan and of what clients ask, such as 7 or 0x5eed42; a fresh one, which is printed, if not given",
+        "Random seed, such as 7 or 0x5eed42; it determines the fault plan and the operations [default: random]",
     ),
     OptionSpec::new(
         "rate",
         Type::Number("PER_SECOND"),
-        "Operations on data a second, all clients together; 0 for as many as they can [default: 100; 10 beside membership]",
+        "Data operations per second, over all clients; 0 is unlimited [default: 100, or 10 for membership]",
     ),
     OptionSpec::new(
         "concurrency",
         Type::Text("N"),
-        "Clients: a number, or a multiple of the nodes such as 2n",
+        "Number of clients; 2n means two per node",
     )
     .default("2n"),
     OptionSpec::new(
         "op-timeout",
         Type::Text("TIME"),
-        "Deadline of each operation",
+        "Timeout for each operation",
     )
     .default("5s"),
     OptionSpec::new(
@@ -64,19 +64,19 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "interval",
         Type::Text("TIME"),
-        "How long each fault is on, and then off: one time for both, or ON/OFF such as 10s/5s",
+        "Time each fault is on, then off; one duration for both, or ON/OFF such as 10s/5s",
     )
     .default("10s"),
     OptionSpec::new(
         "agent-heals-after",
         Type::Text("TIME"),
-        "A node that has not heard from the harness for so long undoes its faults by itself, 5s at least",
+        "A node heals its own faults after this long without contact to the harness; at least 5s",
     )
     .default("30s"),
     OptionSpec::new(
         "lab",
         Type::Path("FILE"),
-        "The lab: a lab.yaml; without it, the lab that is up, else the built-in lab of containers",
+        "A lab.yaml that describes the nodes; without it, the running lab or else the built-in containers",
     ),
     OptionSpec::new(
         "suite",
@@ -86,7 +86,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "results",
         Type::Path("DIR"),
-        "The folder that gets runs/",
+        "Folder that contains runs/",
     )
     .default("results"),
     OptionSpec::new(
@@ -98,13 +98,13 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "check-timeout",
         Type::Text("TIME"),
-        "Time that each checker may take",
+        "Timeout for each checker",
     )
     .default("120s"),
     OptionSpec::new(
         "check-memory",
         Type::Count("MIB"),
-        "Memory that the whole command may take to judge and report, in MiB [default: 4096]; what does not fit is unknown",
+        "Memory limit for checking and reporting, in MiB; a check that needs more is unknown [default: 4096]",
     ),
 ];
 

@@ -1,7 +1,7 @@
 //! `harness.yaml`: reading it, merging it below flags and variables, and naming the origin of a bad value.
 //!
-//! Values are read in the forms that people write: `60` as well as `60s`, and a list where flags take commas. The visitors are written
-//! by hand rather than as untagged enums, so that an error has the position of the value.
+//! Values may be `60` as well as `60s`, and a YAML list where flags take commas. Custom visitors are used
+//! instead of untagged enums, so that errors keep the position of the value.
 
 use std::{fmt, path::Path, sync::LazyLock};
 
@@ -61,7 +61,7 @@ pub fn applied(values: &Values) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Puts the variable or the position in the file before a message that begins with an option's name.
+/// Prefixes a message that starts with an option's name with the variable or file position that set it.
 pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
     let name = failure.message.split(':').next().unwrap_or_default();
     let origin = match values.origin(name) {
@@ -240,9 +240,9 @@ impl<'de> serde::Deserialize<'de> for Word {
 fn no_space<'de, A: MapAccess<'de>>(mut fields: A) -> A::Error {
     match fields.next_entry::<String, String>() {
         Ok(Some((name, value))) => A::Error::custom(format_args!(
-            "write {name}:{value}, without a space behind the colon"
+            "write {name}:{value}, without a space after the colon"
         )),
-        Ok(None) => A::Error::custom("{} names nothing; write none"),
+        Ok(None) => A::Error::custom("{} is empty; write none"),
         Err(error) => error,
     }
 }

@@ -1,7 +1,7 @@
 //! Declared options as flags, variables and `--help`.
 //!
-//! The flags of all systems and workloads are parsed, so that one of another system is refused with a reason. Help shows only those
-//! of the chosen system and workload.
+//! The flags of all systems and workloads are parsed, so that a flag of another system gets a specific
+//! error. Help shows only those of the chosen system and workload.
 
 use clap::{
     Arg, ArgMatches, Args, Command, FromArgMatches,
@@ -19,7 +19,7 @@ use super::declared;
 const OF_SYSTEM: &str = "Options of the system";
 const OF_WORKLOAD: &str = "Options of the workload";
 
-/// Values of flags and variables: of the systems' options, and with `RUN` of all others too.
+/// Values from flags and variables: the systems' options and, if `RUN` is set, all other run options.
 #[derive(Clone, Debug, Default)]
 pub struct Flags<const RUN: bool>(pub Values);
 
@@ -153,7 +153,7 @@ pub fn hide_foreign(command: Command) -> Command {
     })
 }
 
-/// An option's value before parsing, which stops at `--help`: from the arguments, the environment, or the flag's default.
+/// Finds an option's value in the arguments, environment or default. clap cannot, as it stops at `--help`.
 fn chosen(command: &Command, option: &str) -> Option<String> {
     let flag = command
         .get_arguments()

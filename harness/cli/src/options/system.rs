@@ -18,12 +18,12 @@ use crate::failure::Failure;
 pub struct ChosenSystem {
     pub descriptor: &'static Descriptor,
     pub configured: Configured,
-    /// The flags that choose it again, `--system` among them.
+    /// The flags that reproduce this choice, including `--system`.
     pub arguments: Vec<String>,
 }
 
 impl SystemOptions {
-    /// The system of that name with these options. Variables of other systems are ignored: they are meant for other commands.
+    /// Configures the named system. Variables of other systems are ignored: they are set for other commands.
     pub fn configure(&self, name: &str) -> Result<ChosenSystem, Failure> {
         let descriptor = systems::named(name)?;
         let mut values = self.0.clone();
@@ -87,7 +87,7 @@ pub(super) fn configure(
     system: &Descriptor,
     values: &mut Values,
 ) -> Result<Configured, OptionError> {
-    // A switch that is off asks nothing of this system.
+    // Another system's switch is accepted if it is off.
     let asked = declared::of_systems()
         .filter(|(_, option)| values.get(option.name) != Some(&Value::Bool(false)));
     refuse_foreign(values, "system", system.name, system.options, asked)?;

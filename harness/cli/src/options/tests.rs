@@ -27,7 +27,7 @@ fn flags_win_over_the_file() {
 
 #[test]
 fn what_makes_no_sense_is_refused_with_its_field() {
-    // The first field is the one at fault.
+    // The first field is the invalid one.
     for fields in [
         "time-limit: soon",
         "time-limit: 0",
@@ -114,7 +114,7 @@ fn unknown_fields_of_the_file_are_named() {
     assert!(error.contains("wrokload"), "{error}");
 }
 
-/// Help refers to it.
+/// The help of `--lxd-options` refers to that list.
 #[test]
 fn the_readme_lists_every_field_of_lxds_options() {
     let readme = include_str!("../../../../workloads/README.md");

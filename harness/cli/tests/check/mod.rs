@@ -1,9 +1,9 @@
-//! `harness check`: several targets of which some cannot be judged, what is said then, and other names of checkers.
+//! `harness check`: multiple targets, error messages and checker aliases.
 
 use crate::support::{Folder, expect_code, harness, stderr, stdout};
 use serde_json::{Value, json};
 
-/// A history in the folder, by its events `(process, type, f, value)`.
+/// Writes a history of `(process, type, f, value)` events and returns its path.
 fn history(folder: &Folder, name: &str, events: &[(u64, &str, &str, Value)]) -> String {
     let mut text = "{\"format_version\":1}\n".to_owned();
     for (index, (process, event_type, f, value)) in events.iter().enumerate() {
@@ -18,7 +18,7 @@ fn history(folder: &Folder, name: &str, events: &[(u64, &str, &str, Value)]) -> 
     path.to_str().expect("a plain path").to_owned()
 }
 
-/// One write that is read (`seen` is what it wrote) or not.
+/// A write of 1 followed by a read that returns `seen`.
 fn register(folder: &Folder, name: &str, seen: u64) -> String {
     let events = [
         (0, "invoke", "write", json!(1)),
@@ -37,7 +37,7 @@ fn check(arguments: &[&str]) -> std::process::Output {
         .expect("the binary starts")
 }
 
-/// A mark of UTF-8 is no part of the text, on either way to a verdict; what is no text is told with its mend.
+/// A byte-order mark is skipped with and without `--verify`. Binary input is rejected with a remedy.
 #[test]
 fn what_comes_before_a_text_is_skipped_or_told() {
     let folder = Folder::new();
@@ -59,7 +59,7 @@ fn what_comes_before_a_text_is_skipped_or_told() {
     assert!(said.contains("gunzip it first"), "{said}");
 }
 
-/// Each target has its line, whatever became of those before it, and the exit code is the first of DESIGN's order.
+/// Each target gets a line regardless of earlier errors, and the worst exit code wins.
 #[test]
 fn a_target_that_cannot_be_judged_keeps_none_from_it() {
     let folder = Folder::new();
@@ -178,7 +178,7 @@ fn other_names_of_checkers_mean_them() {
         let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(told["results"][0]["checker"], checker, "{told}");
     }
-    // A mutex as Knossos has it knows no owners: one process does not take it twice, another may release it.
+    // Knossos's mutex has no owner: it cannot be acquired twice, but any process may release it.
     for (second, third, code) in [("acquire", "release", 1), ("release", "acquire", 0)] {
         let events: Vec<_> = [
             (0, "acquire"),
@@ -210,9 +210,9 @@ fn options_that_are_none_of_a_checker_are_refused() {
     for (arguments, said) in [
         (
             &["--options", "[1]", "--model", "serializable"][..],
-            "options: [1] is no JSON object",
+            "options: [1] is not a JSON object",
         ),
-        (&["--options", "\"a\""], "is no JSON object"),
+        (&["--options", "\"a\""], "is not a JSON object"),
         (&["--model", "nosuch"], "no model is called \"nosuch\""),
     ] {
         for checker in ["list-append", "linearizable"] {
@@ -292,7 +292,7 @@ fn what_cannot_be_generated_is_refused_and_loses_nothing() {
     }
 }
 
-/// Exit 0 means that something was judged. Jepsen's text is told by its look, and clients may have names.
+/// Exit 0 requires a checked operation. Jepsen's text format is detected, and processes may have names.
 #[test]
 fn what_jepsen_prints_is_judged_and_nothing_is_not_valid() {
     let folder = Folder::new();

@@ -1,4 +1,4 @@
-//! Memory of judging and reporting: how much large histories take, and what becomes of those that do not fit.
+//! Memory use of checking and reporting, and the behaviour at the memory limit.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,16 +15,17 @@ use serde_json::{Value, json};
 
 use crate::support::{self, Folder, expect_code, harness, stderr, stdout};
 
-/// Workloads of runs with what makes such histories.
+/// Workload names with their history generators.
 const WORKLOADS: [(&str, Workload); 4] = [
     ("register", Workload::Register),
     ("set", Workload::Set),
     ("bank", Workload::Bank),
     ("append", Workload::ListAppend),
 ];
-/// Operations of a history that is judged in seconds, also by a debug build.
+/// Small enough for a debug build to check in seconds.
 const OPERATIONS: u64 = 25_000;
-/// Memory for each of them beyond what judging ten takes. A history of a million gives back what it has read; this one does not.
+/// Memory allowed per operation, over a ten-operation baseline. Includes the input, which is released early
+/// only for much larger histories.
 const OPERATION_BYTES_MAX: u64 = 1_000;
 
 /// A stored run without faults.
@@ -64,7 +65,7 @@ fn output(mut command: Command) -> Output {
     command.output().expect("the binary starts")
 }
 
-/// What it printed, and the largest resident memory that its process had.
+/// Runs the command and returns its output and peak RSS.
 fn with_peak_bytes(mut command: Command) -> (Output, u64) {
     let output = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = output.spawn().expect("the binary starts");
@@ -126,7 +127,7 @@ fn what_does_not_fit_is_unknown_and_says_what_it_takes() {
             assert_eq!(little.status.code(), Some(2), "{said}");
             assert!(said.contains("out of memory"), "{said}");
             assert!(said.contains("--memory allows 4"), "{said}");
-            // What it says is enough, or nearly: it knows what the step takes that was refused, not those after it.
+            // The estimate covers only the refused step, so a later step may need more.
             let mut said = said;
             for _ in 0..3 {
                 let enough = needed_mib(&said).to_string();
@@ -162,7 +163,7 @@ fn a_run_that_does_not_fit_gets_a_verdict_and_no_page() {
     assert!(stderr(&report).contains("--memory allows 4"));
 }
 
-/// An allocation that the system refuses would end the process with 134.
+/// A failed allocation would abort the process with exit code 134.
 #[test]
 fn a_limit_of_address_space_ends_in_unknown_too() {
     let folder = Folder::new();

@@ -1,8 +1,8 @@
-//! What is refused with 254 before anything is touched, and says where it stands.
+//! Usage errors exit with 254, name the option, and change nothing.
 
 use crate::support::{Folder, expect_code, harness, stderr};
 
-/// Each refused, with these words.
+/// Asserts that each command is rejected with a message that contains the given fragments.
 fn refused(cases: &[(&[&str], &[&str])]) {
     let folder = Folder::new();
     for (arguments, said) in cases {
@@ -20,7 +20,7 @@ fn refused(cases: &[(&[&str], &[&str])]) {
     assert!(!folder.path().join("results").exists());
 }
 
-/// A fault that waits for what never happens would be told only at the end.
+/// Without this check, a trigger that cannot fire would be reported only after the run.
 #[test]
 fn faults_that_wait_for_what_the_workload_never_does() {
     let dry = |workload, nemesis| {
@@ -106,7 +106,6 @@ fn what_cannot_go_together_or_stand_there() {
     ]);
 }
 
-/// An environment that says where labs are is no choice for this run.
 #[test]
 fn a_simulation_passes_over_the_lab_of_the_environment() {
     let output = harness()

@@ -1,8 +1,8 @@
 //! Commands, flags, their values, defaults and variables.
 //!
-//! Whether a command takes flags is asked by typing them before `--help`: the binary reads the arguments in order, refuses what it does
-//! not know, and then prints its help instead of doing anything. Defaults and variables are those that `--help` states in brackets in
-//! a paragraph of their own; its other words may change.
+//! Flags are tested by putting them before `--help`: the binary rejects unknown ones, and otherwise prints
+//! help without running. Defaults and variables are read from the bracketed paragraphs of `--help`. The rest
+//! of the help text may change.
 
 use std::{collections::BTreeMap, process::Output};
 
@@ -11,9 +11,8 @@ use serde_json::Value;
 
 use crate::frozen::{CommandLine, Difference, NewKeys, compare, lines, only_corrections};
 
-/// Values of `--system` with which the help of `run` is asked for, as options may depend on it.
+/// The options in `run --help` depend on `--system` and `--workload`, so each value is tried.
 const SYSTEMS: [&str; 3] = ["dqlite", "lxd", "sim"];
-/// The same of `--workload`.
 const WORKLOADS: [&str; 5] = ["membership", "register", "set", "bank", "append"];
 
 #[derive(Deserialize)]
@@ -38,7 +37,7 @@ fn help(command: &[String], flags: &str) -> Output {
     .run()
 }
 
-/// What a help text states of each option: its variable and its default.
+/// Extracts the variable and default of each option from a help text.
 fn facts(help: &str) -> BTreeMap<String, Value> {
     let mut options: BTreeMap<String, Value> = BTreeMap::new();
     let mut option = None;

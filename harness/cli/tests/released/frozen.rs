@@ -1,4 +1,4 @@
-//! The frozen files, the commands that they hold, and the corrections that differ from them on purpose.
+//! Reads the frozen files, runs their commands, and compares the results, allowing for listed corrections.
 
 use std::{
     collections::BTreeMap,
@@ -11,9 +11,9 @@ use std::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
-/// Programs that `harness` may start. A fixed list, as the environment of the test is not passed on.
+/// Fixed, because the test's environment is not passed on.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// Differences that a failed test prints at most.
+/// Maximum number of differences that a failed test prints.
 const SHOWN_MAX: usize = 20;
 
 /// `results/golden/released`.
@@ -33,7 +33,7 @@ pub fn lines<T: DeserializeOwned>(file: &str) -> Vec<T> {
     lines
 }
 
-/// A command as the released binary was given it.
+/// A command that was run with the released binary.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct CommandLine {
@@ -56,7 +56,7 @@ impl CommandLine {
         }
     }
 
-    /// How differences and corrections call it.
+    /// The name of this case in differences and corrections.
     pub fn name(&self) -> String {
         let set = self.environment.iter();
         let mut words: Vec<String> = set.map(|(name, value)| format!("{name}={value}")).collect();
@@ -72,7 +72,7 @@ impl CommandLine {
         words.join(" ")
     }
 
-    /// Runs it in a scratch folder with copies of the inputs, and with no variable but its own.
+    /// Runs the command in a scratch folder with copies of the inputs and a clean environment.
     pub fn run(&self) -> Output {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         let work = scratch.path().join("work");
@@ -87,7 +87,6 @@ impl CommandLine {
         self.run_in(&work, &state)
     }
 
-    /// Runs it in that folder, with that state folder.
     pub fn run_in(&self, work: &Path, state: &Path) -> Output {
         let mut child = Command::new(env!("CARGO_BIN_EXE_harness"))
             .args(&self.arguments)
@@ -119,7 +118,7 @@ impl CommandLine {
     }
 }
 
-/// Copies a folder with all that is in it.
+/// Copies a folder recursively.
 pub fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a folder");
     for entry in fs::read_dir(from).unwrap_or_else(|error| panic!("{}: {error}", from.display())) {
@@ -137,12 +136,12 @@ pub fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Something that is not as it was released.
+/// A deviation from the released behaviour.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Difference {
     /// The command, or the stored file.
     pub case: String,
-    /// Where in its answer: `exit`, `plan.faults[0].order[2]`.
+    /// Path within the output: `exit`, `plan.faults[0].order[2]`.
     pub place: String,
     pub released: Value,
     pub now: Value,
@@ -160,7 +159,7 @@ struct Correction {
     reason: String,
 }
 
-/// Fails if something differs that no correction of that frozen file lists, or if a correction lists what does not differ.
+/// Asserts that the differences are exactly the corrections listed for the file `frozen`.
 #[track_caller]
 pub fn only_corrections(frozen: &str, found: Vec<Difference>) {
     let text = fs::read_to_string(folder().join("corrections.yaml")).expect("corrections.yaml");
@@ -178,7 +177,7 @@ pub fn only_corrections(frozen: &str, found: Vec<Difference>) {
         unlisted.retain(|difference| !same(difference));
         assert!(
             unlisted.len() < before,
-            "corrections.yaml lists what is not so: {correction:?}\nothers: {unlisted:#?}"
+            "corrections.yaml lists a difference that does not occur: {correction:?}\nothers: {unlisted:#?}"
         );
     }
     let count = unlisted.len();
@@ -190,14 +189,14 @@ pub fn only_corrections(frozen: &str, found: Vec<Difference>) {
     );
 }
 
-/// Which keys an object may have that the released one had not.
+/// Whether an object may have keys that the released one lacks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum NewKeys {
     Allowed,
     Refused,
 }
 
-/// All places where two values differ.
+/// Appends every difference between two JSON values to `found`.
 pub fn compare(
     case: &str,
     place: &str,

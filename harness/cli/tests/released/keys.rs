@@ -1,4 +1,4 @@
-//! Keys of `--json`, which scripts read: each that was there still is, with a value of a type that it had.
+//! Every released key of `--json` still exists and keeps its type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ fn collect(value: &Value, path: &str, keys: &mut BTreeMap<String, BTreeSet<Strin
     }
 }
 
-/// Holds the commands of a frozen file. `environment` is set for each of them.
+/// Checks the commands of a frozen file, with `environment` set for each.
 pub fn hold(frozen: &str, environment: &BTreeMap<String, String>) {
     let mut found = Vec::new();
     for mut printed in lines::<Printed>(&format!("{frozen}.jsonl")) {

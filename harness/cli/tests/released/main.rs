@@ -1,5 +1,5 @@
-//! What the released commit 8534c11 offered keeps working: the answers of its binary, frozen in `results/golden/released`, held against
-//! the binary under test. Each difference is a correction that `corrections.yaml` lists, or a defect.
+//! Compares this binary with the output of release 8534c11, frozen in `results/golden/released`. A difference
+//! is a defect unless `corrections.yaml` lists it.
 
 mod commands;
 mod exits;

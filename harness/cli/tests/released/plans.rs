@@ -13,7 +13,7 @@ struct Planned {
     plan: Value,
 }
 
-/// A seed repeats the plan that it had: what a user noted down with a failure still leads to it.
+/// A seed that a user recorded with a failure must still yield the same plan.
 #[test]
 fn a_seed_repeats_the_released_plan_and_every_value_is_merged_as_before() {
     let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! What the released binary stored: runs, ledgers, the state of a lab and the journal of a sweep.
+//! Compatibility with files of the released binary: runs, ledgers, lab state and sweep journals.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,7 +49,7 @@ fn stored_runs_are_judged_as_released() {
             "",
             &json!({"exit": judged.exit, "verdict": judged.verdict, "checkers": judged.checkers}),
             &json!({"exit": output.status.code(), "verdict": now["verdict"], "checkers": checkers}),
-            // A checker that came later may judge too.
+            // Checkers added since the release are allowed.
             NewKeys::Allowed,
             &mut found,
         );
@@ -105,7 +105,7 @@ fn each_line_of_a_ledger_is_read_and_would_be_written_as_released() {
     assert_eq!(kinds.len(), 25, "{kinds:?}");
 }
 
-/// What the released binary still had to heal.
+/// The unhealed faults of a ledger, according to the released binary.
 #[derive(Deserialize)]
 struct Open {
     ledger: PathBuf,
@@ -165,7 +165,7 @@ fn a_stored_sweep_is_read_and_would_be_written_as_released() {
     only_corrections("sweep.json", found);
 }
 
-/// `harness sweep --resume` goes on after the points that are finished.
+/// `harness sweep --resume` continues after the finished points.
 #[test]
 fn the_journal_of_an_interrupted_sweep_is_gone_on_with() {
     let stored = folder().join("sweep");

@@ -1,7 +1,7 @@
-//! Runs that still go on, that were cut off, repeated ones, and results that cannot be written.
+//! Running, killed and repeated runs, and results that cannot be written.
 #![expect(
     clippy::unwrap_used,
-    reason = "what goes wrong in a helper ends the test, as it should"
+    reason = "a panic in a helper fails the test"
 )]
 
 use std::{
@@ -13,10 +13,10 @@ use serde_json::Value;
 
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-/// How long something may take to show up in a run's folder.
+/// Timeout for a run's first recorded operation.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Starts a simulated run, and returns once something of its load is recorded.
+/// Starts a simulated run and waits until it has recorded an operation.
 fn begun(folder: &Folder, time_limit: &str) -> Child {
     let child = harness()
         .args(["run", "--system", "sim", "--workload", "set"])
@@ -62,7 +62,7 @@ fn a_run_that_goes_on_is_not_judged_and_a_killed_one_is_unknown() {
     );
     let listed: Value = serde_json::from_slice(&on(&folder, &["list", "--json"]).stdout).unwrap();
     assert_eq!(listed[0]["running"], true);
-    // SIGKILL: nobody has a chance to take the mark away.
+    // SIGKILL leaves the `running` marker behind.
     child.kill().unwrap();
     child.wait().unwrap();
     let list = stdout(&on(&folder, &["list"]));
@@ -99,7 +99,7 @@ fn a_run_that_has_ended_does_not_count_as_running() {
     expect_code(&on(&folder, &["check", "latest"]), 0);
 }
 
-/// What can be planted is found by the workloads that are named for it, and refused with the others.
+/// A planted bug is rejected with workloads that cannot detect it.
 #[test]
 fn a_bug_is_planted_only_where_it_can_show() {
     for (plant, workload, instead) in [
@@ -153,7 +153,7 @@ fn repeated_runs_are_summed_up_with_the_failing_seeds_last() {
         last,
         ["invalid: 0x5 0x6 0x7", "3 runs: 3 invalid (set-full 3)"]
     );
-    // In JSON one line stays one run.
+    // With `--json`, stdout has exactly one line per run.
     let output = folder.run(&[&arguments[..], &["--json"]].concat());
     let runs = stdout(&output);
     let runs: Vec<Value> = runs
@@ -164,7 +164,7 @@ fn repeated_runs_are_summed_up_with_the_failing_seeds_last() {
     assert!(stderr(&output).contains("3 runs: 3 invalid"));
 }
 
-/// A page that cannot be written costs its path in the results and the exit code, never the verdict.
+/// If the report cannot be written, the verdict is still printed, without the path, and the exit code is 255.
 #[test]
 fn what_cannot_be_written_is_said_after_the_verdict() {
     let folder = Folder::new();
@@ -179,7 +179,7 @@ fn what_cannot_be_written_is_said_after_the_verdict() {
     expect_code(&folder.run(&arguments), 0);
     let page = folder.latest().join("report.html");
     std::fs::remove_file(&page).unwrap();
-    // A folder that is in the way is never replaced by a file.
+    // A non-empty directory at that path makes the write fail.
     std::fs::create_dir_all(page.join("full")).unwrap();
     let judged = on(&folder, &["check", "latest"]);
     expect_code(&judged, 255);

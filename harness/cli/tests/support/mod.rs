@@ -1,4 +1,4 @@
-//! Runs the binary as a user would, and reads what it left.
+//! Runs the binary and reads its results.
 
 use std::{
     path::{Path, PathBuf},
@@ -14,7 +14,7 @@ pub fn harness() -> Command {
     command
 }
 
-/// A folder of its own for a test's results, removed with it.
+/// A temporary results folder.
 pub struct Folder(pub tempfile::TempDir);
 
 impl Folder {
@@ -56,7 +56,7 @@ pub fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// The exit code, with all that was said if it is another.
+/// Asserts the exit code, and prints all output on a mismatch.
 #[track_caller]
 pub fn expect_code(output: &Output, code: i32) {
     assert_eq!(

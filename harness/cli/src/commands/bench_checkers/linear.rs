@@ -1,4 +1,4 @@
-//! Rows of linearizability. `harness generate` makes the same histories from the parameters given here.
+//! Linearizability benchmarks. `harness generate` produces the same histories from these parameters.
 
 use std::path::Path;
 
@@ -9,10 +9,10 @@ use serde_json::json;
 use super::Row;
 use crate::{commands::convert, failure::Failure};
 
-/// Logs that Porcupine comes with.
+/// Number of etcd logs that ship with Porcupine.
 const LOGS: u64 = 102;
 
-/// Nothing fails, nothing is lost, so that all operations count.
+/// Parameters without `fail` or `info` outcomes, so that every operation is checked.
 fn certain(workload: Workload, operations: u64, processes: u64, keys: u64) -> Parameters {
     Parameters {
         processes,
@@ -23,7 +23,7 @@ fn certain(workload: Workload, operations: u64, processes: u64, keys: u64) -> Pa
     }
 }
 
-/// The real logs where `HARNESS_CORPORA` has them, else made ones of their kind: five clients, few values, some lost.
+/// Copies the real etcd logs from `HARNESS_CORPORA`, or generates similar ones.
 fn etcd(folder: &Path) -> Result<(), Failure> {
     let corpora = std::env::var_os("HARNESS_CORPORA").map(std::path::PathBuf::from);
     if let Some(logs) = corpora
@@ -56,7 +56,6 @@ fn one(parameters: &Parameters, folder: &Path) -> Result<(), Failure> {
     convert::write_generated(parameters, Format::Ours, &folder.join("history.jsonl"))
 }
 
-/// The rows.
 pub fn rows() -> Vec<Row> {
     vec![
         Row {

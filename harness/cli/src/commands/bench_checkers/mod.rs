@@ -1,8 +1,7 @@
-//! `harness bench checkers`: what judging large histories costs, a row a kind of work.
+//! `harness bench checkers`: the cost of checking large histories, one table row per benchmark.
 //!
-//! Each row's histories are generated into a folder; a process of its own then reads and judges them, so that the largest
-//! memory it ever had (`VmHWM`) is that of this row alone. Time is that of reading and judging, without the start of the
-//! process, on the clock and of all its threads on processors. A verdict other than the one that holds by construction is a failure of the harness.
+//! Each row runs in its own process, so that peak memory (`VmHWM`) covers that row only. Wall and CPU time
+//! include reading and checking, but not process startup. An unexpected verdict is a harness failure.
 
 mod linear;
 mod txn;
@@ -28,45 +27,41 @@ use crate::{
     terminal,
 };
 
-/// The limits within which a row is judged.
 const ROW_TIMEOUT: &str = "600s";
 const ROW_MEMORY_MIB: u64 = 16 * 1024;
 
-/// A kind of work.
+/// One benchmark.
 #[derive(Clone, Copy)]
 pub struct Row {
     /// Its name on the command line.
     pub name: &'static str,
-    /// What is done, for people.
+    /// Description for the table.
     pub work: &'static str,
-    /// What others take for it, as measured for the issue; said as given, not measured here.
+    /// Quoted result of another tool; this command does not measure it.
     pub baseline: &'static str,
-    /// What ours may take, in milliseconds.
+    /// Time budget.
     pub time_ms: f64,
-    /// And in megabytes, if that is limited.
+    /// Memory budget, if any.
     pub memory_mb: Option<f64>,
-    /// Only when asked for: it takes minutes to generate.
+    /// Takes minutes to generate, so it runs only on request.
     pub large: bool,
-    /// The checker.
     pub checker: &'static str,
-    /// Its options.
     pub options: fn() -> Value,
-    /// Operations of the shortest witness, where that is known by construction.
+    /// Expected number of operations in the shortest witness, if known.
     pub witness: Option<usize>,
-    /// What must come out; None where histories with both verdicts are judged.
+    /// Expected verdict; `None` for a mix of valid and invalid histories.
     pub verdict: Option<Verdict>,
-    /// Writes the histories into a folder that is empty.
+    /// Writes the histories into an empty folder.
     pub make: fn(&Path) -> Result<(), Failure>,
 }
 
-/// All rows, family by family.
 fn rows() -> Vec<Row> {
     let mut rows = linear::rows();
     rows.extend(txn::rows());
     rows
 }
 
-/// What a process measured.
+/// Measurements of one row.
 #[derive(Debug, Serialize, Deserialize)]
 struct Figures {
     files: usize,
@@ -77,13 +72,13 @@ struct Figures {
     verdict: Verdict,
 }
 
-/// What all threads of this process have taken of processors so far, in milliseconds.
+/// CPU time used so far by all threads of this process.
 fn processor_ms() -> f64 {
     let taken = clock_gettime(ClockId::ProcessCPUTime);
     taken.tv_sec as f64 * 1e3 + taken.tv_nsec as f64 / 1e6
 }
 
-/// Measures the rows of these names, or all that are not large.
+/// Runs the named rows. Without names it runs all, the large ones only if `large` is set.
 pub fn checkers(
     names: &[String],
     large: bool,
@@ -102,7 +97,7 @@ pub fn checkers(
         )));
     }
     let own =
-        tempfile::tempdir().map_err(|error| Failure::because("no temporary folder", &error))?;
+        tempfile::tempdir().map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
     let folder = folder.unwrap_or_else(|| own.path().to_owned());
     let chosen = rows.iter().filter(|row| {
         if names.is_empty() {
@@ -114,14 +109,14 @@ pub fn checkers(
     let mut told = Vec::new();
     if !as_json {
         terminal::print_lines(
-            "| work | baseline | ours, at most | ours | processor | files |\n| --- | --- | --- | --- | --- | --- |",
+            "| work | baseline | budget | measured | CPU | files |\n| --- | --- | --- | --- | --- | --- |",
         );
     }
     for row in chosen {
         let place = folder.join(row.name);
         if !place.exists() {
             std::fs::create_dir_all(&place)
-                .map_err(|error| Failure::because("no folder for the histories", &error))?;
+                .map_err(|error| Failure::because("cannot create a folder for the histories", &error))?;
             (row.make)(&place)?;
         }
         let figures = elsewhere(row, &place)?;
@@ -129,7 +124,7 @@ pub fn checkers(
             && figures.verdict != expected
         {
             return Err(Failure::harness(format!(
-                "{}: {} by construction, judged {}",
+                "{}: expected {}, got {}",
                 row.name,
                 expected.as_str(),
                 figures.verdict.as_str()
@@ -141,7 +136,7 @@ pub fn checkers(
             terminal::print(&line(row, &figures));
         }
         if place.starts_with(own.path()) {
-            // Large ones need not lie there until the end.
+            // Free the disk space before the next row.
             drop(std::fs::remove_dir_all(&place));
         }
     }
@@ -171,7 +166,7 @@ fn line(row: &Row, figures: &Figures) -> String {
     )
 }
 
-/// Has another process of this program judge a row's histories.
+/// Measures a row in a child process.
 fn elsewhere(row: &Row, place: &Path) -> Result<Figures, Failure> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::because("this program cannot be found", &error))?;
@@ -180,7 +175,7 @@ fn elsewhere(row: &Row, place: &Path) -> Result<Figures, Failure> {
         .arg(place)
         .stderr(Stdio::inherit())
         .output()
-        .map_err(|error| Failure::because("no process for the row", &error))?;
+        .map_err(|error| Failure::because("cannot start the benchmark process", &error))?;
     serde_json::from_slice(&output.stdout).map_err(|error| {
         Failure::harness(format!(
             "{}: its process ended with {}: {}",
@@ -191,7 +186,7 @@ fn elsewhere(row: &Row, place: &Path) -> Result<Figures, Failure> {
     })
 }
 
-/// Judges a row's histories in this process, and prints what it took.
+/// Measures a row in this process and prints the result as JSON.
 pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
     let rows = rows();
     let row = rows

@@ -1,4 +1,4 @@
-//! Rows of transactions. `harness generate` makes the same histories from the parameters given here.
+//! Transaction benchmarks. `harness generate` produces the same histories from these parameters.
 
 use std::path::Path;
 
@@ -12,10 +12,10 @@ use crate::{commands::convert, failure::Failure};
 /// Transactions of a row that is not large.
 const TRANSACTIONS: u64 = 1_000_000;
 
-/// Transactions that lie on one circle.
+/// Transactions in the history with one giant cycle.
 const ONE_CIRCLE: u64 = 10_000;
 
-/// Lists: 1 to 4 micro-operations, half of them reads, 10 keys in use at once, 32 appends a key. Nothing fails, nothing is lost.
+/// List-append: 1 to 4 micro-operations, half of them reads, 10 active keys, 32 appends per key, all `ok`.
 fn lists(folder: &Path, transactions: u64, format: Format) -> Result<(), Failure> {
     let parameters = Parameters {
         processes: 20,
@@ -26,7 +26,7 @@ fn lists(folder: &Path, transactions: u64, format: Format) -> Result<(), Failure
     convert::write_generated(&parameters, format, &folder.join("history"))
 }
 
-/// Lists of which those who only read see an old state, nearly from the beginning on: one circle of real time through nearly all.
+/// Read-only transactions see an old snapshot, which puts nearly all transactions on one real-time cycle.
 fn old_snapshots(folder: &Path) -> Result<(), Failure> {
     let parameters = Parameters {
         processes: 20,
@@ -38,7 +38,7 @@ fn old_snapshots(folder: &Path) -> Result<(), Failure> {
     convert::write_generated(&parameters, Format::Edn, &folder.join("history"))
 }
 
-/// Registers: 50 sessions, 8 micro-operations, half of them reads, 1,000 keys, values of their own.
+/// Registers: 50 sessions, 8 micro-operations, half of them reads, 1,000 keys, unique values.
 fn registers(folder: &Path) -> Result<(), Failure> {
     let parameters = Parameters {
         processes: 50,
@@ -52,7 +52,6 @@ fn registers(folder: &Path) -> Result<(), Failure> {
     convert::write_generated(&parameters, Format::Plume, &folder.join("history"))
 }
 
-/// The rows.
 pub fn rows() -> Vec<Row> {
     let lists_row = Row {
         name: "list-append",
@@ -108,12 +107,12 @@ pub fn rows() -> Vec<Row> {
         },
         Row {
             name: "giant-circle",
-            work: "10,000 transactions, nearly all on one circle of real time, strong snapshot isolation, EDN",
+            work: "10,000 transactions, nearly all on one real-time cycle, strong snapshot isolation, EDN",
             baseline: "Elle times out and says only that there is a cycle",
             time_ms: 1_000.0,
             memory_mb: None,
             options: || json!({"model": "strong-snapshot-isolation"}),
-            // Who missed a write that had ended before, and who wrote it.
+            // A completed write, and the later read that missed it.
             witness: Some(2),
             verdict: Some(Verdict::Invalid),
             make: old_snapshots,

@@ -1,4 +1,4 @@
-//! Which lab is meant: a file, the one that is up, or the built-in one.
+//! Selects the lab: from a file, the running one, or the built-in one.
 
 use std::path::Path;
 
@@ -15,8 +15,7 @@ use crate::{
     failure::{Failure, chain},
 };
 
-/// The lab that was asked for; if nothing was, or no more than a number of nodes and a suite that the one that is up has, that one;
-/// else the built-in one.
+/// The lab in the file `lab`; else the running lab if it matches `nodes` and `suite`; else the built-in one.
 fn spec_or_up(
     lab: Option<&Path>,
     nodes: Option<usize>,
@@ -41,7 +40,7 @@ fn spec_or_up(
     }
 }
 
-/// The same for whoever looks at the lab: files that a lab.yaml names may be missing.
+/// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
 pub fn spec_to_look_at(lab: Option<&Path>) -> Result<LabSpec, Failure> {
     match lab {
         None => spec_or_up(None, None, None),
@@ -50,8 +49,8 @@ pub fn spec_to_look_at(lab: Option<&Path>) -> Result<LabSpec, Failure> {
     }
 }
 
-/// Whether a recorded lab is the one that is meant by a command that names none. What comes up only with a file, and never did, is not:
-/// the file may be wrong.
+/// Whether a command without `--lab` uses the recorded lab. An SSH or LXD lab that never came up is skipped,
+/// because its file may be wrong.
 fn is_to_be_used(record: &LabRecord) -> bool {
     match record.phase {
         LabPhase::Up => true,
@@ -60,8 +59,8 @@ fn is_to_be_used(record: &LabRecord) -> bool {
     }
 }
 
-/// Whether containers that are up are what was asked for: as many, of that suite, with those systems at least. Where they hang is
-/// their own matter, and so is what else their image holds: the command that repeats a run names neither.
+/// Whether the running containers have the requested count, suite and systems. Their network and extra
+/// software are ignored, because a run's repeat command specifies neither.
 fn serves(up: &LabSpec, asked: &LabSpec) -> bool {
     match (up, asked) {
         (LabSpec::Lxc(up), LabSpec::Lxc(asked)) => {
@@ -103,7 +102,7 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
     }
     let Some(image) = built_image(&mut spec) else {
         return Err(Failure::usage(
-            "with: the nodes of this lab have what is installed on them; leave it out",
+            "with: the harness does not build this lab's image; leave it out",
         ));
     };
     let suite = with
@@ -133,11 +132,11 @@ fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
     }
 }
 
-/// An inventory's lab, or the built-in one, with the number of nodes and the suite that were asked for.
+/// Applies `--nodes` and `--suite` to a lab and validates the result.
 fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<LabSpec, Failure> {
     if suite.is_some() && spec.recipe().is_none() {
         return Err(Failure::usage(
-            "suite: the nodes of this lab have what is installed on them; leave it out",
+            "suite: the harness does not build this lab's image; leave it out",
         ));
     }
     match spec.made_mut() {
@@ -164,7 +163,6 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
     Ok(spec)
 }
 
-/// What an image of that suite with those systems is made of.
 pub fn recipe(suite: &str, with: &[String]) -> Result<Recipe, Failure> {
     let usage = |error: &dyn std::error::Error| Failure::usage(chain(error));
     let suite = suite.parse().map_err(|error| usage(&error))?;

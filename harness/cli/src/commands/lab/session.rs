@@ -1,4 +1,4 @@
-//! What `run`, `sweep` and `trace --op` do around their work: catch signals, lock the lab, bring it up, and close it.
+//! Setup and teardown shared by `run`, `sweep` and `trace --op`: signals, the lock, and the lab itself.
 
 use std::path::Path;
 
@@ -29,7 +29,7 @@ pub struct LabRequest<'a> {
     pub on_signal: OnSignal,
 }
 
-/// What becomes of the lab after the work.
+/// The state in which the command leaves the lab.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Afterwards {
     /// It stays up; if this command made it, the next may replace it.
@@ -53,7 +53,7 @@ pub fn interruptible(
     })
 }
 
-/// Runs work on a locked lab that is up and has no fault of an earlier run. Call [`super::elevate_for`] first.
+/// Runs work on a locked, running lab without leftover faults. Call [`super::elevate_for`] first.
 pub fn with_lab(
     request: &LabRequest<'_>,
     work: impl AsyncFnOnce(&State, &Lab, &Cancel) -> Result<Exit, Failure>,
@@ -88,7 +88,7 @@ pub fn with_lab(
     })
 }
 
-/// Takes the lab down that a run was on. Machines that stay keep it for as long as a fault is left on them.
+/// Takes the lab down, unless it is an SSH lab with an unhealed fault.
 async fn down_after_run(state: &State, lock: &RunLock, spec: &LabSpec) -> Result<(), Failure> {
     if matches!(spec, LabSpec::Ssh(_))
         && let Some(fault) = crate::heal::left_on_lab(state)?

@@ -1,4 +1,4 @@
-//! What a run would be: the configuration with the origin of each value, and the faults as planned.
+//! `run --dry-run`: the configuration with the origin of each value, and the fault plan.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::terminal;
 
-/// Columns that values may take before their origins.
+/// Longer settings are ignored when the origin column is aligned.
 const WIDTH_MAX: usize = 50;
 
 impl Session {
@@ -79,14 +79,14 @@ impl Session {
         }
         if !offers.by_relay.is_empty() {
             terminal::print(&format!(
-                "{}: by a relay of the agent, in user space, where nodes share this kernel: it has no netem",
+                "{}: by a relay of the agent, in user space, because the kernel that the nodes share has no netem",
                 offers.by_relay.join(", ")
             ));
         }
         Exit::Valid
     }
 
-    /// Every option in force by the name that users write.
+    /// Every effective option, by its name in flags and `harness.yaml`.
     pub(super) fn settings(&self, seed: Seed) -> BTreeMap<String, Setting> {
         let nodes = self.node_names().len();
         let mut values = self.config.values.clone();
@@ -112,13 +112,12 @@ impl Session {
         values.settings()
     }
 
-    /// The lab in a few words.
     fn lab_summary(&self) -> String {
         let spec = self.spec.as_ref();
         spec.map_or_else(|| "none (SIMULATION)".to_owned(), LabSpec::summary)
     }
 
-    /// The configuration under the names that programs read since the first release.
+    /// The configuration under its released JSON keys.
     pub(super) fn config_json(&self, seed: Seed) -> Value {
         let config = &self.config;
         let mut workload = config.workload.parameters();
@@ -151,7 +150,7 @@ impl Session {
     }
 }
 
-/// `time-limit: 60s  (harness.yaml:2)`, with the origins below each other.
+/// Formats settings as `time-limit: 60s  (harness.yaml:2)`, with aligned origins.
 fn lines(settings: &BTreeMap<String, Setting>) -> Vec<String> {
     let written: Vec<(String, &str)> = settings
         .iter()

@@ -1,4 +1,4 @@
-//! The end of a run: what was recorded is judged, kept and reported. A disk that takes nothing costs the files, never the verdict.
+//! Checks, stores and reports a finished run. The verdict is printed even if the files cannot be written.
 
 use std::sync::Arc;
 
@@ -22,16 +22,15 @@ use crate::{
     terminal,
 };
 
-/// What came of one run.
 pub struct RunEnd {
     pub seed: Seed,
     pub exit: Exit,
-    /// None if it was left without judging.
+    /// `None` if the run was abandoned before checking.
     pub verdict: Option<VerdictFile>,
 }
 
 impl RunEnd {
-    /// The merged verdict, and the checkers that say the same.
+    /// The merged verdict, and the checkers that returned it.
     pub fn found(&self) -> Option<(Verdict, Vec<&str>)> {
         let file = self.verdict.as_ref()?;
         let same = file.results.iter();
@@ -43,7 +42,7 @@ impl RunEnd {
     }
 }
 
-/// Why a run has no folder. A path that cannot be is a matter of usage, a disk that takes nothing is not.
+/// The failure to create a run folder: exit 255 for a full or unwritable disk, 254 for a bad path.
 pub fn no_folder(error: &StoreError) -> Failure {
     let message = chain(error);
     match error {
@@ -56,7 +55,7 @@ pub fn no_folder(error: &StoreError) -> Failure {
 }
 
 impl Session {
-    /// A run that did not come to its end. What was recorded until the disk took no more is judged all the same.
+    /// Handles a run that ended with an error. After a write error, the partial history is still checked.
     pub(super) async fn failed(
         &self,
         error: &ConductError,
@@ -75,7 +74,7 @@ impl Session {
             }
             ConductError::Store(_) | ConductError::Record(_) | ConductError::Sample(_) => {
                 if folder.path("history.jsonl").is_file() {
-                    // What it cannot do either has the same reason.
+                    // An error here has the same cause as the one reported below.
                     let _ = self.judge(folder, seed, bars).await;
                 }
                 return Err(Failure::harness(format!(
@@ -96,7 +95,7 @@ impl Session {
         }
     }
 
-    /// Judges what was recorded, prints the verdict, and keeps it with its reports.
+    /// Checks the run, prints the verdict, and stores it with the reports.
     pub(super) async fn judge(
         &self,
         folder: &RunFolder,
@@ -111,7 +110,7 @@ impl Session {
         };
         let as_json = self.args.json;
         tokio::task::spawn_blocking(move || {
-            bars.live("check: judging what was recorded");
+            bars.live("check: running the checkers");
             let JudgedRun { run, verdict, .. } = sources::judge_run(folder, &Judging::new(limits))?;
             let kept = sources::with_model(&run, &verdict, |model| {
                 let kept = sources::keep(&run, Some(&verdict), model);

@@ -1,7 +1,7 @@
-//! What a dry run says of the faults that it plans: which ones this machine's kernel does not offer, and which the agent does in its place.
+//! Finds, for a dry run, the planned faults that this kernel lacks and those that the agent emulates.
 //!
-//! Containers that the harness makes share the kernel, so nothing needs to be up to ask it. What nodes lack besides, and machines of
-//! their own, tell it only when they are up: `harness faults`.
+//! Built-in containers share the host's kernel, so no lab has to be up. Other requirements and other labs can
+//! only be checked on running nodes, by `harness faults`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,13 +18,13 @@ use serde_json::{Value, json};
 /// Stands for every fault at a crash point.
 const AT_FUNCTION: &str = "@fn=";
 
-/// Faults that are not offered, or of which nobody could tell.
+/// Faults that are unsupported, or whose support could not be determined.
 pub struct NotOffered {
     faults: Vec<String>,
     why: Check,
 }
 
-/// What this kernel says of the faults of a run.
+/// Kernel support for the faults of a run.
 #[derive(Default)]
 pub struct Offers {
     pub not_offered: Vec<NotOffered>,
@@ -32,7 +32,7 @@ pub struct Offers {
     pub by_relay: Vec<String>,
 }
 
-/// Asks the kernel about the faults of these lanes, if the lab's nodes are to share it.
+/// Probes the kernel features that the lanes need, if the nodes will share this kernel.
 pub fn offers(spec: Option<&LabSpec>, lanes: &[Lane]) -> Offers {
     if !matches!(spec, Some(LabSpec::Lxc(_))) {
         return Offers::default();
@@ -75,7 +75,7 @@ impl fmt::Display for NotOffered {
         } = &self.why;
         write!(
             f,
-            "{}: not offered, as far as can be told here: {name}: {detail}",
+            "{}: not offered, according to a check of this machine: {name}: {detail}",
             self.faults.join(", ")
         )?;
         match mend {

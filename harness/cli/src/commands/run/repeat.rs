@@ -1,13 +1,13 @@
 //! The command that repeats a run, and the copies of input files that it names.
 //!
-//! The command makes the same plan on a machine without a lab, a `harness.yaml` or `HARNESS_*` variables. So it gives every value that
-//! is not a default, and the size and suite of a built-in lab. It names files by their copies in the run's folder:
+//! The command yields the same plan on a machine without a lab, a `harness.yaml` or `HARNESS_*` variables.
+//! It lists every non-default value, the size and suite of a built-in lab, and these files of the run:
 //!
 //! | file | copy of |
 //! | --- | --- |
 //! | `lanes.yaml` | the file of `--nemesis @FILE` |
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
-//! | `lab.yaml` | the lab, unless it was the built-in one; keys and certificates are named by absolute paths, and not copied |
+//! | `lab.yaml` | the lab, unless built-in; keys and certificates get absolute paths and are not copied |
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use crate::options::file::NO_FILE;
 /// The copy of a file that an option names.
 struct Input {
     option: &'static str,
-    /// What stands before the path in the option's value.
+    /// Precedes the path in the option's value.
     prefix: &'static str,
     file: String,
     text: String,
@@ -95,8 +95,8 @@ fn arguments(
     arguments
 }
 
-/// The arguments that repeat a run, with the copies where its folder is now. They name the folder of the run as it was when it began,
-/// which ends with the run's identity.
+/// The repeat arguments, with the paths of copied files moved to `folder`. Such a path is recognized by its
+/// directory, which ends with the run's id.
 pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let relocate = |argument: &String| {

@@ -1,4 +1,4 @@
-//! What the runs of one `--repeat` came to: one line that counts them, and the seeds of those that were not valid, invalid ones last.
+//! The summary of `--repeat`: counts by verdict, then the seeds of unknown and invalid runs.
 //!
 //! ```text
 //! 10 runs: 7 valid, 1 unknown (faults 1), 2 invalid (set-full 2, stats 1)
@@ -12,11 +12,11 @@ use harness_core::{exit::Exit, verdict::Verdict};
 
 use super::end::RunEnd;
 
-/// Checkers that are named of one verdict, and seeds.
+/// Maximum number of checkers listed per verdict.
 const CHECKERS_MAX: usize = 5;
 const SEEDS_MAX: usize = 50;
 
-/// The lines; none for a single run, which has said it all.
+/// The summary lines; empty for a single run.
 pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
     if asked < 2 || ends.is_empty() {
         return Vec::new();
@@ -78,7 +78,7 @@ pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
     lines
 }
 
-/// The first few, and how many more there are.
+/// Joins the first `most` items and counts the rest.
 fn first(all: Vec<String>, most: usize, between: &str) -> String {
     let more = all.len().saturating_sub(most);
     let mut text = all[..all.len() - more].join(between);

@@ -1,4 +1,4 @@
-//! What `harness sweep` was asked for, understood: refused with the mend before anything is touched.
+//! Validates the arguments of `harness sweep` before anything is changed.
 
 use std::path::{Path, PathBuf};
 
@@ -13,19 +13,18 @@ use crate::{
     options::ChosenSystem,
 };
 
-/// Members at first where one joins.
+/// Default initial cluster size for a join.
 const MEMBERS_JOIN: usize = 3;
-/// The same where one is removed: three voters and the one that is removed.
+/// Default initial cluster size for a remove: three voters and the member to remove.
 const MEMBERS_REMOVE: usize = 4;
-/// Fewest members: an operation is about one, and is asked of another.
+/// One member is the subject of the operation, and another receives the request.
 const MEMBERS_MIN: usize = 2;
-/// Most lines of a file of points.
+/// Maximum number of names in a `--points` file.
 const POINTS_LIMIT: usize = 10_000;
 
-/// The longest file of points.
 const POINTS_FILE_LIMIT_BYTES: u64 = 8 * 1024 * 1024;
 
-/// What was asked for, understood.
+/// Validated arguments.
 pub(super) struct Asked {
     pub args: SweepArgs,
     pub system: ChosenSystem,
@@ -47,7 +46,7 @@ fn word<T: Copy>(
     let given = given.unwrap_or_default();
     from(given).ok_or_else(|| {
         Failure::usage(format!(
-            "{field}: {given:?} is none; there are {}",
+            "{field}: unknown value {given:?}; there are {}",
             all.join(", ")
         ))
     })
@@ -64,7 +63,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
         let journal = Journal::resume(&folder).map_err(|error| Failure::usage(chain(&error)))?;
         let head = journal.head().clone();
         let points = match journal.trace() {
-            // What is in the journal counts.
+            // Unused: the points come from the journal's trace.
             Some(_) => Points::Own,
             None => points(head.pattern.as_deref(), &head.named)?,
         };
@@ -133,13 +132,11 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
     })
 }
 
-/// The operation.
 pub(in crate::commands) fn op(given: Option<&str>) -> Result<SweepOp, Failure> {
     let all = words(SweepOp::ALL, SweepOp::as_str);
     word("op", given, SweepOp::from_word, &all)
 }
 
-/// Members at first.
 pub(in crate::commands) fn members(op: SweepOp, given: Option<usize>) -> Result<usize, Failure> {
     let members = given.unwrap_or(match op {
         SweepOp::Remove => MEMBERS_REMOVE,
@@ -147,13 +144,13 @@ pub(in crate::commands) fn members(op: SweepOp, given: Option<usize>) -> Result<
     });
     if members < MEMBERS_MIN {
         return Err(Failure::usage(format!(
-            "members: {members} is fewer than a sweep needs; write {MEMBERS_MIN} at least"
+            "members: {members} is too few; use at least {MEMBERS_MIN}"
         )));
     }
     Ok(members)
 }
 
-/// What makes the join fail, where one is to fail.
+/// Validates `--fail-by`, which applies only to `failed-join`.
 pub(in crate::commands) fn fail_by(
     system: &ChosenSystem,
     op: SweepOp,
@@ -163,12 +160,12 @@ pub(in crate::commands) fn fail_by(
         (SweepOp::FailedJoin, given) => Ok(Some(system.descriptor.join_failure(given)?)),
         (_, None) => Ok(None),
         (op, Some(_)) => Err(Failure::usage(format!(
-            "fail-by: a {op} is to go through; leave it out, or use --op failed-join"
+            "fail-by: a {op} is expected to succeed; leave it out, or use --op failed-join"
         ))),
     }
 }
 
-/// The points that were asked for: named ones before those that match.
+/// Selects the points. Names take precedence over a pattern.
 pub(in crate::commands) fn points(
     pattern: Option<&str>,
     named: &[String],
@@ -194,15 +191,15 @@ fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
         .map(ToOwned::to_owned)
         .collect();
     match names.len() {
-        0 => Err(said("no function is named in it".to_owned())),
+        0 => Err(said("the file lists no functions".to_owned())),
         count if count > POINTS_LIMIT => {
-            Err(said(format!("{count} names are more than {POINTS_LIMIT}")))
+            Err(said(format!("{count} names exceed the limit of {POINTS_LIMIT}")))
         }
         _ => Ok(names),
     }
 }
 
-/// The folder of a sweep to go on with.
+/// Resolves the value of `--resume` to a folder.
 fn resumed(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
     let folder = match given.to_str() {
         Some("latest") => results.join("sweeps").join("latest"),
@@ -217,7 +214,7 @@ fn resumed(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
     })
 }
 
-/// How many clusters work at once.
+/// The number of clusters to run in parallel.
 pub(super) fn cells_of(asked: &Asked, nodes: usize) -> Result<usize, Failure> {
     let needed = match asked.op {
         SweepOp::Join | SweepOp::FailedJoin => asked.members + 1,
@@ -227,7 +224,7 @@ pub(super) fn cells_of(asked: &Asked, nodes: usize) -> Result<usize, Failure> {
     let cells = asked.args.parallel.unwrap_or(room.max(1));
     if cells == 0 {
         return Err(Failure::usage(
-            "parallel: 0 clusters do nothing; write 1 at least, or leave it out".to_owned(),
+            "parallel: 0 is too few; use at least 1, or leave it out".to_owned(),
         ));
     }
     if cells > room {
