@@ -1,4 +1,4 @@
-//! Describes the faults for `harness run --help`, `harness faults` and `harness doctor`.
+//! Describes the faults for `harness faults` and `harness doctor`.
 
 use harness_lab::doctor::Check;
 
@@ -8,12 +8,12 @@ use crate::{
     target::{Selector, Target, Targets},
 };
 
-/// One target of a fault, described.
+/// A target as shown in help.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetInfo {
     /// As on the command line: `leader`, or a pattern such as `NODE+NODE`.
     pub word: String,
-    /// What it means, in one sentence.
+    /// One sentence.
     pub meaning: &'static str,
 }
 
@@ -64,61 +64,33 @@ pub fn name_dependent_faults(checks: &mut [Check]) {
     }
 }
 
-/// How to write `--nemesis`, and all faults with their targets, as plain text.
-#[must_use]
-pub fn help() -> String {
-    let mut text = String::from(
-        "none, or faults joined by commas, each KIND or KIND:TARGET, such as partition,kill:leader\n\
-         or partition:n1+n2|n3+n4+n5. Each is a lane of its own; lanes may overlap.\n\
-         Options of a fault stand at its kind, as in rate/bw=1mbit:leader or slow/delay=50ms/jitter=5ms.\n\
-         What a fault waits for stands after @: an operation, as in kill:subject@join+0ms..1500ms or\n\
-         stop:leader@remove.done; a function, as in kill:n4@fn=main.run#2 (kill, pause, partition); or\n\
-         both, as in kill:subject@join/fn=main.run. harness points lists functions. Or a time, once, as in\n\
-         kill:leader@at=12s; or what is watched on the nodes, on all or on one as in log:n2=, perhaps after an\n\
-         operation as in join/log=: a line of the system's logs, log=REGEX#2; a file in its data folder,\n\
-         file=created:GLOB (changed, removed); a predicate, query=sql:SELECT ... or query=http:/PATH~REGEX;\n\
-         how a source shows a member, view=database:n4:pending (there, absent, active, evacuated, voter,\n\
-         stand-by, spare). The subject is the node where that was seen, of a view the member. Double quotes\n\
-         keep a comma: kill:subject@log=\"a, b\". @FILE names a file of lanes with schedules of their own,\n\
-         which may begin and end with each other (nemesis/faults.md).\n",
-    );
-    let mut described: Option<&Fault> = None;
-    for fault in faults::ALL {
-        text.push_str(&format!("\n{}: {}.\n", fault.name, fault.summary));
-        text.push_str(&format!(
-            "  seen:  {}\n  heal:  {}\n",
-            fault.evidence, fault.heal
-        ));
-        if !fault.needs.node.is_empty() {
-            text.push_str(&format!("  needs: {}\n", fault.needs.node));
-        }
-        for option in fault.options {
-            text.push_str(&format!(
-                "  /{}={}  {} ({})\n",
-                option.name,
-                option.default,
-                option.meaning,
-                option.shape.example()
-            ));
-        }
-        // The targets of faults that strike nodes are the same for all of them.
-        if fault.targets != Targets::Sides
-            && let Some(first) = described
-        {
-            text.push_str(&format!("  targets: those of {first}\n"));
-            continue;
-        }
-        if fault.targets != Targets::Sides {
-            described = Some(fault);
-        }
-        let targets = targets(fault);
-        let width = targets.iter().map(|t| t.word.len()).max().unwrap_or(0);
-        for target in &targets {
-            text.push_str(&format!("  :{:<width$}  {}\n", target.word, target.meaning));
-        }
-    }
-    text
-}
+/// The syntax of `--nemesis`, for a terminal of 80 columns.
+pub const SYNTAX: &str = r#"Syntax of --nemesis:
+  FAULT[/OPTION=VALUE...][:TARGET][@TRIGGER],...   or @FILE   or none
+  Each item is a lane with its own schedule, and lanes may overlap. In @FILE,
+  lanes can also start and end relative to each other (see nemesis/faults.md).
+
+  partition,kill:leader           two lanes
+  'partition:n1+n2|n3+n4+n5'      named nodes
+  slow/delay=50ms/jitter=5ms      options
+  kill:subject@join+0ms..1500ms   the joining node, within 1.5 s of the request
+
+Triggers:
+  @at=12s                    once, at this time
+  @join, @remove.done        when an operation starts or completes
+  @fn=main.run#2             at the second call of a function (kill, pause and
+                             partition only); harness points lists functions
+  @log=REGEX#2               at the second matching log line
+  @file=created:GLOB         a file in the data folder; also changed, removed
+  @query=sql:SELECT...       when a predicate holds; also http:/PATH~REGEX
+  @view=database:n4:pending  when a source shows this state; also there, absent,
+                             active, evacuated, voter, stand-by, spare
+  @join/fn=..., @join/log=... wait for the operation first. @log:n2=... watches
+  one node. Double quotes protect a comma: @log="a, b". For a watch, the target
+  "subject" is the node on which it fired; for a view, it is the member.
+
+Options, targets and requirements of one fault: harness faults NAME
+"#;
 
 #[cfg(test)]
 mod tests {
@@ -142,12 +114,10 @@ mod tests {
 
     #[test]
     fn every_kind_and_target_is_described() {
-        let help = help();
         for kind in faults::ALL {
-            assert!(help.contains(&format!("\n{kind}: ")));
             assert_eq!(targets(kind)[0].word, "random", "the default comes first");
             for target in targets(kind) {
-                assert!(!target.meaning.is_empty() && help.contains(&target.word));
+                assert!(!target.meaning.is_empty());
             }
         }
     }

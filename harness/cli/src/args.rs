@@ -6,12 +6,12 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use harness_core::format::Format;
 use harness_run::interpreter::CONCURRENCY_LIMIT;
 
-use crate::options::{
-    CHECK_MEMORY_MIB, RunOptions, SystemOptions, choices_help, default_system, hide_foreign,
-};
+use crate::options::{CHECK_MEMORY_MIB, RunOptions, SystemOptions, default_system, hide_foreign};
 
 mod checkers;
+mod errors;
 mod lab;
+mod run_help;
 mod sweep;
 mod trace;
 
@@ -42,9 +42,22 @@ pub struct Cli {
 }
 
 impl Cli {
+    /// All commands and options, with those of `run` under headings.
+    pub fn grouped() -> clap::Command {
+        Self::command().mut_subcommand("run", run_help::grouped)
+    }
+
+    /// Parses the arguments of this process. A request for help is returned as an error.
     pub fn read() -> Result<Self, clap::Error> {
-        let mut command = Self::command().mut_subcommands(hide_foreign);
-        let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+        let mut command = Self::grouped().mut_subcommands(hide_foreign);
+        // clap cannot hide variables from the short help alone.
+        let help = std::env::args_os().find(|word| word == "-h" || word == "--help");
+        if help.is_some_and(|flag| flag == "-h") {
+            command = command.mut_subcommand("run", run_help::shortened);
+        }
+        let matches = command
+            .try_get_matches_from_mut(std::env::args_os())
+            .map_err(|error| errors::clarify(error, &command))?;
         Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
     }
 }
@@ -96,7 +109,6 @@ pub enum Command {
 }
 
 #[derive(Args, Debug)]
-#[command(after_help = choices_help(), after_long_help = format!("{}\n{}", choices_help(), harness_nemesis::catalog::help()))]
 pub struct RunArgs {
     #[command(flatten)]
     pub options: RunOptions,
@@ -455,6 +467,10 @@ pub struct CompletionsArgs {
     /// The shell
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
+    /// Used by the scripts: print candidates for the last word of this command line; exit 2 if files or flags
+    /// may also fit
+    #[arg(long, value_name = "TEXT")]
+    pub line: Option<String>,
 }
 
 #[derive(Args, Debug)]

@@ -60,8 +60,9 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
             "{why} needs root, and `sudo -n` is not allowed here; {mend}"
         )));
     }
-    let program = std::env::current_exe()
-        .map_err(|error| Failure::harness(format!("cannot find the harness executable: {error}")))?;
+    let program = std::env::current_exe().map_err(|error| {
+        Failure::harness(format!("cannot find the harness executable: {error}"))
+    })?;
     let mut command = Command::new("sudo");
     command.args(["-n", "env"]).arg(format!("{ELEVATED}=1"));
     for (name, value) in std::env::vars_os() {

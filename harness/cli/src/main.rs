@@ -5,6 +5,7 @@ mod commands;
 mod elevate;
 mod failure;
 mod heal;
+mod json;
 mod options;
 mod progress;
 mod terminal;

@@ -9,7 +9,7 @@ use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_workloads::{
     options::{self, OptionError, Origin, Values, positive_time},
-    systems::{self, Configured, Descriptor},
+    systems::{Configured, Descriptor},
     workload::{self, Workload},
 };
 use serde_json::Value;
@@ -21,6 +21,7 @@ pub mod file;
 mod flags;
 mod system;
 
+pub use declared::common_default;
 pub use flags::{RunOptions, SystemOptions, choices_help, hide_foreign};
 pub use system::{ChosenSystem, default_restorable_system, default_system};
 
@@ -64,7 +65,7 @@ impl RunConfig {
         values.set_defaults(declared::COMMON);
         values.set_default("system", default_system());
         values.set_default("check-memory", CHECK_MEMORY_MIB);
-        let system = systems::named(values.text("system").unwrap_or_default())?;
+        let system = system::find_system(values.text("system").unwrap_or_default())?;
         let workload = configure_workload(system, &mut values)?;
         let configured = system::configure(system, &mut values)?;
         if system.simulated {
@@ -147,7 +148,7 @@ fn configure_workload(
     values: &mut Values,
 ) -> Result<Arc<dyn Workload>, OptionError> {
     values.set_default("workload", system.workloads[0].name);
-    let chosen = workload::named(values.text("workload").unwrap_or_default())?;
+    let chosen = system::find_workload(values.text("workload").unwrap_or_default())?;
     if system
         .workloads
         .iter()

@@ -1,5 +1,7 @@
 //! Progress on stderr: a live line on a terminal, or a plain line every few seconds in a pipe.
 
+mod screen;
+
 use std::{
     io::IsTerminal,
     sync::{Arc, Mutex, PoisonError},
@@ -9,7 +11,7 @@ use std::{
 use harness_core::text::harmless;
 use harness_lab::{image, provider::LabProgress};
 use harness_run::live::{Live, Moment};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::terminal;
 
@@ -18,8 +20,10 @@ pub const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the live line changes on a terminal.
 const TICK: Duration = Duration::from_millis(120);
 
-/// The bar of an image that is being built.
-const IMAGE_BAR: &str = "{spinner} [{bar:30}] {pos}/{len} {wide_msg}";
+/// A bar takes an eighth of the terminal's width, up to this many cells.
+const BAR_CELLS_MAX: usize = 20;
+/// Maximum redraws per second.
+const REDRAW_HZ: u8 = 20;
 /// How often a run's state is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// Window over which rates are averaged.
@@ -35,8 +39,13 @@ impl Bars {
     /// A live line if standard error is a terminal.
     #[must_use]
     pub fn new() -> Self {
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::new_spinner();
+        let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
+        let bar = (std::io::stderr().is_terminal() && !is_dumb).then(|| {
+            let row = Box::new(screen::StatusRow::default());
+            let bar = ProgressBar::with_draw_target(
+                None,
+                ProgressDrawTarget::term_like_with_hz(row, REDRAW_HZ),
+            );
             let template = if terminal::on_stderr() {
                 "{spinner:.cyan} {wide_msg}"
             } else {
@@ -79,6 +88,14 @@ impl Bars {
         }
     }
 
+    /// The width of a bar; 0 in a pipe.
+    fn bar_cells(&self) -> usize {
+        match self.bar {
+            Some(_) => usize::from(terminal::stderr_columns() / 8).min(BAR_CELLS_MAX),
+            None => 0,
+        }
+    }
+
     /// Removes the live line.
     pub fn clear(&self) {
         if let Some(bar) = &self.bar {
@@ -90,16 +107,9 @@ impl Bars {
     pub fn image(&self, step: &image::Progress) {
         let phase = format!("{:?}", step.phase).to_lowercase();
         let total = step.total.filter(|total| *total > 0);
-        if let (Some(bar), Some(total)) = (&self.bar, total) {
-            if let Ok(style) = ProgressStyle::with_template(IMAGE_BAR) {
-                bar.set_style(style);
-            }
-            bar.set_length(total as u64);
-            bar.set_position(step.done as u64);
-            bar.set_message(format!("image: {phase}  {}", harmless(&step.detail)));
-            return;
-        }
-        let count = total.map_or_else(String::new, |total| format!(" {}/{total}", step.done));
+        let count = total.map_or_else(String::new, |total| {
+            gauge(step.done as u64, total as u64, self.bar_cells())
+        });
         self.live(&format!("image: {phase}{count}  {}", step.detail));
     }
 
@@ -112,8 +122,21 @@ impl Bars {
     }
 }
 
+/// Formats progress as ` [##------] 15/60`, without the bar if `cells` is 0.
+fn gauge(done: u64, total: u64, cells: usize) -> String {
+    if cells == 0 {
+        return format!(" {done}/{total}");
+    }
+    let filled = "#".repeat((done.min(total) * cells as u64 / total.max(1)) as usize);
+    format!(" [{filled:-<cells$}] {done}/{total}")
+}
+
 /// Updates the live line and prints a line for each finished phase, until the handle is aborted.
-pub fn watch_run(bars: Arc<Bars>, live: Arc<Live>) -> tokio::task::JoinHandle<()> {
+pub fn watch_run(
+    bars: Arc<Bars>,
+    live: Arc<Live>,
+    time_limit: Duration,
+) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         let mut last = live.moment();
         let mut window = (Instant::now(), last.clone());
@@ -129,7 +152,7 @@ pub fn watch_run(bars: Arc<Bars>, live: Arc<Live>) -> tokio::task::JoinHandle<()
                 phase_began = Instant::now();
                 window = (Instant::now(), now.clone());
             }
-            bars.live(&line(&window, &now));
+            bars.live(&line(&window, &now, time_limit, bars.bar_cells()));
             if window.0.elapsed() >= RATE_WINDOW {
                 window = (Instant::now(), now.clone());
             }
@@ -188,10 +211,19 @@ fn members(now: &Moment) -> String {
     now.members.iter().map(told).collect::<Vec<_>>().join(", ")
 }
 
-/// The status: phase, time left, rates, leader, members per source, silent nodes and active faults.
-fn line(before: &(Instant, Moment), now: &Moment) -> String {
+/// The status, most important parts first, because a narrow terminal cuts off the end.
+fn line(
+    before: &(Instant, Moment),
+    now: &Moment,
+    time_limit: Duration,
+    bar_cells: usize,
+) -> String {
     let mut line = now.phase.clone();
-    if let Some(left) = now.left {
+    if let (Some(left), "load") = (now.left, now.phase.as_str()) {
+        let done_s = time_limit.saturating_sub(left).as_secs();
+        let total_s = time_limit.as_secs_f64().ceil() as u64;
+        line.push_str(&format!("{} s", gauge(done_s, total_s, bar_cells)));
+    } else if let Some(left) = now.left {
         line.push_str(&format!("  {:.0} s left", left.as_secs_f64()));
     }
     let (then, total) = (before.1.operations.total, now.operations.total);
@@ -238,7 +270,10 @@ mod tests {
             ..Moment::default()
         };
         let before = (Instant::now(), Moment::default());
-        assert_eq!(line(&before, &now), "settle  members database 4, raft 3-4");
+        assert_eq!(
+            line(&before, &now, Duration::ZERO, 0),
+            "settle  members database 4, raft 3-4"
+        );
     }
 
     #[test]
@@ -257,7 +292,7 @@ mod tests {
         assert!(reached(&one, &same).is_empty());
         assert_eq!(reached(&same, &all), ["n2 answers again"]);
         let before = (Instant::now(), all);
-        let shown = line(&before, &same);
+        let shown = line(&before, &same, Duration::ZERO, 0);
         assert!(shown.ends_with("  no answer from n2 (8 s)"), "{shown}");
     }
 }

@@ -5,7 +5,10 @@
 
 use std::{
     io::{self, IsTerminal, Write},
-    sync::OnceLock,
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use harness_core::text::harmless;
@@ -13,6 +16,8 @@ use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::args::Colour;
 
+/// Whether the live line is on the screen, with the cursor at its start.
+static STATUS_DRAWN: AtomicBool = AtomicBool::new(false);
 static COLOUR: OnceLock<Colour> = OnceLock::new();
 /// The first error from writing to stdout.
 static UNPRINTED: OnceLock<String> = OnceLock::new();
@@ -85,7 +90,7 @@ pub fn print_bytes(bytes: &[u8]) {
 /// Prints a message on stderr. Continuation lines are indented, because they may be untrusted.
 pub fn say(text: &str) {
     let lines: Vec<_> = text.trim_end().lines().map(harmless).collect();
-    let _ = writeln!(io::stderr(), "{}", lines.join("\n  "));
+    let _ = writeln!(cleared_stderr(), "{}", lines.join("\n  "));
 }
 
 /// Writes untrusted bytes to stderr, escaped only on a terminal.
@@ -168,12 +173,37 @@ struct Log;
 impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = painted(&String::from_utf8_lossy(bytes));
-        io::stderr().write_all(text.as_bytes())?;
+        cleared_stderr().write_all(text.as_bytes())?;
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Replaces the live line, erases everything below it, and returns the cursor to its start.
+pub fn draw_status(line: &str) -> io::Result<()> {
+    let mut stderr = io::stderr().lock();
+    STATUS_DRAWN.store(!line.is_empty(), Ordering::Relaxed);
+    // Wrapping is off meanwhile, in case the terminal shrank after the line was formatted.
+    stderr.write_all(format!("\r\x1b[?7l{line}\x1b[J\x1b[?7h\r").as_bytes())
+}
+
+/// Locks stderr and erases the live line, so that a message does not mix with it.
+fn cleared_stderr() -> io::StderrLock<'static> {
+    let stderr = io::stderr().lock();
+    if STATUS_DRAWN.load(Ordering::Relaxed) {
+        let _ = draw_status("");
+    }
+    stderr
+}
+
+/// The current width of stderr, or 80 if it is unknown.
+pub fn stderr_columns() -> u16 {
+    match rustix::termios::tcgetwinsize(io::stderr()) {
+        Ok(size) if size.ws_col > 0 => size.ws_col,
+        _ => 80,
     }
 }
 

@@ -1,8 +1,5 @@
 //! Precedence, origins and error messages of `harness.yaml`, variables and flags. Needs no lab.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a helper fails the test"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;

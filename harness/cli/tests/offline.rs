@@ -5,6 +5,7 @@ mod memory;
 mod refusals;
 mod runs;
 mod support;
+mod usability;
 
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};

@@ -1,8 +1,5 @@
 //! Tests that apply to every registered system and workload, including new ones.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a helper fails the test"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
 
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;

@@ -49,7 +49,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
                 ))
                 .map_err(|error| Failure::harness(chain(&error)))?;
             if json {
-                terminal::print(&json!(figures).to_string());
+                crate::json::print(json!(figures));
             } else {
                 terminal::print(&format!(
                     "{:.0} operations a second at concurrency {} ({} operations in {:.2} s, history of {} MB on disk included); peak memory {} MB",
@@ -144,9 +144,8 @@ fn report(
         convert::write_whole(path, page.as_bytes())?;
     }
     if as_json {
-        terminal::print(
-            &json!({ "operations": operations, "check_s": check_s, "render_s": render_s, "bytes": page.len() })
-                .to_string(),
+        crate::json::print(
+            json!({ "operations": operations, "check_s": check_s, "render_s": render_s, "bytes": page.len() }),
         );
     } else {
         terminal::print(&format!(

@@ -90,7 +90,8 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
     lab::elevate_to_look()?;
     let state = lab::state()?;
     let _lock = lab::lock(&state, "bench simultaneity")?;
-    let sockets = tempfile::tempdir().map_err(|e| Failure::because("cannot create a temporary folder", &e))?;
+    let sockets = tempfile::tempdir()
+        .map_err(|e| Failure::because("cannot create a temporary folder", &e))?;
     super::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab::failure(&error))?;
         lab.connect().await.map_err(|error| lab::failure(&error))?;
@@ -130,7 +131,7 @@ struct Measured {
 
 fn print(measured: &Measured, nodes: usize, json: bool) {
     if json {
-        terminal::print(&json!(measured).to_string());
+        crate::json::print(json!(measured));
         return;
     }
     terminal::print(&format!(

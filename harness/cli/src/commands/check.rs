@@ -107,7 +107,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
         } else {
             told.swap_remove(0)
         };
-        terminal::print(&all.to_string());
+        crate::json::print(all);
     }
     if let Some(why) = refuted {
         return Err(Failure::harness(why));
@@ -245,8 +245,9 @@ fn verified(confirmed: usize, untried: usize, all: usize) -> String {
 /// Parses `--options` and adds the model from `--model` or from the checker's alias.
 fn options(args: &CheckArgs, resolved: Option<(&str, Option<&str>)>) -> Result<Value, Failure> {
     let mut options = match &args.options {
-        Some(text) => serde_json::from_str(text)
-            .map_err(|error| Failure::usage(format!("options: {text:?} is not valid JSON: {error}")))?,
+        Some(text) => serde_json::from_str(text).map_err(|error| {
+            Failure::usage(format!("options: {text:?} is not valid JSON: {error}"))
+        })?,
         None => Value::Null,
     };
     if !(options.is_null() || options.is_object()) {

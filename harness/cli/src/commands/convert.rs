@@ -240,8 +240,12 @@ pub fn convert(args: ConvertArgs) -> Result<Exit, Failure> {
         }
     }
     let mut buffer = Vec::new();
-    format::write(&events, to, &mut buffer)
-        .map_err(|error| Failure::usage(format!("{name}: {} cannot represent it: {error}", to.name())))?;
+    format::write(&events, to, &mut buffer).map_err(|error| {
+        Failure::usage(format!(
+            "{name}: {} cannot represent it: {error}",
+            to.name()
+        ))
+    })?;
     if buffer.is_empty() {
         return Err(Failure::usage(format!(
             "{name}: none of its events can be represented in {}",

@@ -44,7 +44,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     harness_nemesis::catalog::name_dependent_faults(&mut checks);
     let worst = doctor::worst(&checks);
     if args.json {
-        terminal::print(&json!({ "worst": worst, "checks": checks }).to_string());
+        crate::json::print(json!({ "worst": worst, "checks": checks }));
     } else {
         let width = checks.iter().map(|check| check.name.len()).max();
         for check in &checks {

@@ -21,7 +21,10 @@ use crate::{
     terminal,
 };
 
-const FORMAT_VERSION: u32 = 1;
+/// Text width when stdout is not a terminal.
+const PIPE_COLUMNS: usize = 110;
+/// Width of the column of names and labels.
+const LABEL_COLUMNS: usize = 18;
 
 /// Whether the running lab supports a fault.
 enum Found {
@@ -56,19 +59,32 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
             .map(|fault| value(fault, found(fault.name)))
             .collect();
         let all = json!({
-            "format_version": FORMAT_VERSION,
             "system": args.system,
             "lab": up,
             "faults": faults,
         });
-        terminal::print(&all.to_string());
+        crate::json::print(all);
         return Ok(Exit::Valid);
     }
-    for fault in &wanted {
-        terminal::print_lines(&words(fault, found(fault.name)));
+    let columns = terminal::stdout_columns().unwrap_or(PIPE_COLUMNS);
+    if args.only.is_empty() {
+        terminal::print("Faults:");
+        for fault in &wanted {
+            terminal::print_lines(&list_entry(fault, found(fault.name), columns));
+        }
+        terminal::print("");
+        terminal::print_lines(catalog::SYNTAX);
+    } else {
+        let pages: Vec<String> = wanted
+            .iter()
+            .map(|fault| details(fault, found(fault.name), columns))
+            .collect();
+        terminal::print_lines(&pages.join("\n"));
     }
     if !up {
-        terminal::say("no lab is up; after harness lab up, this also shows which faults its nodes support");
+        terminal::say(
+            "no lab is up; after harness lab up, this also shows which faults its nodes support",
+        );
     }
     Ok(Exit::Valid)
 }
@@ -82,7 +98,9 @@ fn wanted(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
         let lanes = harness_nemesis::plan::parse(word);
         let lanes = lanes.map_err(|error| Failure::usage(chain(&error)))?;
         let lane = lanes.first();
-        let lane = lane.ok_or_else(|| Failure::usage("expected the name of a fault; harness faults lists them"))?;
+        let lane = lane.ok_or_else(|| {
+            Failure::usage("expected the name of a fault; harness faults lists them")
+        })?;
         Ok(lane.kind)
     };
     only.iter().map(one).collect()
@@ -170,43 +188,64 @@ fn value(fault: &Fault, found: &Found) -> Value {
     })
 }
 
-fn words(fault: &Fault, found: &Found) -> String {
-    let mut lines = vec![
-        format!("{}: {}", fault.name, fault.summary),
-        format!("  seen:    {}", fault.evidence),
-        format!("  heal:    {}", fault.heal),
-    ];
-    if !fault.needs.system.is_empty() {
-        lines.push(format!("  system:  must offer {}", system_needs(fault)));
+/// A label, and text that is wrapped in a column beside it.
+fn row(label: &str, text: &str, columns: usize) -> String {
+    let (mut rows, mut line) = (String::new(), format!("  {label:LABEL_COLUMNS$}"));
+    for (index, word) in text.split(' ').enumerate() {
+        if index > 0 && line.chars().count() + word.chars().count() >= columns {
+            rows += &(line + "\n");
+            line = " ".repeat(2 + LABEL_COLUMNS);
+        }
+        line += &format!(" {word}");
     }
-    if !fault.needs.node.is_empty() {
-        lines.push(format!("  nodes:   must have {}", fault.needs.node));
-    }
-    for option in fault.options {
-        lines.push(format!(
-            "  option:  {}/{}={}  {} ({})",
-            fault.name,
-            option.name,
-            option.default,
-            option.meaning,
-            option.shape.example()
-        ));
-    }
-    let targets: Vec<String> = catalog::targets(fault)
-        .into_iter()
-        .map(|target| target.word)
-        .collect();
-    lines.push(format!("  targets: {}", targets.join(", ")));
-    match found {
-        Found::NotAsked => {}
-        Found::Offered(None) => lines.push("  here:    offered".to_owned()),
-        Found::Offered(Some(way)) => lines.push(format!("  here:    offered, {way}")),
-        Found::Not(reasons, mend) => {
-            for (nodes, why) in reasons {
-                lines.push(format!("  here:    NOT offered: {why} ({nodes})"));
-            }
-            lines.extend(mend.as_ref().map(|mend| format!("  mend:    {mend}")));
+    rows + &line + "\n"
+}
+
+/// The name and the summary up to its first semicolon.
+fn list_entry(fault: &Fault, found: &Found, columns: usize) -> String {
+    let summary = fault.summary.split("; ").next().unwrap_or_default();
+    let mark = match found {
+        Found::Not(..) => "[unsupported here] ",
+        _ => "",
+    };
+    row(fault.name, &format!("{mark}{summary}"), columns)
+}
+
+fn details(fault: &Fault, found: &Found, columns: usize) -> String {
+    let row = |label: &str, text: &str| row(label, text, columns);
+    let mut page = format!("{}:\n", fault.name);
+    for (label, text) in [
+        ("effect", fault.summary),
+        ("evidence", fault.evidence),
+        ("heal", fault.heal),
+        ("system needs", &system_needs(fault)),
+        ("nodes need", fault.needs.node),
+    ] {
+        if !text.is_empty() {
+            page += &row(label, text);
         }
     }
-    lines.join("\n") + "\n"
+    match found {
+        Found::NotAsked => {}
+        Found::Offered(None) => page += &row("this lab", "supported"),
+        Found::Offered(Some(way)) => page += &row("this lab", &format!("supported, {way}")),
+        Found::Not(reasons, remedy) => {
+            for (nodes, why) in reasons {
+                page += &row("this lab", &format!("NOT supported: {why} ({nodes})"));
+            }
+            page.extend(remedy.iter().map(|remedy| row("fix", remedy)));
+        }
+    }
+    if !fault.options.is_empty() {
+        page += "\nOptions, with their defaults:\n";
+    }
+    for option in fault.options {
+        let text = format!("{} ({})", option.meaning, option.shape.example());
+        page += &row(&format!("/{}={}", option.name, option.default), &text);
+    }
+    page += "\nTargets (the first is the default):\n";
+    for target in catalog::targets(fault) {
+        page += &row(&format!(":{}", target.word), target.meaning);
+    }
+    page
 }

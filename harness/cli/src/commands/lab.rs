@@ -168,7 +168,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     .iter()
                     .map(|image| serde_json::json!({ "name": image.name, "meta": image.meta }))
                     .collect();
-                terminal::print(&serde_json::Value::from(metas).to_string());
+                crate::json::print(serde_json::Value::from(metas));
             } else if images.is_empty() {
                 terminal::say("no images yet; harness lab image build makes one");
             } else {
@@ -296,18 +296,14 @@ fn status(json: bool) -> Result<Exit, Failure> {
         let open = open_faults(&state);
         let Some(status) = status else {
             if json {
-                terminal::print(
-                    &serde_json::json!({ "lab": null, "open_faults": open.len() }).to_string(),
-                );
+                crate::json::print(serde_json::json!({ "lab": null, "open_faults": open.len() }));
             } else {
                 terminal::print("no lab is up; harness lab up brings one up\n");
             }
             return Ok(Exit::Valid);
         };
         if json {
-            terminal::print(
-                &serde_json::json!({ "lab": status, "open_faults": open.len() }).to_string(),
-            );
+            crate::json::print(serde_json::json!({ "lab": status, "open_faults": open.len() }));
         } else {
             terminal::print(&format!("{}\n", status.record.spec.summary()));
             for node in &status.nodes {

@@ -33,7 +33,7 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
                 })
             })
             .collect();
-        terminal::print(&serde_json::Value::from(all).to_string());
+        crate::json::print(serde_json::Value::from(all));
         return Ok(Exit::Valid);
     }
     if entries.is_empty() {

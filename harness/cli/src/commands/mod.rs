@@ -4,6 +4,7 @@ mod bench;
 mod bench_checkers;
 mod bench_simultaneity;
 mod check;
+mod completions;
 mod convert;
 mod doctor;
 mod faults;
@@ -18,7 +19,6 @@ mod sources;
 mod sweep;
 mod traced;
 
-use clap::CommandFactory;
 use harness_core::exit::Exit;
 
 use crate::{
@@ -44,13 +44,8 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Selftest(args) => selftest::selftest(&args),
         Command::Generate(args) => convert::generate(args),
         Command::Convert(args) => convert::convert(args),
-        Command::Completions(args) => {
-            let mut script = Vec::new();
-            clap_complete::generate(args.shell, &mut Cli::command(), "harness", &mut script);
-            crate::terminal::print_bytes(&script);
-            Ok(Exit::Valid)
-        }
-        Command::Manual(args) => clap_mangen::generate_to(Cli::command(), &args.folder)
+        Command::Completions(args) => Ok(completions::completions(&args)),
+        Command::Manual(args) => clap_mangen::generate_to(Cli::grouped(), &args.folder)
             .map(|()| Exit::Valid)
             .map_err(|error| {
                 Failure::usage(format!(

@@ -19,7 +19,6 @@ use crate::{
     terminal,
 };
 
-const FORMAT_VERSION: u32 = 1;
 const USUAL_WINDOW: &str = "10s";
 
 /// Lists the functions of a program.
@@ -27,13 +26,12 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
     with_program(&args.choice, async |_, _, program, functions| {
         if args.json {
             let value = json!({
-                "format_version": FORMAT_VERSION,
                 "program": program.path,
                 "sha256": program.sha256,
                 "functions": functions,
                 "unproven": program.symbols.unproven_count(),
             });
-            terminal::print(&value.to_string());
+            crate::json::print(value);
             return Ok(());
         }
         for function in &functions {
@@ -106,10 +104,10 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
         }
         if args.json {
             let value = json!({
-                "format_version": FORMAT_VERSION, "program": program.path, "sha256": program.sha256,
+                "program": program.path, "sha256": program.sha256,
                 "node": node.name, "entered": rows, "elsewhere": end.elsewhere, "lost": end.lost,
             });
-            terminal::print(&value.to_string());
+            crate::json::print(value);
         } else if end.lost > 0 {
             terminal::say(&format!(
                 "{} first calls were dropped because the buffer was full",

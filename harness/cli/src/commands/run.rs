@@ -260,7 +260,7 @@ impl Session {
         let bars = Arc::new(Bars::new());
         bars.line(&format!("run {}  seed {seed}", folder.id()));
         let live = Arc::new(Live::default());
-        let watching = watch_run(Arc::clone(&bars), Arc::clone(&live));
+        let watching = watch_run(Arc::clone(&bars), Arc::clone(&live), self.config.time_limit);
         let setting = Setting {
             meta: self.meta(seed, nemesis, &folder, lab.map(|(_, lab)| lab), &nodes),
             system,

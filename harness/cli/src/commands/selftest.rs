@@ -31,8 +31,8 @@ pub fn selftest(args: &SelftestArgs) -> Result<Exit, Failure> {
     }
     let wrong: Vec<&Line> = lines.iter().filter(|line| !line.is_right()).collect();
     if args.json {
-        terminal::print(
-            &json!({ "right": wrong.is_empty(), "lines": lines, "untried": untried }).to_string(),
+        crate::json::print(
+            json!({ "right": wrong.is_empty(), "lines": lines, "untried": untried }),
         );
     }
     if wrong.is_empty() {

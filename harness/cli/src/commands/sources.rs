@@ -289,7 +289,9 @@ pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
         match serde_json::to_string(&RunSummary::new(model)) {
             Ok(text) => terminal::print(&text),
-            Err(error) => terminal::say(&format!("harness: cannot encode the results as JSON: {error}")),
+            Err(error) => terminal::say(&format!(
+                "harness: cannot encode the results as JSON: {error}"
+            )),
         }
         return;
     }

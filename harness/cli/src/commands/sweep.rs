@@ -52,8 +52,7 @@ pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
     let spec = lab::spec_with(&choice, asked.system.configured.software)?;
     let cells = cells_of(&asked, spec.node_names().len())?;
     lab::elevate_for(&spec)?;
-    const INTERRUPTED: &str =
-        "harness: interrupted; healing; continue the sweep with --resume";
+    const INTERRUPTED: &str = "harness: interrupted; healing; continue the sweep with --resume";
     let request = lab::LabRequest {
         command: "sweep",
         spec: &spec,
@@ -301,7 +300,9 @@ fn print(args: &SweepArgs, folder: &Path, swept: &Swept, has_page: bool) {
     if args.json {
         match serde_json::to_string(&swept.sweep) {
             Ok(text) => terminal::print(&text),
-            Err(error) => terminal::say(&format!("harness: cannot encode the results as JSON: {error}")),
+            Err(error) => terminal::say(&format!(
+                "harness: cannot encode the results as JSON: {error}"
+            )),
         }
     } else if args.minimal {
         terminal::print_lines(&shown::minimal(&swept.sweep));

@@ -34,7 +34,6 @@ use crate::{
     terminal,
 };
 
-const FORMAT_VERSION: u32 = 1;
 const USUAL_OP_TIMEOUT: &str = "45s";
 /// Maximum wait for the membership sources to be stable after the operation.
 const SETTLE_LIMIT: Duration = Duration::from_secs(90);
@@ -228,18 +227,18 @@ fn print_table(traced: &Traced) {
 
 fn print_json(head: &Head, traced: &Traced) {
     let about = json!({
-        "format_version": FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
+        "format_version": crate::json::FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
         "op": head.op, "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
         "outcome": traced.outcome, "took_ms": traced.took_ns.map(ms),
         "watched": traced.functions, "idle": traced.idle,
     });
-    terminal::print(&json!({ "head": about }).to_string());
+    crate::json::print(json!({ "head": about }));
     for entered in &traced.entered {
         let one = json!({
             "at_ms": ms(entered.at_ns), "node": entered.node, "function": entered.function,
             "hits": entered.hits, "more": entered.more, "pid": entered.pid,
         });
-        terminal::print(&json!({ "entered": one }).to_string());
+        crate::json::print(json!({ "entered": one }));
     }
 }
 

@@ -83,12 +83,7 @@ pub const COMMON: &[OptionSpec] = &[
         Type::Text("SUITE"),
         "Debian suite of the built-in lab's nodes: bookworm, trixie or forky [default: bookworm, or the first that has the system]",
     ),
-    OptionSpec::new(
-        "results",
-        Type::Path("DIR"),
-        "Folder that contains runs/",
-    )
-    .default("results"),
+    OptionSpec::new("results", Type::Path("DIR"), "Folder that contains runs/").default("results"),
     OptionSpec::new(
         "trace",
         Type::Switch,
@@ -107,6 +102,10 @@ pub const COMMON: &[OptionSpec] = &[
         "Memory limit for checking and reporting, in MiB; a check that needs more is unknown [default: 4096]",
     ),
 ];
+
+pub fn common_default(name: &str) -> Option<&'static str> {
+    COMMON.iter().find(|option| option.name == name)?.default
+}
 
 /// An option with the name of the system or workload that declares it.
 pub type Owned = (&'static str, &'static OptionSpec);

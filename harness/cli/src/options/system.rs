@@ -1,8 +1,10 @@
 //! Choosing the system of a command, and refusing options that belong to another.
 
+use harness_core::suggest::nearest;
 use harness_workloads::{
     options::{OptionError, OptionSpec, Origin, Values},
     systems::{self, Configured, Descriptor},
+    workload,
 };
 use serde_json::Value;
 
@@ -25,7 +27,7 @@ pub struct ChosenSystem {
 impl SystemOptions {
     /// Configures the named system. Variables of other systems are ignored: they are set for other commands.
     pub fn configure(&self, name: &str) -> Result<ChosenSystem, Failure> {
-        let descriptor = systems::named(name)?;
+        let descriptor = find_system(name)?;
         let mut values = self.0.clone();
         values.set("system", name);
         for (option, origin) in self.0.origins() {
@@ -71,6 +73,23 @@ fn restorable_systems() -> impl Iterator<Item = &'static str> {
             .configure(name)
             .is_ok_and(|system| system.can_restore())
     })
+}
+
+pub(super) fn find_system(name: &str) -> Result<&'static Descriptor, OptionError> {
+    let names = systems::ALL.iter().flat_map(|system| system.names());
+    systems::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
+}
+
+pub(super) fn find_workload(name: &str) -> Result<&'static workload::Descriptor, OptionError> {
+    let names = workload::ALL.iter().map(|workload| workload.name);
+    workload::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
+}
+
+fn with_suggestion(mut error: OptionError, suggestion: Option<&str>) -> OptionError {
+    if let Some(name) = suggestion {
+        error.message += &format!("; did you mean {name}?");
+    }
+    error
 }
 
 pub fn default_system() -> &'static str {

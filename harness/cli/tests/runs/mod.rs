@@ -1,8 +1,5 @@
 //! Running, killed and repeated runs, and results that cannot be written.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a helper fails the test"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
 
 use std::{
     process::{Child, Output, Stdio},

@@ -96,8 +96,8 @@ pub fn checkers(
             known.join(", ")
         )));
     }
-    let own =
-        tempfile::tempdir().map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
+    let own = tempfile::tempdir()
+        .map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
     let folder = folder.unwrap_or_else(|| own.path().to_owned());
     let chosen = rows.iter().filter(|row| {
         if names.is_empty() {
@@ -115,8 +115,9 @@ pub fn checkers(
     for row in chosen {
         let place = folder.join(row.name);
         if !place.exists() {
-            std::fs::create_dir_all(&place)
-                .map_err(|error| Failure::because("cannot create a folder for the histories", &error))?;
+            std::fs::create_dir_all(&place).map_err(|error| {
+                Failure::because("cannot create a folder for the histories", &error)
+            })?;
             (row.make)(&place)?;
         }
         let figures = elsewhere(row, &place)?;
@@ -141,7 +142,7 @@ pub fn checkers(
         }
     }
     if as_json {
-        terminal::print(&Value::from(told).to_string());
+        crate::json::print(Value::from(told));
     }
     Ok(Exit::Valid)
 }
@@ -234,6 +235,6 @@ pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
         memory_mb: peak_bytes() as f64 / 1e6,
         verdict: Verdict::merge(judged.iter().map(|file| file.verdict)),
     };
-    terminal::print(&json!(figures).to_string());
+    crate::json::print(json!(figures));
     Ok(Exit::Valid)
 }

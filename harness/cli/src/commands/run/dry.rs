@@ -31,7 +31,7 @@ impl Session {
             let all = json!({
                 "config": self.config_json(seed), "settings": settings, "plan": plan, "not_offered": not_offered, "by_relay": offers.by_relay,
             });
-            terminal::print(&all.to_string());
+            crate::json::print(all);
             return Exit::Valid;
         }
         terminal::print("configuration, merged:");

@@ -192,9 +192,9 @@ fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
         .collect();
     match names.len() {
         0 => Err(said("the file lists no functions".to_owned())),
-        count if count > POINTS_LIMIT => {
-            Err(said(format!("{count} names exceed the limit of {POINTS_LIMIT}")))
-        }
+        count if count > POINTS_LIMIT => Err(said(format!(
+            "{count} names exceed the limit of {POINTS_LIMIT}"
+        ))),
         _ => Ok(names),
     }
 }

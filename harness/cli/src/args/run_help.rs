@@ -1,0 +1,97 @@
+//! The layout of `harness run --help`, and the one-screen version that `-h` prints.
+
+use clap::Command;
+use harness_workloads::{systems, workload};
+
+use crate::options::choices_help;
+
+/// Headings with their options. The options of the workload and the system follow under their own headings.
+const GROUPS: [(&str, &[&str]); 5] = [
+    (
+        "What to run",
+        &[
+            "system",
+            "workload",
+            "time-limit",
+            "seed",
+            "repeat",
+            "rate",
+            "concurrency",
+            "op-timeout",
+            "config",
+        ],
+    ),
+    ("Faults", &["nemesis", "interval", "agent-heals-after"]),
+    ("Lab", &["nodes", "lab", "suite", "down", "leave_running"]),
+    (
+        "Checking",
+        &["recovery-timeout", "check-timeout", "check-memory"],
+    ),
+    ("Output", &["dry_run", "json", "results", "trace"]),
+];
+
+const EXAMPLES: &str = "\
+Examples:
+  harness run --system sim --workload set --plant lost-write --time-limit 5s
+  harness run --workload bank --nemesis partition,kill:leader --time-limit 2m
+  harness run --workload set --nemesis kill:n2,partition:n1+n3 --repeat 10
+  harness run --nodes 12 --parallel-join 8
+  harness run --system lxd --nodes 6 --nemesis kill:subject@join+0ms..1500ms
+
+Faults and the syntax of --nemesis: harness faults [NAME]";
+
+/// Puts the options of `run` under headings and appends the lists and examples.
+pub fn grouped(mut run: Command) -> Command {
+    let specific: Vec<_> = run
+        .get_arguments()
+        .filter(|flag| flag.get_help_heading().is_some())
+        .map(|flag| flag.get_id().clone())
+        .collect();
+    // `mut_arg` moves an option to the end, and clap orders headings by their first option.
+    for (heading, ids) in GROUPS {
+        for (position, id) in ids.iter().enumerate() {
+            run = run.mut_arg(id, |flag| {
+                flag.help_heading(heading).display_order(position)
+            });
+        }
+    }
+    for id in specific {
+        run = run.mut_arg(id, |flag| flag);
+    }
+    run.after_long_help(format!("{}\n{EXAMPLES}", choices_help()))
+        .after_help(format!(
+            "{EXAMPLES}\nAll options: harness run [--system NAME] [--workload NAME] --help"
+        ))
+}
+
+/// Keeps only the most used options, with one line each.
+pub fn shortened(run: Command) -> Command {
+    run.mut_args(|flag| match summary(flag.get_id().as_str()) {
+        Some(summary) => flag.help(summary).hide_env(true),
+        None => flag.hide(true),
+    })
+}
+
+fn summary(id: &str) -> Option<String> {
+    let choices = |names: Vec<&str>| Some(names.join(", ").replacen(',', " (default),", 1));
+    let text = match id {
+        "system" => return choices(systems::ALL.iter().map(|it| it.name).collect()),
+        "workload" => return choices(workload::ALL.iter().map(|it| it.name).collect()),
+        "time-limit" => "Duration of the load, such as 5m",
+        "seed" => "Repeat the fault plan of an earlier run",
+        "repeat" => "Run N times, with consecutive seeds",
+        "nemesis" => "Faults to inject, or @FILE",
+        "interval" => "Time on and off, such as 10s/5s",
+        "nodes" => "Number of nodes in the built-in lab",
+        "lab" => "Use the nodes of a lab.yaml",
+        "down" => "Take the lab down afterwards",
+        "dry_run" => "Print the configuration and the fault plan, and exit",
+        "json" => "Print results as JSON",
+        "results" => "Folder that contains runs/",
+        _ => return None,
+    };
+    Some(match crate::options::common_default(id) {
+        Some(default) => format!("{text} [default: {default}]"),
+        None => text.to_owned(),
+    })
+}
