@@ -32,7 +32,7 @@ pub enum PointError {
     #[error(transparent)]
     Transport(#[from] TransportError),
     /// There is no such program on the node.
-    #[error("{node} has no {program} (mend: name it by its path)")]
+    #[error("{node} has no {program} (remedy: name it by its path)")]
     NoProgram { node: String, program: String },
     /// The name or the file is not usable.
     #[error("{program} of {node}: {source}")]
@@ -44,13 +44,15 @@ pub enum PointError {
         source: SymbolError,
     },
     /// More functions than can be probed at once.
-    #[error("{count} functions, and {MAX_SITES} can be probed at once (mend: a narrower --match)")]
+    #[error(
+        "{count} functions, and {MAX_SITES} can be probed at once (remedy: a narrower --match)"
+    )]
     TooMany { count: usize },
     /// No function to trace.
-    #[error("no function to probe (mend: a wider --match)")]
+    #[error("no function to probe (remedy: a wider --match)")]
     Nothing,
     /// The transport to this node cannot arm probes.
-    #[error("{node} uses a transport that cannot arm probes (mend: SSH)")]
+    #[error("{node} uses a transport that cannot arm probes (remedy: SSH)")]
     NoProbes { node: String },
     /// The program could not be copied to the controller.
     #[error("keep a copy of {program}")]

@@ -41,7 +41,7 @@ async fn it_is_journalled_then_injected_then_seen_then_healed() {
     assert!(sim.when("n3 condition 1 injected") < sim.when("ledger 1 observed"));
     assert!(sim.when("ledger 1 heal-asked") < sim.when("n2 condition 1 undone"));
     assert!(sim.when("n3 condition 1 undone") < sim.when("ledger 1 healed"));
-    assert_eq!(sim.label(1), "loss n2+n3: n2 n3, share=40%");
+    assert_eq!(sim.label(1), "loss n2+n3, share=40%");
     let record = fold(&sim.world().lines).remove(0);
     assert!(record.took_hold() && !record.is_open());
     assert_eq!(record.heals.len(), 2);

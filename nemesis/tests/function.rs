@@ -130,7 +130,7 @@ async fn the_nth_entry_strikes_and_the_heal_was_on_disk_before_it_was_armed() {
     );
     assert!(scene.sim.when("ledger 1 intend") < scene.sim.when("n4 armed Some(Kill)"));
     let record = fold(&scene.sim.world().lines).remove(0);
-    assert_eq!(record.label, "kill n4: n4 at main.run");
+    assert_eq!(record.label, "kill n4 at main.run");
     assert_eq!(
         record.heals,
         [Heal {

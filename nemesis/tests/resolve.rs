@@ -176,7 +176,7 @@ fn process_faults_mean_what_help_says() {
             "kill all: n1 n2 n3 n4 n5",
             vec![2, 0, 4, 1, 3],
         ),
-        ("n4+n2", None, None, "kill n4+n2: n2 n4", vec![3, 1]),
+        ("n4+n2", None, None, "kill n4+n2", vec![3, 1]),
     ] {
         let resolved = five(&faults::kill::FAULT, target, leader, voters).unwrap();
         assert_eq!(resolved.label, label);
@@ -265,7 +265,7 @@ fn members_come_first() {
             None,
             "kill minority: n1 (voters unknown, all members counted as voters)",
         ),
-        (&faults::kill::FAULT, "n5", None, "kill n5: n5"),
+        (&faults::kill::FAULT, "n5", None, "kill n5"),
         (
             &faults::partition::FAULT,
             "one",

@@ -16,7 +16,7 @@ fn images() -> PathBuf {
 fn programs(suite: &str, program: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(images()).unwrap_or_else(|error| {
         panic!(
-            "{}: {error} (mend: harness lab image build)",
+            "{}: {error} (remedy: harness lab image build)",
             images().display()
         )
     });
@@ -33,7 +33,7 @@ fn programs(suite: &str, program: &str) -> Vec<PathBuf> {
         .collect();
     assert!(
         !found.is_empty(),
-        "no image of {suite} has {program} (mend: harness lab image build --suite {suite} --with lxd)"
+        "no image of {suite} has {program} (remedy: harness lab image build --suite {suite} --with lxd)"
     );
     found
 }
@@ -101,7 +101,7 @@ mod built {
             .env("GOPROXY", "off")
             .output()
             .unwrap_or_else(|error| {
-                panic!("{program}: {error} (mend: install Go, gcc and binutils)")
+                panic!("{program}: {error} (remedy: install Go, gcc and binutils)")
             });
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{program} {arguments:?}: {said}");

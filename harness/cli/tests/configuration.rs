@@ -234,7 +234,7 @@ fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
         ),
         (
             "# a\ntime-limit: soon",
-            "harness.yaml:2:1: time-limit: \"soon\" is no length of time",
+            "harness.yaml:2:1: time-limit: \"soon\" is not a duration",
         ),
         ("time-limit: 1:30", "write it as 1h30m or 1m30s"),
         (
@@ -257,7 +257,7 @@ fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
         ),
         (
             "rate: 1\nrate: 2",
-            "harness.yaml:2:1: `rate` stands here for the second time",
+            "harness.yaml:2:1: `rate` appears a second time",
         ),
         ("gr\u{f6}\u{df}e: 1", "there is no field `gr\u{f6}\u{df}e`"),
         (&deep, "harness.yaml:1:129: brackets are nested"),

@@ -316,7 +316,7 @@ fn what_cannot_be_swept_is_refused_with_the_mend() {
                 "--fail-by",
                 "name-clash",
             ],
-            "fail-by: a join is to go through",
+            "fail-by: a join is expected to succeed",
         ),
         (
             vec![

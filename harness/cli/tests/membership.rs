@@ -314,7 +314,7 @@ fn the_golden_killed_joiner_is_judged_as_it_was_recorded() {
             "(retry-unwiped n",
             "entry already exists",
             "Cluster member not found",
-            "What worked at last was to wipe the node and join it.",
+            "Wiping the node and joining it worked.",
         ] {
             assert!(story.contains(words), "{words}: {story}");
         }

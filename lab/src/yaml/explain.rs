@@ -2,9 +2,6 @@
 
 use harness_core::{suggest::nearest, text::Position};
 
-/// Beyond this many names, the list of known names is worded differently.
-const NAMES_MAX: usize = 12;
-
 /// An error without its file.
 pub struct Explained {
     pub position: Option<Position>,
@@ -113,9 +110,6 @@ fn unknown(what: &str, name: &str, known: &[&str]) -> String {
     match nearest(name, known.iter().copied()) {
         Some(near) => format!("{what}; did you mean `{near}`?"),
         None if known.is_empty() => format!("{what}; there are none, leave it out"),
-        None if known.len() > NAMES_MAX => {
-            format!("{what}; known are {}", known.join(", "))
-        }
         None => format!("{what}; write one of {}", known.join(", ")),
     }
 }

@@ -177,7 +177,7 @@ async fn begin(
         Some(watches) => watches.watch(request).await,
         None => Err(TransportError::Refused {
             node: node.name.to_string(),
-            what: "watch (mend: SSH)".to_owned(),
+            what: "watch (remedy: SSH)".to_owned(),
             source: std::io::ErrorKind::Unsupported.into(),
         }),
     }

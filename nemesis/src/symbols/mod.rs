@@ -91,14 +91,14 @@ pub enum SymbolError {
     #[error("cannot parse the program: {detail}")]
     NotElf { detail: String },
     /// Built for another architecture.
-    #[error("the program is for {machine}; only x86-64 is understood (mend: nodes of that kind)")]
+    #[error("the program is for {machine}; only x86-64 is understood (remedy: nodes of that kind)")]
     WrongMachine {
         /// The machine as ELF names or numbers it.
         machine: String,
     },
     /// The debug file belongs to another build.
     #[error(
-        "the debug file is of build {debug}, the program of build {program} (mend: the debug package of the program's own version)"
+        "the debug file is of build {debug}, the program of build {program} (remedy: the debug package of the program's own version)"
     )]
     OtherBuild {
         /// Build id of the debug file, in hexadecimal.

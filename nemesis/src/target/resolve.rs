@@ -229,8 +229,12 @@ impl<'a> Situation<'a> {
 
     fn nodes(&self, selector: &Selector) -> Result<Resolved, ResolveError> {
         let nodes = self.select(selector)?;
+        let label = match selector {
+            Selector::List(_) => format!("{} {selector}", self.kind),
+            _ => self.label(&selector.to_string(), &self.list(&nodes)),
+        };
         Ok(Resolved {
-            label: self.label(&selector.to_string(), &self.list(&nodes)),
+            label,
             nodes,
             cut: Cut::default(),
         })

@@ -198,7 +198,8 @@ fn mixed(world: &World<'_>, said: &Said<'_>, title: &str) -> Finding {
                 if let (Some(value), Some(with)) = (value, goes_with)
                     && key != other
                 {
-                    let headline = format!("The {other} of {key} {value} is not one.");
+                    let headline =
+                        format!("The sources disagree about the {other} of {key} {value}.");
                     goes.entry(headline).or_default().insert(with.clone());
                 }
             }

@@ -238,7 +238,7 @@ pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
             let mut given = members.iter().map(word);
             !loose
                 && given.any(|(word, value)| {
-                    let told = claim.witness.title == format!("Two members have one {word}.");
+                    let told = claim.witness.title == format!("Two members have the same {word}.");
                     value.is_some_and(|value| !seen.insert(value)) && told
                 })
         })

@@ -194,6 +194,7 @@ fn shown(value: &Value) -> String {
     let one = |value: &Value| match (value.as_u64(), value.as_f64()) {
         (Some(whole), _) => number::count(whole),
         (None, Some(fraction)) => number::three_digits(fraction),
+        (None, None) if value.is_object() => format!("({})", shown(value)),
         (None, None) => text::value(value, text::VALUE_CHARS),
     };
     let part = |(name, value): (&String, &Value)| format!("{name} {}", one(value));

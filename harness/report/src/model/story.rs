@@ -250,7 +250,7 @@ fn how_to_know(check: &Check, folder: &str) -> String {
         "no evidence",
     ]) {
         "Repeat the run; harness doctor shows what a node lacks to inject that fault.".to_owned()
-    } else if about(&["without an ok", "no ok"]) {
+    } else if about(&["without an ok", "no ok", "ever succeeded"]) {
         "Repeat the run for longer, or with fewer faults, so that each kind ends ok at least once."
             .to_owned()
     } else if about(&["in common", "no sample of the views", "samples that show"]) {
@@ -258,6 +258,8 @@ fn how_to_know(check: &Check, folder: &str) -> String {
             .to_owned()
     } else if about(&["never quiet", "still under way at the end"]) {
         "Repeat the run with more time at its end, so that the sources can settle.".to_owned()
+    } else if about(&["exit status"]) {
+        "Repeat the run once every node answers; harness lab status shows which do.".to_owned()
     } else if about(&["could not be read", "was not read"]) {
         "Repeat the run once that source can be read; the error is under Final state.".to_owned()
     } else if about(&[

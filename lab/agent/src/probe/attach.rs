@@ -111,7 +111,7 @@ impl Attached {
         self.unprobed.push(site);
         if self.unprobed.len() > MAX_UNPROBED_SITES {
             let message = format!(
-                "the kernel cannot probe more than {MAX_UNPROBED_SITES} of these functions (mend: probe fewer or other functions)"
+                "the kernel cannot probe more than {MAX_UNPROBED_SITES} of these functions (remedy: probe fewer or other functions)"
             );
             return Err(refuse(Errno::NOTSUP, message));
         }
@@ -127,7 +127,7 @@ fn attach_singly(
 ) -> Result<Attached, Failure> {
     if offsets.len() > MAX_SINGLE_PROBES {
         let message = format!(
-            "this node's kernel attaches probes one by one, and {} are more than {MAX_SINGLE_PROBES} (mend: Linux 6.6 or newer, or fewer functions)",
+            "this node's kernel attaches probes one by one, and {} are more than {MAX_SINGLE_PROBES} (remedy: Linux 6.6 or newer, or fewer functions)",
             offsets.len()
         );
         return Err(refuse(Errno::TOOBIG, message));
@@ -158,7 +158,7 @@ fn attach_singly(
 fn uprobe_pmu() -> Result<u32, Failure> {
     let text = fs::read_to_string(UPROBE_PMU).map_err(|error| {
         let what =
-            format!("read {UPROBE_PMU} (mend: mount /sys on the node; a kernel with uprobes)");
+            format!("read {UPROBE_PMU} (remedy: mount /sys on the node; a kernel with uprobes)");
         failure(&what, &error)
     })?;
     let number = text.trim().parse();

@@ -71,12 +71,12 @@ pub fn run(stream: &Stream, request: &ProbeRequest) {
 fn failure(what: &str, error: &io::Error) -> Failure {
     let mend = match error.raw_os_error() {
         Some(libc::EPERM | libc::EACCES) => {
-            " (mend: the agent needs CAP_SYS_ADMIN, or CAP_BPF and CAP_PERFMON, in the machine's first user namespace: a \
+            " (remedy: the agent needs CAP_SYS_ADMIN, or CAP_BPF and CAP_PERFMON, in the machine's first user namespace: a \
              privileged container or a virtual machine, with no seccomp profile that denies bpf and perf_event_open; or \
              use a trigger that needs no probe)"
         }
         Some(libc::EMFILE | libc::ENFILE) => {
-            " (mend: raise the limit of open files, or probe fewer functions)"
+            " (remedy: raise the limit of open files, or probe fewer functions)"
         }
         Some(ENOTSUPP | libc::EOPNOTSUPP) => {
             " (the kernel cannot probe the instruction at this entry; choose another function)"
@@ -396,7 +396,7 @@ fn check_file(request: &ProbeRequest) -> Result<File, Failure> {
         let read = file.read_exact_at(&mut entry, site.offset);
         if read.is_err() || u64::from_le_bytes(entry) != site.entry {
             let message = format!(
-                "{} at byte {} is not what was resolved: it is another file (mend: resolve the names in this node's copy of the file)",
+                "{} at byte {} is not what was resolved: it is another file (remedy: resolve the names in this node's copy of the file)",
                 request.path, site.offset
             );
             return Err(refuse(Errno::STALE, message));

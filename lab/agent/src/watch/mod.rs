@@ -181,8 +181,8 @@ impl Notifier {
 /// Describes the error, with a remedy if one is known.
 fn failure(what: &str, error: &io::Error) -> Failure {
     let mend = match error.raw_os_error() {
-        Some(libc::EMFILE) => " (mend: raise fs.inotify.max_user_instances)",
-        Some(libc::ENOSPC) => " (mend: raise fs.inotify.max_user_watches)",
+        Some(libc::EMFILE) => " (remedy: raise fs.inotify.max_user_instances)",
+        Some(libc::ENOSPC) => " (remedy: raise fs.inotify.max_user_watches)",
         _ => "",
     };
     Failure {

@@ -66,7 +66,7 @@ impl Tree {
         self.folders.insert(number, folder.to_owned());
         if self.folders.len() > MAX_FOLDERS {
             return Err(refuse(format!(
-                "the glob leads through more than {MAX_FOLDERS} folders (mend: use a narrower glob)"
+                "the glob leads through more than {MAX_FOLDERS} folders (remedy: use a narrower glob)"
             )));
         }
         let at = |error: io::Error| failure(&format!("list {}", folder.display()), &error);
