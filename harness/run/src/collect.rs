@@ -195,7 +195,16 @@ impl Collecting<'_> {
             gathering.spawn(async move { (place, one.gather().await) });
         }
         let mut problems = Problems::default();
-        while let Some(Ok((place, gathered))) = gathering.join_next().await {
+        while let Some(joined) = gathering.join_next().await {
+            let (place, gathered) = match joined {
+                Ok(result) => result,
+                Err(error) => {
+                    problems
+                        .own
+                        .push(format!("failed to collect from a node: {error}"));
+                    continue;
+                }
+            };
             let Some(meta) = metas.get_mut(place) else {
                 continue;
             };
