@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     registry,
 };
 use harness_core::{
@@ -34,7 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let workload = arguments
         .get(1)
-        .and_then(|name| Workload::from_name(name))
+        .and_then(|name| GeneratedWorkload::from_name(name))
         .ok_or("which workload?")?;
     let mut parameters = Parameters::new(workload, number(2, 100_000));
     parameters.processes = number(3, 10);
@@ -59,13 +59,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history: History = harness_core::history::pair(events)?;
     println!("paired in {:?}; {}", started.elapsed(), peak());
     let (name, options) = match workload {
-        Workload::Register => ("linearizable", json!({"model": "register"})),
-        Workload::CasRegister => ("linearizable", json!({"model": "cas-register"})),
-        Workload::KeyValue => ("linearizable", json!({"model": "key-value"})),
-        Workload::Set => ("set-full", json!(null)),
-        Workload::Bank => ("bank", json!(null)),
-        Workload::ListAppend => ("append", json!(null)),
-        Workload::RwRegister => ("rw-register", json!(null)),
+        GeneratedWorkload::Register => ("linearizable", json!({"model": "register"})),
+        GeneratedWorkload::CasRegister => ("linearizable", json!({"model": "cas-register"})),
+        GeneratedWorkload::KeyValue => ("linearizable", json!({"model": "key-value"})),
+        GeneratedWorkload::Set => ("set-full", json!(null)),
+        GeneratedWorkload::Bank => ("bank", json!(null)),
+        GeneratedWorkload::ListAppend => ("append", json!(null)),
+        GeneratedWorkload::RwRegister => ("rw-register", json!(null)),
     };
     let meta = Meta {
         workload_options: generate::workload_options(&parameters),

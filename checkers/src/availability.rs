@@ -68,7 +68,7 @@ impl Availability {
     }
 }
 
-enum State {
+enum NodeRecovery {
     /// Nanoseconds from healing to the first success.
     Recovered(u64),
     /// No success, although attempts continued up to the timeout.
@@ -76,7 +76,7 @@ enum State {
     /// It served, but later than the timeout.
     Late(u64),
     /// Attempts ended before the timeout, or there was none.
-    Cut,
+    CutOff,
     /// No timely success, but the node cannot be judged, for the given reason.
     Unreached(String),
 }
@@ -126,30 +126,30 @@ impl Checker for Availability {
                 "no node was tried after healing",
             );
         }
-        let states: BTreeMap<&str, State> = attempts
+        let states: BTreeMap<&str, NodeRecovery> = attempts
             .iter()
             .map(|(node, attempts)| {
                 let state = state(attempts, start_ns, timeout_ms.saturating_mul(1_000_000));
                 let excuse = match state {
-                    State::Recovered(_) => None,
+                    NodeRecovery::Recovered(_) => None,
                     _ => reach::out_of_reach(input, node, start_ns),
                 };
-                (*node, excuse.map_or(state, State::Unreached))
+                (*node, excuse.map_or(state, NodeRecovery::Unreached))
             })
             .collect();
         self.judge(&attempts, &states, timeout_ms, start_ns)
     }
 }
 
-fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> State {
+fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> NodeRecovery {
     let served = attempts
         .iter()
         .filter(|attempt| attempt.outcome == Outcome::Ok)
         .map(|attempt| end_ns(attempt).saturating_sub(start_ns))
         .min();
     match served {
-        Some(after) if after <= timeout_ns => return State::Recovered(after),
-        Some(after) => return State::Late(after),
+        Some(after) if after <= timeout_ns => return NodeRecovery::Recovered(after),
+        Some(after) => return NodeRecovery::Late(after),
         None => {}
     }
     // Only an attempt with a recorded completion at or after the timeout covers the whole interval.
@@ -159,9 +159,9 @@ fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> State {
         .max()
         .map_or(0, |end| end.saturating_sub(start_ns));
     if tried_until >= timeout_ns {
-        State::Never
+        NodeRecovery::Never
     } else {
-        State::Cut
+        NodeRecovery::CutOff
     }
 }
 
@@ -179,28 +179,28 @@ impl Availability {
     fn judge(
         &self,
         attempts: &BTreeMap<&str, Vec<&Operation>>,
-        states: &BTreeMap<&str, State>,
+        states: &BTreeMap<&str, NodeRecovery>,
         timeout_ms: u64,
         start_ns: u64,
     ) -> CheckResult {
-        let names = |wanted: fn(&State) -> bool| -> Vec<&str> {
+        let names = |wanted: fn(&NodeRecovery) -> bool| -> Vec<&str> {
             states
                 .iter()
                 .filter(|(_, state)| wanted(state))
                 .map(|(node, _)| *node)
                 .collect()
         };
-        let failed = names(|state| matches!(state, State::Never | State::Late(_)));
-        let cut = names(|state| matches!(state, State::Cut));
+        let failed = names(|state| matches!(state, NodeRecovery::Never | NodeRecovery::Late(_)));
+        let cut = names(|state| matches!(state, NodeRecovery::CutOff));
         let recovered: Vec<u64> = states
             .values()
             .filter_map(|state| match state {
-                State::Recovered(after) | State::Late(after) => Some(*after),
-                State::Never | State::Cut | State::Unreached(_) => None,
+                NodeRecovery::Recovered(after) | NodeRecovery::Late(after) => Some(*after),
+                NodeRecovery::Never | NodeRecovery::CutOff | NodeRecovery::Unreached(_) => None,
             })
             .collect();
         let unreached = states.values().find_map(|state| match state {
-            State::Unreached(why) => Some(why),
+            NodeRecovery::Unreached(why) => Some(why),
             _ => None,
         });
         let limit = seconds(timeout_ms.saturating_mul(1_000_000));
@@ -240,10 +240,10 @@ impl Availability {
         for (node, state) in states {
             let attempts = &attempts[node];
             let text = match state {
-                State::Recovered(_) => continue,
-                State::Never => format!("no write in the {limit} s"),
-                State::Late(after) => format!("a write only {:.2} s", seconds(*after)),
-                State::Cut => {
+                NodeRecovery::Recovered(_) => continue,
+                NodeRecovery::Never => format!("no write in the {limit} s"),
+                NodeRecovery::Late(after) => format!("a write only {:.2} s", seconds(*after)),
+                NodeRecovery::CutOff => {
                     result.notes.push(words::note(
                         "cut-off",
                         Severity::Error,
@@ -254,7 +254,7 @@ impl Availability {
                     ));
                     continue;
                 }
-                State::Unreached(why) => {
+                NodeRecovery::Unreached(why) => {
                     let text = format!("{why}, so it is unknown whether it accepts writes");
                     let note = words::note("no-answer", Severity::Error, text);
                     result.notes.push(note);
@@ -265,7 +265,7 @@ impl Availability {
                 .iter()
                 .rev()
                 .find_map(|attempt| attempt.error.as_ref());
-            let said = last.map_or_else(String::new, |error| {
+            let last_error = last.map_or_else(String::new, |error| {
                 format!(
                     " The last answer: {}: {}.",
                     words::cut(&error.kind, 40),
@@ -273,7 +273,7 @@ impl Availability {
                 )
             });
             let story = format!(
-                "{node} accepted {text} after the last fault was healed at {:.2} s; {} were made.{said}",
+                "{node} accepted {text} after the last fault was healed at {:.2} s; {} were made.{last_error}",
                 seconds(start_ns),
                 words::plural(attempts.len(), "attempt", "attempts")
             );
@@ -301,8 +301,10 @@ impl Availability {
             .iter()
             .map(|(node, state)| {
                 let value = match state {
-                    State::Recovered(after) | State::Late(after) => json!(ms(*after)),
-                    State::Never | State::Cut | State::Unreached(_) => json!(null),
+                    NodeRecovery::Recovered(after) | NodeRecovery::Late(after) => json!(ms(*after)),
+                    NodeRecovery::Never | NodeRecovery::CutOff | NodeRecovery::Unreached(_) => {
+                        json!(null)
+                    }
                 };
                 ((*node).to_owned(), value)
             })

@@ -23,13 +23,13 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
-    generate::{Plant, Workload},
+    generate::{GeneratedWorkload, Plant},
     selftest::{
         family::{Bug, Family, Judge},
         generated,
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -73,13 +73,13 @@ impl Bank {
     }
 }
 
-struct Rules {
+struct BankRules {
     total: Option<i128>,
     accounts: Option<Vec<String>>,
     allow_negative: bool,
 }
 
-struct Fault<'a> {
+struct BadBalances<'a> {
     kind: &'static str,
     read: &'a Operation,
     text: String,
@@ -115,16 +115,16 @@ impl Checker for Bank {
             words::nothing_judged(&mut result, input.history);
             return result;
         }
-        let mut faults = Vec::new();
+        let mut violations = Vec::new();
         let mut totals: Vec<(u64, i128)> = Vec::new();
         let mut inferred = None;
-        let (mut silent, mut odd) = (0, None);
+        let (mut null_reads, mut malformed) = (0, None);
         let mut judged = 0;
         for read in &reads {
-            let Some(total) = judge_read(read, &rules, &mut faults) else {
+            let Some(total) = judge_read(read, &rules, &mut violations) else {
                 match read.output.is_null() {
-                    true => silent += 1,
-                    false => odd = odd.or(Some(read)),
+                    true => null_reads += 1,
+                    false => malformed = malformed.or(Some(read)),
                 }
                 continue;
             };
@@ -137,7 +137,7 @@ impl Checker for Bank {
                     rules.total = Some(total);
                     inferred = Some(total);
                 }
-                Some(expected) if expected != total => faults.push(Fault {
+                Some(expected) if expected != total => violations.push(BadBalances {
                     kind: "wrong-total",
                     read,
                     text: format!(
@@ -155,22 +155,22 @@ impl Checker for Bank {
                 Some(_) => {}
             }
         }
-        let mut result = conclude(self.name(), &faults, judged, transfers, rules.total);
-        if silent > 0 {
+        let mut result = conclude(self.name(), &violations, judged, transfers, rules.total);
+        if null_reads > 0 {
             result.notes.push(words::note(
                 "odd-read",
                 Severity::Warning,
                 format!(
                     "{} gave no balances and were not judged",
-                    words::plural(silent, "read", "reads")
+                    words::plural(null_reads, "read", "reads")
                 ),
             ));
         }
-        if let Some(odd) = odd {
+        if let Some(malformed) = malformed {
             words::unreadable(
                 &mut result,
-                reads.len() - judged - silent,
-                odd,
+                reads.len() - judged - null_reads,
+                malformed,
                 "balances in whole numbers by account",
             );
         }
@@ -181,9 +181,9 @@ impl Checker for Bank {
                 format!("the total was not given: assuming that of the first read, {total}"),
             ));
         }
-        tell(&mut result, faults, operations);
+        report_violations(&mut result, violations, operations);
         result.looked_at = reads.len() as u64;
-        let course: Vec<Value> = totals
+        let timeline: Vec<Value> = totals
             .iter()
             .take(TOTALS_LIMIT)
             .map(|(time, total)| json!({"time_ns": time, "total": total.to_string().parse::<i64>().unwrap_or(i64::MAX)}))
@@ -195,7 +195,7 @@ impl Checker for Bank {
                 "expected_total",
                 json!(rules.total.and_then(|total| i64::try_from(total).ok())),
             ),
-            ("totals_over_time", course.into()),
+            ("totals_over_time", timeline.into()),
             ("total_changes", json!(totals.len().saturating_sub(1))),
         ] {
             result.figures.insert(name.to_owned(), value);
@@ -205,10 +205,10 @@ impl Checker for Bank {
 }
 
 impl Bank {
-    fn rules(&self, meta: &Value) -> Rules {
+    fn rules(&self, meta: &Value) -> BankRules {
         let stored = || meta["accounts"].as_array().cloned();
         let accounts = self.options.accounts.clone().or_else(stored);
-        Rules {
+        BankRules {
             total: self
                 .options
                 .total
@@ -225,14 +225,18 @@ impl Bank {
 }
 
 /// Checks accounts and signs. Returns the total, or `None` if the read is not a map of balances.
-fn judge_read<'a>(read: &'a Operation, rules: &Rules, faults: &mut Vec<Fault<'a>>) -> Option<i128> {
+fn judge_read<'a>(
+    read: &'a Operation,
+    rules: &BankRules,
+    violations: &mut Vec<BadBalances<'a>>,
+) -> Option<i128> {
     let output = read.output.read();
     let map = output.as_object()?;
     let readable = |balance: &Value| balance.is_null() || words::whole(balance).is_some();
     map.values().all(readable).then_some(())?;
     let mut total = 0_i128;
     let mut add = |kind, text, size| {
-        faults.push(Fault {
+        violations.push(BadBalances {
             kind,
             read,
             text,
@@ -316,12 +320,12 @@ const KINDS: [(&str, &str); 5] = [
 
 fn conclude(
     name: &str,
-    faults: &[Fault<'_>],
+    violations: &[BadBalances<'_>],
     reads: usize,
     transfers: usize,
     total: Option<i128>,
 ) -> CheckResult {
-    if faults.is_empty() {
+    if violations.is_empty() {
         if reads == 0 {
             return CheckResult::new(name, Verdict::Unknown, "no read gave balances");
         }
@@ -336,7 +340,10 @@ fn conclude(
     let parts: Vec<String> = KINDS
         .iter()
         .filter_map(|(kind, _)| {
-            let number = faults.iter().filter(|fault| fault.kind == *kind).count();
+            let number = violations
+                .iter()
+                .filter(|violation| violation.kind == *kind)
+                .count();
             (number > 0).then(|| format!("{} {kind}", words::count(number as u64)))
         })
         .collect();
@@ -348,14 +355,21 @@ fn conclude(
     CheckResult::new(name, Verdict::Invalid, summary)
 }
 
-fn tell(result: &mut CheckResult, mut faults: Vec<Fault<'_>>, operations: &[Operation]) {
-    faults.sort_by_key(|fault| fault.read.index);
+fn report_violations(
+    result: &mut CheckResult,
+    mut violations: Vec<BadBalances<'_>>,
+    operations: &[Operation],
+) {
+    violations.sort_by_key(|violation| violation.read.index);
     for (kind, title) in KINDS {
-        let of_kind: Vec<&Fault<'_>> = faults.iter().filter(|fault| fault.kind == kind).collect();
+        let of_kind: Vec<&BadBalances<'_>> = violations
+            .iter()
+            .filter(|violation| violation.kind == kind)
+            .collect();
         let Some(first) = of_kind.first() else {
             continue;
         };
-        let clock = Clock::spanning([0, end_ns(first.read)]);
+        let clock = TimeFormatter::spanning([0, end_ns(first.read)]);
         result.notes.push(words::note(
             kind,
             Severity::Error,
@@ -367,39 +381,39 @@ fn tell(result: &mut CheckResult, mut faults: Vec<Fault<'_>>, operations: &[Oper
             ),
         ));
         // The first and the worst.
-        let mut shown: Vec<&Fault<'_>> = vec![first];
+        let mut shown: Vec<&BadBalances<'_>> = vec![first];
         let mut by_size = of_kind.clone();
-        by_size.sort_by_key(|fault| std::cmp::Reverse(fault.size));
-        for fault in by_size {
+        by_size.sort_by_key(|violation| std::cmp::Reverse(violation.size));
+        for violation in by_size {
             if shown.len() < WITNESSES_PER_KIND
                 && shown
                     .iter()
-                    .all(|other| other.read.index != fault.read.index)
+                    .all(|other| other.read.index != violation.read.index)
             {
-                shown.push(fault);
+                shown.push(violation);
             }
         }
         result.witnesses.extend(
             shown
                 .into_iter()
-                .map(|fault| witness(fault, title, operations)),
+                .map(|violation| witness(violation, title, operations)),
         );
     }
 }
 
 /// The witness shows the read and the last transfers that may be concurrent with it.
-fn witness(fault: &Fault<'_>, title: &str, operations: &[Operation]) -> Witness {
+fn witness(violation: &BadBalances<'_>, title: &str, operations: &[Operation]) -> Witness {
     /// Transfers that a witness shows beside the read.
     const TRANSFERS_SHOWN: usize = 6;
-    let read = fault.read;
-    let clock = Clock::spanning([read.invoked_ns, end_ns(read)]);
+    let read = violation.read;
+    let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
     let story = format!(
         "Process {}{} read the accounts from {} to {}: {}.",
         read.process,
         words::on_node(read),
         clock.at(read.invoked_ns),
         clock.at(end_ns(read)),
-        fault.text
+        violation.text
     );
     let mut beside: Vec<&Operation> = operations
         .iter()
@@ -414,7 +428,7 @@ fn witness(fault: &Fault<'_>, title: &str, operations: &[Operation]) -> Witness 
     let from = beside.len().saturating_sub(TRANSFERS_SHOWN);
     beside.drain(..from);
     beside.push(read);
-    words::witness(fault.kind, title, story, &beside, &[read.index])
+    words::witness(violation.kind, title, story, &beside, &[read.index])
 }
 
 fn planted_bugs() -> Family {
@@ -424,6 +438,6 @@ fn planted_bugs() -> Family {
         "bank",
         judges,
         bugs,
-        generated::histories(Workload::Bank, &[Plant::BrokenTotal]),
+        generated::histories(GeneratedWorkload::Bank, &[Plant::BrokenTotal]),
     )
 }

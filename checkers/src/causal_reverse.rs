@@ -22,13 +22,13 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
-    keyed::{self, Role, Shape},
+    keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -45,7 +45,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESSES: usize = 3;
+const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per write.
 const WRITE_BYTES: usize = 96;
 
@@ -59,9 +59,9 @@ impl Checker for CausalReverse {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let role = |f: &str| match f {
-            "write" => Role::Gives(Shape::Anything),
-            "read" => Role::Asks(Shape::Collection),
-            _ => Role::Other,
+            "write" => ValueRole::Argument(ValueShape::Anything),
+            "read" => ValueRole::Returns(ValueShape::Collection),
+            _ => ValueRole::Other,
         };
         keyed::judge(input, budget, role, |input, budget| {
             self.check_one(input, budget)
@@ -100,13 +100,13 @@ impl CausalReverse {
             .filter_map(|(value, write)| Some((write.completed_index?, *value, *write)))
             .collect();
         ended.sort_by_key(|(end, ..)| *end);
-        let place: HashMap<&Value, usize> = ended
+        let position: HashMap<&Value, usize> = ended
             .iter()
             .enumerate()
-            .map(|(place, (_, value, _))| (*value, place))
+            .map(|(position, (_, value, _))| (*value, position))
             .collect();
-        let (mut reads, mut faults) = (0_usize, Vec::new());
-        let mut odd: Vec<&Operation> = Vec::new();
+        let (mut reads, mut violations) = (0_usize, Vec::new());
+        let mut malformed: Vec<&Operation> = Vec::new();
         let mut seen = vec![usize::MAX; ended.len()];
         for read in operations {
             if &*read.f != "read" || read.outcome != Outcome::Ok {
@@ -114,15 +114,15 @@ impl CausalReverse {
             }
             let Some(found) = read.output.as_array() else {
                 // A null read contains no write, so it cannot be a violation.
-                odd.extend((!read.output.is_null()).then_some(read));
+                malformed.extend((!read.output.is_null()).then_some(read));
                 continue;
             };
             let number = reads;
             reads += 1;
             let mut latest: Option<&Operation> = None;
             for value in found {
-                if let Some(place) = place.get(value) {
-                    seen[*place] = number;
+                if let Some(position) = position.get(value) {
+                    seen[*position] = number;
                 }
                 if let Some(write) = writes.get(value)
                     && latest.is_none_or(|known| known.index < write.index)
@@ -132,17 +132,17 @@ impl CausalReverse {
             }
             let Some(latest) = latest else { continue };
             let before = ended.partition_point(|(end, ..)| *end < latest.index);
-            if let Some(missing) = (0..before).find(|place| seen[*place] != number) {
-                faults.push((read, ended[missing].2, latest));
+            if let Some(missing) = (0..before).find(|position| seen[*position] != number) {
+                violations.push((read, ended[missing].2, latest));
             }
         }
         let shown = words::plural(reads, "read", "reads");
-        let (verdict, summary) = if !faults.is_empty() {
+        let (verdict, summary) = if !violations.is_empty() {
             (
                 Verdict::Invalid,
                 format!(
                     "{} of {shown} lack an earlier write and have a later one",
-                    words::count(faults.len() as u64)
+                    words::count(violations.len() as u64)
                 ),
             )
         } else if reads == 0 || ended.is_empty() {
@@ -158,8 +158,8 @@ impl CausalReverse {
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = (reads + writes.len()) as u64;
-        for (read, missing, latest) in &faults {
-            let clock = Clock::spanning([end_ns(missing), latest.invoked_ns, end_ns(read)]);
+        for (read, missing, latest) in &violations {
+            let clock = TimeFormatter::spanning([end_ns(missing), latest.invoked_ns, end_ns(read)]);
             let story = format!(
                 "The write of {} had ended at {}, before that of {} began at {}; process {}{} read the second without the first at {}.",
                 words::show(&missing.input),
@@ -175,7 +175,7 @@ impl CausalReverse {
                 Severity::Error,
                 story.clone(),
             ));
-            if result.witnesses.len() < WITNESSES {
+            if result.witnesses.len() < WITNESS_LIMIT {
                 result.witnesses.push(words::witness(
                     "causal-reverse",
                     "A later write was seen without the earlier one.",
@@ -185,15 +185,15 @@ impl CausalReverse {
                 ));
             }
         }
-        if let Some(first) = odd.first() {
-            words::unreadable(&mut result, odd.len(), first, "a list of values");
+        if let Some(first) = malformed.first() {
+            words::unreadable(&mut result, malformed.len(), first, "a list of values");
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
         for (name, value) in [
             ("read_count", json!(reads)),
             ("write_count", json!(ended.len())),
-            ("reversed_count", json!(faults.len())),
+            ("reversed_count", json!(violations.len())),
         ] {
             result.figures.insert(name.to_owned(), value);
         }
@@ -220,19 +220,19 @@ struct SimulatedWrites {
 }
 
 impl SimulatedObject for SimulatedWrites {
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
         if rng.random() {
-            return Some(Request::reliable("read", Value::Null));
+            return Some(ObjectRequest::reliable("read", Value::Null));
         }
         self.next += 1;
-        Some(Request::unreliable("write", json!(self.next)))
+        Some(ObjectRequest::unreliable("write", json!(self.next)))
     }
 
     fn apply(
         &mut self,
         _rng: &mut ChaCha8Rng,
         _process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         _bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         if request.f == "write" {
@@ -242,18 +242,18 @@ impl SimulatedObject for SimulatedWrites {
         Ok(json!(self.written))
     }
 
-    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<ObjectRequest> {
         match number {
             0 | 1 => {
                 self.next += 1;
-                Some(Request::unreliable("write", json!(self.next)))
+                Some(ObjectRequest::unreliable("write", json!(self.next)))
             }
             2 => {
                 if bug.fires(0) {
                     let earlier = self.next - 1;
                     self.written.retain(|value| *value != earlier);
                 }
-                Some(Request::reliable("read", Value::Null))
+                Some(ObjectRequest::reliable("read", Value::Null))
             }
             _ => None,
         }

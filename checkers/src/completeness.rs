@@ -135,9 +135,9 @@ fn out_of_reach(meta: &Meta) -> Vec<Note> {
     for node in &meta.nodes {
         let of = |is: fn(&Outage) -> bool| node.outages.iter().rfind(|outage| is(outage));
         if let Some(outage) = of(|outage| outage.until_ns.is_none()) {
-            gaps.push(gap("no-answer", reach::words(&node.name, outage)));
+            gaps.push(gap("no-answer", reach::describe_outage(&node.name, outage)));
         } else if let Some(outage) = of(|outage| outage.restarted) {
-            gaps.push(gap("restarted", reach::words(&node.name, outage)));
+            gaps.push(gap("restarted", reach::describe_outage(&node.name, outage)));
         }
     }
     // Unreachable nodes first.
@@ -151,7 +151,7 @@ fn unread(input: &CheckInput<'_>) -> Vec<Note> {
         .map(|what| (what.words(), reach::unread(input, what)));
     let nodes = input.meta.nodes.iter();
     let nodes = nodes.filter(|node| node.outages.iter().all(|outage| outage.until_ns.is_some()));
-    let told = |node: &str| {
+    let note_for = |node: &str| {
         let of_node = |(name, unread): &(&'static str, Vec<(&str, String)>)| {
             let found = unread.iter().find(|(unread, _)| *unread == node);
             found.map(|(_, why)| (*name, why.clone()))
@@ -163,14 +163,14 @@ fn unread(input: &CheckInput<'_>) -> Vec<Note> {
         let text = format!("not read on {node}: {} ({why})", names.join(", "));
         Some(gap("not-read", text))
     };
-    nodes.filter_map(|node| told(&node.name)).collect()
+    nodes.filter_map(|node| note_for(&node.name)).collect()
 }
 
 fn answered_again(meta: &Meta) -> Vec<Note> {
     let outages = meta.nodes.iter().flat_map(|node| {
         let ended = node.outages.iter();
         let ended = ended.filter(|outage| outage.until_ns.is_some() && !outage.restarted);
-        ended.map(|outage| reach::words(&node.name, outage))
+        ended.map(|outage| reach::describe_outage(&node.name, outage))
     });
     outages
         .map(|text| words::note("answered-again", Severity::Warning, text))
@@ -270,8 +270,8 @@ mod tests {
     }
 
     #[test]
-    fn where_a_run_was_cut_off_is_told() {
-        for (phases, said) in [
+    fn the_phase_of_a_cut_off_is_reported() {
+        for (phases, expected) in [
             (
                 vec![phase("form", 0, None)],
                 "cut off while the cluster was formed",
@@ -288,7 +288,7 @@ mod tests {
         ] {
             let meta = Meta { phases, ..run() };
             let judged = judge(&Completeness, &meta, &[]);
-            assert_eq!(judged, (Verdict::Unknown, said.to_owned()));
+            assert_eq!(judged, (Verdict::Unknown, expected.to_owned()));
         }
     }
 

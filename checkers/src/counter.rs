@@ -23,13 +23,13 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
-    keyed::{self, Role, Shape},
+    keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -46,7 +46,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESSES: usize = 3;
+const WITNESS_LIMIT: usize = 3;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
@@ -57,11 +57,11 @@ struct Bounds {
     high: i128,
 }
 
-enum Step<'a> {
+enum CounterEvent<'a> {
     /// An add is invoked: it may count from here on.
-    May(i64),
+    AddInvoked(i64),
     /// An add is acknowledged: it must count in all reads invoked later.
-    Surely(i64),
+    AddAcknowledged(i64),
     ReadBegins(usize),
     ReadEnds(usize, &'a Operation, i64),
 }
@@ -88,10 +88,10 @@ impl Checker for Counter {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let role = |f: &str| match f {
-            "add" => Role::Gives(Shape::Integer),
-            "increment" | "decrement" => Role::Gives(Shape::Amount),
-            "read" => Role::Asks(Shape::Integer),
-            _ => Role::Other,
+            "add" => ValueRole::Argument(ValueShape::Integer),
+            "increment" | "decrement" => ValueRole::Argument(ValueShape::Amount),
+            "read" => ValueRole::Returns(ValueShape::Integer),
+            _ => ValueRole::Other,
         };
         keyed::judge(input, budget, role, |input, budget| {
             self.check_one(input, budget)
@@ -102,24 +102,24 @@ impl Checker for Counter {
 impl Counter {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let operations = &input.history.operations;
-        let mut steps: Vec<(u64, Step<'_>)> = Vec::new();
-        let (mut reads, mut adds, mut silent, mut asked) = (0, 0_u64, 0, false);
-        let mut odd: Vec<&Operation> = Vec::new();
+        let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
+        let (mut reads, mut adds, mut null_reads, mut read_attempted) = (0, 0_u64, 0, false);
+        let mut malformed: Vec<&Operation> = Vec::new();
         for operation in operations {
             let begin = operation.index;
             let ok = operation.outcome == Outcome::Ok;
             if &*operation.f == "read" {
-                asked = true;
+                read_attempted = true;
                 let seen = words::whole(&operation.output.read());
                 match (seen, operation.completed_index) {
                     _ if !ok => {}
                     (Some(seen), Some(end)) => {
-                        steps.push((begin, Step::ReadBegins(reads)));
-                        steps.push((end, Step::ReadEnds(reads, operation, seen)));
+                        steps.push((begin, CounterEvent::ReadBegins(reads)));
+                        steps.push((end, CounterEvent::ReadEnds(reads, operation, seen)));
                         reads += 1;
                     }
-                    _ if operation.output.is_null() => silent += 1,
-                    _ => odd.push(operation),
+                    _ if operation.output.is_null() => null_reads += 1,
+                    _ => malformed.push(operation),
                 }
             } else if let Some(amount) = amount(operation) {
                 let Some(amount) = amount else {
@@ -139,14 +139,16 @@ impl Counter {
                 };
                 adds += u64::from(ok);
                 if operation.outcome != Outcome::Fail {
-                    steps.push((begin, Step::May(amount)));
+                    steps.push((begin, CounterEvent::AddInvoked(amount)));
                 }
                 if let Some(end) = operation.completed_index.filter(|_| ok) {
-                    steps.push((end, Step::Surely(amount)));
+                    steps.push((end, CounterEvent::AddAcknowledged(amount)));
                 }
             }
         }
-        if let Err(limit) = budget.spend((steps.len() * size_of::<(u64, Step<'_>)>()) as u64) {
+        if let Err(limit) =
+            budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64)
+        {
             return CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
@@ -154,17 +156,17 @@ impl Counter {
             );
         }
         steps.sort_by_key(|(index, _)| *index);
-        let (faults, largest) = walk(steps, reads);
+        let (violations, largest) = walk(steps, reads);
         let shown = words::plural(reads, "read", "reads");
-        let (verdict, summary) = if !faults.is_empty() {
+        let (verdict, summary) = if !violations.is_empty() {
             (
                 Verdict::Invalid,
                 format!(
                     "{} of {shown} out of bounds",
-                    words::count(faults.len() as u64)
+                    words::count(violations.len() as u64)
                 ),
             )
-        } else if reads == 0 && adds > 0 && !asked {
+        } else if reads == 0 && adds > 0 && !read_attempted {
             (
                 Verdict::Valid,
                 "no read was attempted, so the adds were not checked".to_owned(),
@@ -176,8 +178,8 @@ impl Counter {
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = reads as u64 + adds;
-        for (read, seen, bounds) in &faults {
-            let clock = Clock::spanning([read.invoked_ns, end_ns(read)]);
+        for (read, seen, bounds) in &violations {
+            let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
             let story = format!(
                 "Process {}{} read {seen} between {} and {}; what was added allows {} to {}.",
                 read.process,
@@ -190,7 +192,7 @@ impl Counter {
             result
                 .notes
                 .push(words::note("out-of-bounds", Severity::Error, story.clone()));
-            if result.witnesses.len() < WITNESSES {
+            if result.witnesses.len() < WITNESS_LIMIT {
                 result.witnesses.push(words::witness(
                     "out-of-bounds",
                     "A read of the counter is out of bounds.",
@@ -200,32 +202,32 @@ impl Counter {
                 ));
             }
         }
-        if !asked {
+        if !read_attempted {
             result.notes.push(words::note(
                 "no-read",
                 Severity::Warning,
                 "no read was attempted, so a wrong sum could not be detected",
             ));
         }
-        if silent > 0 {
+        if null_reads > 0 {
             result.notes.push(words::note(
                 "odd-read",
                 Severity::Warning,
                 format!(
                     "{} gave no whole number and were not judged",
-                    words::plural(silent, "read", "reads")
+                    words::plural(null_reads, "read", "reads")
                 ),
             ));
         }
-        if let Some(first) = odd.first() {
-            words::unreadable(&mut result, odd.len(), first, "a whole number");
+        if let Some(first) = malformed.first() {
+            words::unreadable(&mut result, malformed.len(), first, "a whole number");
         } else if result.verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
         for (name, value) in [
             ("read_count", json!(reads)),
             ("add_count", json!(adds)),
-            ("out_of_bounds_count", json!(faults.len())),
+            ("out_of_bounds_count", json!(violations.len())),
             (
                 "largest_span",
                 json!(u64::try_from(largest).unwrap_or(u64::MAX)),
@@ -238,11 +240,14 @@ impl Counter {
 }
 
 /// Reads out of bounds, and the largest distance between bounds.
-fn walk(steps: Vec<(u64, Step<'_>)>, reads: usize) -> (Vec<(&Operation, i64, Bounds)>, i128) {
+fn walk(
+    steps: Vec<(u64, CounterEvent<'_>)>,
+    reads: usize,
+) -> (Vec<(&Operation, i64, Bounds)>, i128) {
     // Sums of the negative (`low`) and positive (`high`) adds that must count, and of those that may.
     let (mut sure, mut possible) = (Bounds::default(), Bounds::default());
     let mut at_begin = vec![Bounds::default(); reads];
-    let (mut faults, mut largest) = (Vec::new(), 0);
+    let (mut violations, mut largest) = (Vec::new(), 0);
     let add = |bounds: &mut Bounds, amount: i64| {
         if amount < 0 {
             bounds.low += i128::from(amount);
@@ -252,10 +257,10 @@ fn walk(steps: Vec<(u64, Step<'_>)>, reads: usize) -> (Vec<(&Operation, i64, Bou
     };
     for (_, step) in steps {
         match step {
-            Step::May(amount) => add(&mut possible, amount),
-            Step::Surely(amount) => add(&mut sure, amount),
-            Step::ReadBegins(read) => at_begin[read] = sure,
-            Step::ReadEnds(read, operation, seen) => {
+            CounterEvent::AddInvoked(amount) => add(&mut possible, amount),
+            CounterEvent::AddAcknowledged(amount) => add(&mut sure, amount),
+            CounterEvent::ReadBegins(read) => at_begin[read] = sure,
+            CounterEvent::ReadEnds(read, operation, seen) => {
                 let begun = at_begin[read];
                 let bounds = Bounds {
                     low: begun.high + possible.low,
@@ -263,12 +268,12 @@ fn walk(steps: Vec<(u64, Step<'_>)>, reads: usize) -> (Vec<(&Operation, i64, Bou
                 };
                 largest = largest.max(bounds.high - bounds.low);
                 if !(bounds.low..=bounds.high).contains(&i128::from(seen)) {
-                    faults.push((operation, seen, bounds));
+                    violations.push((operation, seen, bounds));
                 }
             }
         }
     }
-    (faults, largest)
+    (violations, largest)
 }
 
 fn planted_bugs() -> Family {
@@ -296,23 +301,23 @@ struct SimulatedCounter {
 }
 
 impl SimulatedObject for SimulatedCounter {
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
         if rng.random() {
-            return Some(Request::reliable("read", Value::Null));
+            return Some(ObjectRequest::reliable("read", Value::Null));
         }
         let small = rng.random_range(-3..=5);
         // Large adds always complete: an indeterminate one would widen the bounds.
         if rng.random_range(0..4) == 0 {
-            return Some(Request::reliable("add", json!(LARGE)));
+            return Some(ObjectRequest::reliable("add", json!(LARGE)));
         }
-        Some(Request::unreliable("add", json!(small)))
+        Some(ObjectRequest::unreliable("add", json!(small)))
     }
 
     fn apply(
         &mut self,
         _rng: &mut ChaCha8Rng,
         _process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         let Some(amount) = request.input.as_i64() else {
@@ -329,7 +334,7 @@ impl SimulatedObject for SimulatedCounter {
         Ok(request.input.clone())
     }
 
-    fn final_request(&mut self, number: usize, _bug: &mut BugSwitch) -> Option<Request> {
-        (number < LAST_READS).then(|| Request::reliable("read", Value::Null))
+    fn final_request(&mut self, number: usize, _bug: &mut BugSwitch) -> Option<ObjectRequest> {
+        (number < LAST_READS).then(|| ObjectRequest::reliable("read", Value::Null))
     }
 }

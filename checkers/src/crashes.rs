@@ -56,7 +56,7 @@ impl Crashes {
     }
 }
 
-struct Found {
+struct CrashEvidence {
     node: String,
     kind: &'static str,
     text: String,
@@ -69,7 +69,7 @@ const SIGSEGV: i32 = 11;
 const CORE_DUMP: &str = "core-dump";
 
 /// Linux signals that a program's own error raises.
-const OWN_SIGNALS: [(i32, &str, &str); 7] = [
+const CRASH_SIGNALS: [(i32, &str, &str); 7] = [
     (SIGSEGV, "SIGSEGV", "an invalid memory access"),
     (6, "SIGABRT", "a failed assertion, or abort()"),
     (
@@ -90,7 +90,7 @@ fn signal_name(signal: i32) -> String {
         9 => "SIGKILL".to_owned(),
         13 => "SIGPIPE".to_owned(),
         15 => "SIGTERM".to_owned(),
-        other => OWN_SIGNALS
+        other => CRASH_SIGNALS
             .iter()
             .find(|(number, ..)| *number == other)
             .map_or_else(
@@ -105,7 +105,7 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
     let dumped = if exit.core { ", and dumped core" } else { "" };
     let own = exit
         .signal
-        .and_then(|signal| OWN_SIGNALS.iter().find(|(number, ..)| *number == signal));
+        .and_then(|signal| CRASH_SIGNALS.iter().find(|(number, ..)| *number == signal));
     if let Some((_, name, meaning)) = own {
         if exit.expected && !exit.core {
             return None;
@@ -170,14 +170,14 @@ impl Checker for Crashes {
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
         let meta = input.meta;
-        let mut found: Vec<Found> = Vec::new();
+        let mut found: Vec<CrashEvidence> = Vec::new();
         let mut result = CheckResult::new(self.name(), Verdict::Valid, "");
         let mut exits = 0;
         for node in &meta.nodes {
             exits += node.exits.len();
             for exit in &node.exits {
                 if let Some((kind, text)) = crash(&node.name, exit) {
-                    found.push(Found {
+                    found.push(CrashEvidence {
                         node: node.name.clone(),
                         kind,
                         text,
@@ -201,7 +201,7 @@ impl Checker for Crashes {
                     node.name,
                     words::excerpt(path.as_bytes())
                 );
-                found.push(Found {
+                found.push(CrashEvidence {
                     node: node.name.clone(),
                     kind: CORE_DUMP,
                     text,
@@ -241,7 +241,7 @@ impl Checker for Crashes {
                 format!("a core dump on {} would have been lost: {why}", node.name),
             ));
         }
-        (result.verdict, result.summary) = if let Some(Found { text, .. }) = found.first() {
+        (result.verdict, result.summary) = if let Some(CrashEvidence { text, .. }) = found.first() {
             let more = if found.len() > 1 {
                 format!(" (and {} more)", found.len() - 1)
             } else {
@@ -285,7 +285,7 @@ impl Checker for Crashes {
         let cores = found.iter().filter(|found| found.kind == CORE_DUMP).count();
         let crashes = found.len() - cores;
         for found in found {
-            let Found {
+            let CrashEvidence {
                 node, kind, text, ..
             } = found;
             result

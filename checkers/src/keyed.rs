@@ -23,9 +23,9 @@ use crate::words;
 
 /// The expected type of the value in `[key, value]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum ValueShape {
     Anything,
-    Nothing,
+    Null,
     Integer,
     /// An integer, or null, which means 1.
     Amount,
@@ -33,11 +33,11 @@ pub(crate) enum Shape {
     Collection,
 }
 
-impl Shape {
+impl ValueShape {
     fn fits(self, value: &Value) -> bool {
         match self {
             Self::Anything => true,
-            Self::Nothing => value.is_null(),
+            Self::Null => value.is_null(),
             Self::Integer => value.is_i64(),
             Self::Amount => value.is_i64() || value.is_null(),
             Self::Collection => value.is_array(),
@@ -47,11 +47,11 @@ impl Shape {
 
 /// How an operation uses its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum ValueRole {
     /// Its argument has this shape.
-    Gives(Shape),
+    Argument(ValueShape),
     /// Its result has this shape or is null.
-    Asks(Shape),
+    Returns(ValueShape),
     /// It does not concern the object, and has any value.
     Other,
 }
@@ -67,38 +67,38 @@ fn split(value: &Value) -> Option<(&Value, &Value)> {
 }
 
 /// `None` if the operation's values do not have the keyed shape for its role.
-fn looks(operation: &Operation, role: Role) -> Option<()> {
-    if role == Role::Other {
+fn match_keyed_shape(operation: &Operation, role: ValueRole) -> Option<()> {
+    if role == ValueRole::Other {
         return Some(());
     }
     let input = operation.input.read();
     let (key, given) = split(&input)?;
     let fits = match role {
-        Role::Gives(shape) => shape.fits(given),
-        Role::Asks(_) if operation.outcome != Outcome::Ok => given.is_null(),
-        Role::Asks(shape) => {
+        ValueRole::Argument(shape) => shape.fits(given),
+        ValueRole::Returns(_) if operation.outcome != Outcome::Ok => given.is_null(),
+        ValueRole::Returns(shape) => {
             let output = operation.output.read();
             let (answered, answer) = split(&output)?;
             given.is_null() && answered == key && (shape.fits(answer) || answer.is_null())
         }
-        Role::Other => true,
+        ValueRole::Other => true,
     };
     fits.then_some(())
 }
 
 /// Whether all values carry keys. At least one operation must be unambiguous, with input `[key, null]`.
-pub(crate) fn told<'a>(
+pub(crate) fn has_keys<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
-    role: impl Fn(&str) -> Role,
+    role: impl Fn(&str) -> ValueRole,
 ) -> bool {
     let mut shown = false;
     for operation in operations {
         let role = role(&operation.f);
-        if looks(operation, role).is_none() {
+        if match_keyed_shape(operation, role).is_none() {
             return false;
         }
-        let silent = matches!(role, Role::Gives(Shape::Nothing));
-        shown |= silent || matches!(role, Role::Asks(_));
+        let silent = matches!(role, ValueRole::Argument(ValueShape::Null));
+        shown |= silent || matches!(role, ValueRole::Returns(_));
     }
     shown
 }
@@ -115,12 +115,12 @@ pub(crate) fn note(keys: usize) -> Note {
 }
 
 /// The histories of all keys, without the keys, in the order of their first operation.
-fn by_key(operations: &[Operation], role: impl Fn(&str) -> Role) -> Vec<(&Value, History)> {
-    let mut places: HashMap<&Value, usize> = HashMap::new();
+fn by_key(operations: &[Operation], role: impl Fn(&str) -> ValueRole) -> Vec<(&Value, History)> {
+    let mut indices: HashMap<&Value, usize> = HashMap::new();
     let mut all: Vec<(&Value, History)> = Vec::new();
     for operation in operations {
         let Some((key, input)) =
-            split(&operation.input).filter(|_| role(&operation.f) != Role::Other)
+            split(&operation.input).filter(|_| role(&operation.f) != ValueRole::Other)
         else {
             continue;
         };
@@ -128,7 +128,7 @@ fn by_key(operations: &[Operation], role: impl Fn(&str) -> Role) -> Vec<(&Value,
             Some((answered, output)) if answered == key => output,
             _ => &operation.output,
         };
-        let at = *places.entry(key).or_insert_with(|| {
+        let at = *indices.entry(key).or_insert_with(|| {
             all.push((key, History::default()));
             all.len() - 1
         });
@@ -147,11 +147,11 @@ fn by_key(operations: &[Operation], role: impl Fn(&str) -> Role) -> Vec<(&Value,
 pub(crate) fn judge(
     input: &CheckInput<'_>,
     budget: &dyn Budget,
-    role: impl Fn(&str) -> Role,
+    role: impl Fn(&str) -> ValueRole,
     one: impl Fn(&CheckInput<'_>, &dyn Budget) -> CheckResult,
 ) -> CheckResult {
     let operations = &input.history.operations;
-    if !told(operations, &role) {
+    if !has_keys(operations, &role) {
         return one(input, budget);
     }
     let results: Vec<(&Value, CheckResult)> = by_key(operations, role)
@@ -201,7 +201,7 @@ fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
         }
         for (name, value) in result.figures {
             let known = figures.remove(&name);
-            let value = known.map_or(value.clone(), |known| together(&name, &known, &value));
+            let value = known.map_or(value.clone(), |known| merge_figure(&name, &known, &value));
             figures.insert(name, value);
         }
     }
@@ -212,7 +212,7 @@ fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
 }
 
 /// Sums counts and takes the maximum of other figures. Returns null unless both values are numbers.
-fn together(name: &str, one: &Value, other: &Value) -> Value {
+fn merge_figure(name: &str, one: &Value, other: &Value) -> Value {
     if let (Some(one), Some(other)) = (one.as_u64(), other.as_u64()) {
         return match name.ends_with("_count") {
             true => json!(one + other),

@@ -28,10 +28,10 @@ use crate::{
     descriptor::CheckerInfo,
     selftest::{
         family::{ANY_KIND, Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -45,7 +45,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESSES: usize = 3;
+const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per hold.
 const HOLD_BYTES: usize = 64;
 
@@ -53,7 +53,7 @@ const HOLD_BYTES: usize = 64;
 pub struct Lock;
 
 /// An interval in which a process certainly held the lock.
-struct Hold<'a> {
+struct LockHold<'a> {
     acquire: &'a Operation,
     release: Option<&'a Operation>,
     from: u64,
@@ -67,7 +67,7 @@ impl Checker for Lock {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let operations = &input.history.operations;
-        let mut holds: HashMap<&Value, Vec<Hold<'_>>> = HashMap::new();
+        let mut holds: HashMap<&Value, Vec<LockHold<'_>>> = HashMap::new();
         let mut held: HashMap<(&Value, Process), usize> = HashMap::new();
         // Acquisitions that may have succeeded, minus acknowledged releases.
         let mut may_have: HashMap<(&Value, Process), usize> = HashMap::new();
@@ -99,7 +99,7 @@ impl Checker for Lock {
                 acquired += 1;
                 let of_lock = holds.entry(&operation.input).or_default();
                 held.insert(key, of_lock.len());
-                of_lock.push(Hold {
+                of_lock.push(LockHold {
                     acquire: operation,
                     release: None,
                     from: operation.completed_index.unwrap_or(operation.index),
@@ -116,9 +116,9 @@ impl Checker for Lock {
         }
         let mut overlaps = overlaps(&mut holds);
         overlaps.sort_by_key(|(_, second)| second.from);
-        let faults = overlaps.len() + not_held.len();
+        let violations = overlaps.len() + not_held.len();
         let shown = words::plural(acquired, "acquisition", "acquisitions");
-        let (verdict, summary) = if faults > 0 {
+        let (verdict, summary) = if violations > 0 {
             (
                 Verdict::Invalid,
                 format!(
@@ -139,7 +139,7 @@ impl Checker for Lock {
         }
         for (first, second) in &overlaps {
             let (one, other) = (first.acquire, second.acquire);
-            let clock = Clock::spanning([end_ns(one), end_ns(other)]);
+            let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
             let until = match first.release {
                 Some(release) => format!(
                     "began to release it only at {}",
@@ -161,7 +161,7 @@ impl Checker for Lock {
                 .into_iter()
                 .flatten()
                 .collect();
-            tell(
+            report_violation(
                 &mut result,
                 "two-owners",
                 "Two processes held the lock at once.",
@@ -171,14 +171,14 @@ impl Checker for Lock {
             );
         }
         for release in not_held {
-            let clock = Clock::spanning([release.invoked_ns, end_ns(release)]);
+            let clock = TimeFormatter::spanning([release.invoked_ns, end_ns(release)]);
             let story = format!(
                 "Process {}{} released the lock at {} successfully, although it did not hold it.",
                 release.process,
                 words::on_node(release),
                 clock.at(end_ns(release))
             );
-            tell(
+            report_violation(
                 &mut result,
                 "not-owner",
                 "A process released a lock that it did not hold.",
@@ -199,12 +199,12 @@ impl Checker for Lock {
 
 /// Overlapping holds of one lock. Each hold is paired with the earlier hold that ends last.
 fn overlaps<'a, 'b>(
-    holds: &'b mut HashMap<&Value, Vec<Hold<'a>>>,
-) -> Vec<(&'b Hold<'a>, &'b Hold<'a>)> {
+    holds: &'b mut HashMap<&Value, Vec<LockHold<'a>>>,
+) -> Vec<(&'b LockHold<'a>, &'b LockHold<'a>)> {
     let mut found = Vec::new();
     for of_lock in holds.values_mut() {
         of_lock.sort_by_key(|hold| hold.from);
-        let mut farthest: Option<&Hold<'_>> = None;
+        let mut farthest: Option<&LockHold<'_>> = None;
         for hold in of_lock.iter() {
             if let Some(before) = farthest.filter(|before| hold.from < before.to) {
                 found.push((before, hold));
@@ -217,7 +217,7 @@ fn overlaps<'a, 'b>(
     found
 }
 
-fn tell(
+fn report_violation(
     result: &mut CheckResult,
     kind: &str,
     title: &str,
@@ -228,7 +228,7 @@ fn tell(
     result
         .notes
         .push(words::note(kind, Severity::Error, story.clone()));
-    if result.witnesses.len() < WITNESSES {
+    if result.witnesses.len() < WITNESS_LIMIT {
         result.witnesses.push(words::witness(
             kind,
             title,
@@ -259,27 +259,30 @@ struct SimulatedLock {
     /// Per process: it believes that it holds the lock and has not invoked a release.
     has: Vec<bool>,
     /// Both owners, once the bug is planted: they keep the lock for ever.
-    robbed: Option<[usize; 2]>,
+    double_owners: Option<[usize; 2]>,
 }
 
 impl SimulatedObject for SimulatedLock {
-    fn next_request(&mut self, _rng: &mut ChaCha8Rng, process: usize) -> Option<Request> {
+    fn next_request(&mut self, _rng: &mut ChaCha8Rng, process: usize) -> Option<ObjectRequest> {
         if self.has.len() <= process {
             self.has.resize(process + 1, false);
         }
-        if self.robbed.is_some_and(|both| both.contains(&process)) {
+        if self
+            .double_owners
+            .is_some_and(|both| both.contains(&process))
+        {
             return None;
         }
         let holds = std::mem::take(&mut self.has[process]);
         let f = if holds { "release" } else { "acquire" };
-        Some(Request::reliable(f, Value::Null))
+        Some(ObjectRequest::reliable(f, Value::Null))
     }
 
     fn apply(
         &mut self,
         _rng: &mut ChaCha8Rng,
         process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         if request.f == "release" {
@@ -291,7 +294,7 @@ impl SimulatedObject for SimulatedLock {
         match self.owner {
             None => self.owner = Some(process),
             Some(owner) if self.has[owner] && bug.fires(0) => {
-                self.robbed = Some([owner, process]);
+                self.double_owners = Some([owner, process]);
             }
             Some(_) => return Err("held"),
         }

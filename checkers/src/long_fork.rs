@@ -27,10 +27,10 @@ use crate::{
     descriptor::CheckerInfo,
     selftest::{
         family::{Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -44,7 +44,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESSES: usize = 3;
+const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per micro-operation.
 const MICRO_BYTES: usize = 48;
 /// Estimated memory per pair of keys shared between groups.
@@ -54,19 +54,19 @@ const PAIR_BYTES: usize = 128;
 pub struct LongFork;
 
 /// A read: which of its keys it found written, in the order of keys.
-struct Snapshot<'a> {
+struct ReadSnapshot<'a> {
     operation: &'a Operation,
     seen: Vec<bool>,
     count: usize,
 }
 
 #[derive(Default)]
-struct Looked<'a> {
+struct GroupedReads<'a> {
     groups: Groups<'a>,
     reads: usize,
     micros: usize,
     /// Operations whose value is not a list of reads and writes.
-    odd: Vec<&'a Operation>,
+    malformed: Vec<&'a Operation>,
     /// Why this is not a long-fork history.
     unfit: Option<String>,
 }
@@ -89,8 +89,8 @@ fn micro(step: &Value) -> Option<(bool, &Value, &Value)> {
     }
 }
 
-fn look(operations: &[Operation]) -> Looked<'_> {
-    let mut looked = Looked::default();
+fn group_reads(operations: &[Operation]) -> GroupedReads<'_> {
+    let mut grouped = GroupedReads::default();
     let mut written: HashMap<&Value, usize> = HashMap::new();
     let mut values: HashMap<&Value, &Value> = HashMap::new();
     for operation in operations {
@@ -105,14 +105,14 @@ fn look(operations: &[Operation]) -> Looked<'_> {
         let steps: Vec<_> = all.iter().filter_map(micro).collect();
         let is_own = matches!(&*operation.f, "txn" | "read" | "write");
         if is_own && operation.outcome != Outcome::Fail && !(readable && steps.len() == all.len()) {
-            looked.odd.push(operation);
+            grouped.malformed.push(operation);
         }
-        looked.micros += steps.len();
+        grouped.micros += steps.len();
         for (_, key, _) in steps.iter().filter(|(read, ..)| !read) {
             let times = written.entry(key).or_default();
             *times += usize::from(operation.outcome != Outcome::Fail);
             if *times > 1 {
-                looked.unfit = Some(format!(
+                grouped.unfit = Some(format!(
                     "key {} is written more than once",
                     words::show(key)
                 ));
@@ -121,28 +121,28 @@ fn look(operations: &[Operation]) -> Looked<'_> {
         let mut reads: Vec<(String, bool)> = Vec::new();
         for (_, key, value) in steps.iter().filter(|(read, ..)| *read && ok) {
             if !value.is_null() && *values.entry(key).or_insert(value) != *value {
-                looked.unfit = Some(format!("key {} was read with two values", words::show(key)));
+                grouped.unfit = Some(format!("key {} was read with two values", words::show(key)));
             }
             reads.push((key.to_string(), !value.is_null()));
         }
         if reads.is_empty() {
             continue;
         }
-        looked.reads += 1;
+        grouped.reads += 1;
         reads.sort();
         let (keys, seen): (Vec<String>, Vec<bool>) = reads.into_iter().unzip();
         let count = seen.iter().filter(|seen| **seen).count();
-        looked.groups.entry(keys).or_default().push(Snapshot {
+        grouped.groups.entry(keys).or_default().push(ReadSnapshot {
             operation,
             seen,
             count,
         });
     }
-    looked
+    grouped
 }
 
 /// Forks among reads of the same keys.
-fn within<'a>(keys: &[String], group: &mut [Snapshot<'a>], forks: &mut Vec<Fork<'a>>) {
+fn within<'a>(keys: &[String], group: &mut [ReadSnapshot<'a>], forks: &mut Vec<Fork<'a>>) {
     group.sort_by_key(|snapshot| (snapshot.count, snapshot.operation.index));
     // A chain: it suffices to compare each with the next.
     for two in group.windows(2) {
@@ -160,15 +160,15 @@ fn within<'a>(keys: &[String], group: &mut [Snapshot<'a>], forks: &mut Vec<Fork<
 }
 
 /// Reads, grouped by their keys in JSON form.
-type Groups<'a> = BTreeMap<Vec<String>, Vec<Snapshot<'a>>>;
+type Groups<'a> = BTreeMap<Vec<String>, Vec<ReadSnapshot<'a>>>;
 /// For each pair of keys, reads that saw only the first, with their group: one per group, at most two.
-type Seen<'g, 'a> = HashMap<(&'g str, &'g str), Vec<(usize, &'a Operation)>>;
+type ReadsByKeyPair<'g, 'a> = HashMap<(&'g str, &'g str), Vec<(usize, &'a Operation)>>;
 
 /// Indexes the reads of overlapping groups. Each group must be sorted.
-fn seen_by_two<'g, 'a>(
+fn index_by_key_pair<'g, 'a>(
     groups: &'g Groups<'a>,
     budget: &dyn Budget,
-) -> Result<Seen<'g, 'a>, Exhausted> {
+) -> Result<ReadsByKeyPair<'g, 'a>, Exhausted> {
     let mut having: HashMap<&str, usize> = HashMap::new();
     for keys in groups.keys() {
         let mut last = None;
@@ -176,7 +176,7 @@ fn seen_by_two<'g, 'a>(
             *having.entry(key).or_default() += 1;
         }
     }
-    let mut seen = Seen::new();
+    let mut seen = ReadsByKeyPair::new();
     for (number, (keys, group)) in groups.iter().enumerate() {
         let shared: Vec<usize> = (0..keys.len())
             .filter(|at| having[keys[*at].as_str()] > 1)
@@ -184,7 +184,7 @@ fn seen_by_two<'g, 'a>(
         if shared.len() < 2 {
             continue;
         }
-        let mut before: Option<&Snapshot<'_>> = None;
+        let mut before: Option<&ReadSnapshot<'_>> = None;
         for snapshot in group {
             // Equal snapshots are adjacent after sorting.
             if before.is_some_and(|before| before.seen == snapshot.seen) {
@@ -215,8 +215,8 @@ fn across<'a>(
     forks: &mut Vec<Fork<'a>>,
     budget: &dyn Budget,
 ) -> Result<(), Exhausted> {
-    let seen = seen_by_two(groups, budget)?;
-    let mut told: BTreeMap<[u64; 2], Fork<'_>> = BTreeMap::new();
+    let seen = index_by_key_pair(groups, budget)?;
+    let mut by_readers: BTreeMap<[u64; 2], Fork<'_>> = BTreeMap::new();
     for ((missed, had), readers) in &seen {
         let others = seen.get(&(*had, *missed)).map_or(&[][..], Vec::as_slice);
         for (group, one) in readers {
@@ -231,15 +231,15 @@ fn across<'a>(
                 had: (*had).to_owned(),
             };
             // Keep the smallest pair of keys, so that the output is deterministic.
-            match told.get(&[one.index, other.index]) {
+            match by_readers.get(&[one.index, other.index]) {
                 Some(known) if (&known.missed, &known.had) <= (&fork.missed, &fork.had) => {}
                 _ => {
-                    told.insert([one.index, other.index], fork);
+                    by_readers.insert([one.index, other.index], fork);
                 }
             }
         }
     }
-    forks.extend(told.into_values());
+    forks.extend(by_readers.into_values());
     Ok(())
 }
 
@@ -249,26 +249,26 @@ impl Checker for LongFork {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let mut looked = look(&input.history.operations);
-        if let Err(limit) = budget.spend((looked.micros * MICRO_BYTES) as u64) {
+        let mut grouped = group_reads(&input.history.operations);
+        if let Err(limit) = budget.spend((grouped.micros * MICRO_BYTES) as u64) {
             return CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
                 format!("{limit} while collecting reads"),
             );
         }
-        if let Some(unfit) = looked.unfit {
+        if let Some(unfit) = grouped.unfit {
             return CheckResult::new(self.name(), Verdict::Unknown, unfit);
         }
         let mut forks = Vec::new();
         let mut compared = 0;
-        for (keys, group) in &mut looked.groups {
+        for (keys, group) in &mut grouped.groups {
             if keys.len() > 1 {
                 compared += group.len();
                 within(keys, group, &mut forks);
             }
         }
-        if let Err(limit) = across(&looked.groups, &mut forks, budget) {
+        if let Err(limit) = across(&grouped.groups, &mut forks, budget) {
             return CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
@@ -293,10 +293,10 @@ impl Checker for LongFork {
             )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
-        result.looked_at = looked.reads as u64;
-        if let Some(first) = looked.odd.first() {
+        result.looked_at = grouped.reads as u64;
+        if let Some(first) = grouped.malformed.first() {
             let expected = "a list of reads and writes of keys";
-            words::unreadable(&mut result, looked.odd.len(), first, expected);
+            words::unreadable(&mut result, grouped.malformed.len(), first, expected);
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
@@ -306,7 +306,7 @@ impl Checker for LongFork {
             had,
         } in &forks
         {
-            let clock = Clock::spanning([end_ns(one), end_ns(other)]);
+            let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
             let story = format!(
                 "Process {}{} read by {} that key {missed} was written and key {had} not; process {}{} read by {} that key {had} was written and key {missed} not. So neither write was first.",
                 one.process,
@@ -319,7 +319,7 @@ impl Checker for LongFork {
             result
                 .notes
                 .push(words::note("long-fork", Severity::Error, story.clone()));
-            if result.witnesses.len() < WITNESSES {
+            if result.witnesses.len() < WITNESS_LIMIT {
                 result.witnesses.push(words::witness(
                     "long-fork",
                     "Two readers saw two writes in opposite orders.",
@@ -331,7 +331,7 @@ impl Checker for LongFork {
         }
         result
             .figures
-            .insert("read_count".to_owned(), json!(looked.reads));
+            .insert("read_count".to_owned(), json!(grouped.reads));
         result
             .figures
             .insert("fork_count".to_owned(), json!(forks.len()));
@@ -374,16 +374,16 @@ impl SimulatedKeys {
 }
 
 impl SimulatedObject for SimulatedKeys {
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
         if rng.random_range(0..3) == 0 {
             self.next += 1;
-            return Some(Request::unreliable(
+            return Some(ObjectRequest::unreliable(
                 "write",
                 json!([["w", self.next - 1, 1]]),
             ));
         }
         let group = self.next.saturating_sub(1) / GROUP * GROUP;
-        Some(Request::reliable(
+        Some(ObjectRequest::reliable(
             "read",
             json!([["r", group, null], ["r", group + 1, null]]),
         ))
@@ -393,7 +393,7 @@ impl SimulatedObject for SimulatedKeys {
         &mut self,
         _rng: &mut ChaCha8Rng,
         _process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         _bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         if request.f == "write" {
@@ -404,18 +404,21 @@ impl SimulatedObject for SimulatedKeys {
     }
 
     /// Alternately writes and reads a fresh group. The bug shows in the second read.
-    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<ObjectRequest> {
         let group = self.next.div_ceil(GROUP) * GROUP + GROUP;
         let read = json!([["r", group, null], ["r", group + 1, null]]);
         match number {
-            0 => Some(Request::unreliable("write", json!([["w", group, 1]]))),
-            1 | 3 => Some(Request::reliable("read", read)),
+            0 => Some(ObjectRequest::unreliable("write", json!([["w", group, 1]]))),
+            1 | 3 => Some(ObjectRequest::reliable("read", read)),
             2 => {
                 if bug.fires(0) {
                     // From now on reads miss the first key.
                     self.written.retain(|key| *key != group);
                 }
-                Some(Request::unreliable("write", json!([["w", group + 1, 1]])))
+                Some(ObjectRequest::unreliable(
+                    "write",
+                    json!([["w", group + 1, 1]]),
+                ))
             }
             _ => None,
         }

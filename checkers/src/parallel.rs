@@ -130,12 +130,12 @@ mod tests {
     use super::{each, fill, pieces};
 
     #[test]
-    fn each_number_is_worked_on_once_and_told_in_order() {
+    fn each_result_is_reported_once_and_in_order() {
         for count in [0, 1, 2, 1_000] {
-            let mut told = Vec::new();
-            let made = each(count, |number| number * 2, |result| told.push(*result));
+            let mut reported = Vec::new();
+            let made = each(count, |number| number * 2, |result| reported.push(*result));
             assert!(made.iter().copied().eq((0..count).map(|number| number * 2)));
-            assert_eq!(told, made);
+            assert_eq!(reported, made);
         }
     }
 
@@ -143,19 +143,19 @@ mod tests {
     fn nothing_is_left_out_and_nothing_done_twice() {
         for size in [0, 1, 16_384, 32_767, 32_768, 100_001] {
             for threads in [0, 1, 2, 3, 8] {
-                let told: Vec<u32> =
+                let reported: Vec<u32> =
                     pieces(threads, 5..5 + size, |range| range.collect::<Vec<_>>())
                         .into_iter()
                         .flatten()
                         .collect();
-                assert!(told.into_iter().eq(5..5 + size), "{size} by {threads}");
+                assert!(reported.into_iter().eq(5..5 + size), "{size} by {threads}");
             }
         }
         for threads in [0, 1, 2, 3, 8] {
             let mut slice = vec![0; 100_001];
             fill(threads, &mut slice, |first, piece| {
-                for (place, value) in (first..).zip(piece) {
-                    *value += place;
+                for (index, value) in (first..).zip(piece) {
+                    *value += index;
                 }
             });
             assert!(slice.into_iter().eq(0..100_001), "{threads}");

@@ -104,7 +104,7 @@ pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> 
             outage.restarted || outage.until_ns.is_none_or(|until_ns| until_ns >= from_ns)
         };
         let outage = node.outages.iter().rfind(matters);
-        outage.map(|outage| words(&node.name, outage))
+        outage.map(|outage| describe_outage(&node.name, outage))
     };
     let known = nodes.iter().find(|known| known.name == node)?;
     if let Some(why) = gone(known) {
@@ -123,7 +123,7 @@ pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> 
 }
 
 /// `n2 has not answered since 106 s`.
-pub(crate) fn words(node: &str, outage: &Outage) -> String {
+pub(crate) fn describe_outage(node: &str, outage: &Outage) -> String {
     let from = seconds(outage.from_ns);
     match outage.until_ns {
         None => format!("{node} has not answered since {from}"),

@@ -35,13 +35,13 @@ const ERROR_KINDS_LIMIT: usize = 40;
 pub struct Stats;
 
 #[derive(Default)]
-struct Counts {
+struct CountsByOutcome {
     ok: u64,
     fail: u64,
     info: u64,
 }
 
-impl Counts {
+impl CountsByOutcome {
     fn add(&mut self, outcome: Outcome) {
         match outcome {
             Outcome::Ok => self.ok += 1,
@@ -91,8 +91,8 @@ impl Checker for Stats {
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
         let operations = &input.history.operations;
-        let mut total = Counts::default();
-        let mut by_f: BTreeMap<&str, Counts> = BTreeMap::new();
+        let mut total = CountsByOutcome::default();
+        let mut by_f: BTreeMap<&str, CountsByOutcome> = BTreeMap::new();
         let mut errors: BTreeMap<(&str, &str, &str), u64> = BTreeMap::new();
         for operation in operations {
             total.add(operation.outcome);

@@ -25,13 +25,13 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
-    keyed::{self, Role, Shape},
+    keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{ANY_KIND, Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -75,7 +75,7 @@ impl TotalQueue {
 
 /// The operations on one value.
 #[derive(Default)]
-struct Fate<'a> {
+struct QueuedValue<'a> {
     acknowledged: Vec<&'a Operation>,
     /// Enqueues that may have taken effect.
     tried: usize,
@@ -86,28 +86,28 @@ struct Fate<'a> {
 }
 
 #[derive(Default)]
-struct Looked<'a> {
+struct QueueAnalysis<'a> {
     /// By JSON text.
-    values: BTreeMap<String, Fate<'a>>,
+    values: BTreeMap<String, QueuedValue<'a>>,
     last_acknowledged: Option<u64>,
     /// Index of the last invocation that found the queue empty.
     last_empty: Option<u64>,
     /// How many elements may have been dequeued without a record. `None`: any number.
     unseen: Option<usize>,
     /// Successful drains that returned no list.
-    unsaid: Vec<&'a Operation>,
+    opaque_drains: Vec<&'a Operation>,
     dequeues: usize,
 }
 
-fn look(operations: &[Operation]) -> Looked<'_> {
-    let mut looked = Looked {
+fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
+    let mut analysis = QueueAnalysis {
         unseen: Some(0),
-        ..Looked::default()
+        ..QueueAnalysis::default()
     };
     for operation in operations {
         match &*operation.f {
             "enqueue" => {
-                let fate = looked
+                let fate = analysis
                     .values
                     .entry(operation.input.read().to_string())
                     .or_default();
@@ -119,21 +119,21 @@ fn look(operations: &[Operation]) -> Looked<'_> {
                 fate.first_try.get_or_insert(operation.index);
                 if operation.outcome == Outcome::Ok {
                     fate.acknowledged.push(operation);
-                    looked.last_acknowledged =
-                        looked.last_acknowledged.max(operation.completed_index);
+                    analysis.last_acknowledged =
+                        analysis.last_acknowledged.max(operation.completed_index);
                 }
             }
             f @ ("dequeue" | "drain") => {
-                looked.dequeues += 1;
+                analysis.dequeues += 1;
                 let drains = f == "drain";
                 let nothing = match operation.outcome {
                     Outcome::Ok if drains => {
                         if !operation.output.is_array() {
-                            looked.unseen = None;
-                            looked.unsaid.push(operation);
+                            analysis.unseen = None;
+                            analysis.opaque_drains.push(operation);
                         }
                         for value in operation.output.as_array().into_iter().flatten() {
-                            looked
+                            analysis
                                 .values
                                 .entry(value.to_string())
                                 .or_default()
@@ -144,7 +144,7 @@ fn look(operations: &[Operation]) -> Looked<'_> {
                     }
                     Outcome::Ok if operation.output.is_null() => true,
                     Outcome::Ok => {
-                        looked
+                        analysis
                             .values
                             .entry(operation.output.read().to_string())
                             .or_default()
@@ -157,18 +157,19 @@ fn look(operations: &[Operation]) -> Looked<'_> {
                         .as_ref()
                         .is_some_and(|error| error.kind == EMPTY),
                     Outcome::Info => {
-                        looked.unseen = looked.unseen.filter(|_| !drains).map(|number| number + 1);
+                        analysis.unseen =
+                            analysis.unseen.filter(|_| !drains).map(|number| number + 1);
                         false
                     }
                 };
                 if nothing {
-                    looked.last_empty = looked.last_empty.max(Some(operation.index));
+                    analysis.last_empty = analysis.last_empty.max(Some(operation.index));
                 }
             }
             _ => {}
         }
     }
-    looked
+    analysis
 }
 
 impl Checker for TotalQueue {
@@ -178,10 +179,10 @@ impl Checker for TotalQueue {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let role = |f: &str| match f {
-            "enqueue" => Role::Gives(Shape::Anything),
-            "dequeue" => Role::Asks(Shape::Anything),
-            "drain" => Role::Asks(Shape::Collection),
-            _ => Role::Other,
+            "enqueue" => ValueRole::Argument(ValueShape::Anything),
+            "dequeue" => ValueRole::Returns(ValueShape::Anything),
+            "drain" => ValueRole::Returns(ValueShape::Collection),
+            _ => ValueRole::Other,
         };
         keyed::judge(input, budget, role, |input, budget| {
             self.check_one(input, budget)
@@ -191,21 +192,21 @@ impl Checker for TotalQueue {
 
 impl TotalQueue {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let looked = look(&input.history.operations);
-        if let Err(limit) = budget.spend((looked.values.len() * ENTRY_BYTES) as u64) {
+        let analysis = analyze(&input.history.operations);
+        if let Err(limit) = budget.spend((analysis.values.len() * ENTRY_BYTES) as u64) {
             return CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
                 format!("{limit} while collecting values"),
             );
         }
-        let acknowledged: usize = looked
+        let acknowledged: usize = analysis
             .values
             .values()
             .map(|fate| fate.acknowledged.len())
             .sum();
         let (mut missing, mut duplicated, mut unexpected) = (Vec::new(), Vec::new(), Vec::new());
-        for (value, fate) in &looked.values {
+        for (value, fate) in &analysis.values {
             let early = fate.taken.iter().find(|taken| {
                 let end = taken.completed_index.unwrap_or(u64::MAX);
                 fate.first_try.is_none_or(|tried| tried > end)
@@ -218,8 +219,9 @@ impl TotalQueue {
             let short = fate.acknowledged.len().saturating_sub(fate.taken.len());
             missing.extend(std::iter::repeat_n((value, fate), short));
         }
-        let drained = looked.last_empty.is_some() && looked.last_empty > looked.last_acknowledged;
-        let excused = looked.unseen.unwrap_or(usize::MAX);
+        let drained =
+            analysis.last_empty.is_some() && analysis.last_empty > analysis.last_acknowledged;
+        let excused = analysis.unseen.unwrap_or(usize::MAX);
         let lost = if drained {
             missing.len().saturating_sub(excused)
         } else {
@@ -266,12 +268,12 @@ impl TotalQueue {
             )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
-        result.looked_at = (acknowledged + looked.dequeues) as u64;
-        let mut unsaid = looked.unsaid.iter();
-        let unsaid = unsaid.find(|drain| !drain.output.is_null() || !missing.is_empty());
-        if let Some(first) = unsaid {
+        result.looked_at = (acknowledged + analysis.dequeues) as u64;
+        let mut opaque = analysis.opaque_drains.iter();
+        let opaque = opaque.find(|drain| !drain.output.is_null() || !missing.is_empty());
+        if let Some(first) = opaque {
             let expected = "a list of elements";
-            words::unreadable(&mut result, looked.unsaid.len(), first, expected);
+            words::unreadable(&mut result, analysis.opaque_drains.len(), first, expected);
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
@@ -284,7 +286,7 @@ impl TotalQueue {
                 ),
                 None => "no process ever tried to enqueue it".to_owned(),
             };
-            tell(
+            report_violation(
                 &mut result,
                 "unexpected",
                 "An element was dequeued that had not been enqueued.",
@@ -296,7 +298,7 @@ impl TotalQueue {
         for (value, fate) in duplicated.iter().take(WITNESSES_PER_KIND) {
             if let [before @ .., last] = fate.taken.as_slice() {
                 let times = before.len() + 1;
-                tell(
+                report_violation(
                     &mut result,
                     "duplicated",
                     "An element was dequeued too often.",
@@ -312,7 +314,7 @@ impl TotalQueue {
         if lost > 0 {
             for (value, fate) in missing.iter().take(WITNESSES_PER_KIND) {
                 if let Some(put) = fate.acknowledged.last() {
-                    tell(
+                    report_violation(
                         &mut result,
                         "lost",
                         "An element was never dequeued.",
@@ -333,7 +335,7 @@ impl TotalQueue {
             ("unexpected_count", json!(unexpected.len())),
             (
                 "unseen_dequeue_count",
-                looked.unseen.map_or(Value::Null, |number| json!(number)),
+                analysis.unseen.map_or(Value::Null, |number| json!(number)),
             ),
         ] {
             result.figures.insert(name.to_owned(), value);
@@ -342,17 +344,17 @@ impl TotalQueue {
     }
 }
 
-fn tell(
+fn report_violation(
     result: &mut CheckResult,
     kind: &str,
     title: &str,
     others: &[&Operation],
     culprit: &Operation,
-    deed: &str,
+    action: &str,
 ) {
-    let clock = Clock::spanning([culprit.invoked_ns, end_ns(culprit)]);
+    let clock = TimeFormatter::spanning([culprit.invoked_ns, end_ns(culprit)]);
     let story = format!(
-        "Between {} and {} process {}{} {deed}.",
+        "Between {} and {} process {}{} {action}.",
         clock.at(culprit.invoked_ns),
         clock.at(end_ns(culprit)),
         culprit.process,
@@ -404,19 +406,19 @@ struct SimulatedQueue {
 const OVERTAKES_FROM: usize = 8;
 
 impl SimulatedObject for SimulatedQueue {
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
         if rng.random_range(0..5) < 2 {
-            return Some(Request::reliable("dequeue", Value::Null));
+            return Some(ObjectRequest::reliable("dequeue", Value::Null));
         }
         self.next += 1;
-        Some(Request::unreliable("enqueue", json!(self.next)))
+        Some(ObjectRequest::unreliable("enqueue", json!(self.next)))
     }
 
     fn apply(
         &mut self,
         _rng: &mut ChaCha8Rng,
         _process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         if let Some(element) = request.input.as_u64() {
@@ -451,13 +453,13 @@ impl SimulatedObject for SimulatedQueue {
         }
     }
 
-    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<Request> {
+    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<ObjectRequest> {
         if number == 0 {
             self.emptied = false;
             if bug.fires(4) {
-                return Some(Request::unreliable("drain", Value::Null));
+                return Some(ObjectRequest::unreliable("drain", Value::Null));
             }
         }
-        (!self.emptied).then(|| Request::reliable("dequeue", Value::Null))
+        (!self.emptied).then(|| ObjectRequest::reliable("dequeue", Value::Null))
     }
 }

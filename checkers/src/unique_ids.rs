@@ -17,10 +17,10 @@ use crate::{
     descriptor::CheckerInfo,
     selftest::{
         family::{Bug, Family, Judge},
-        object::{self, BugSwitch, Request, SimulatedObject},
+        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -34,7 +34,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESSES: usize = 3;
+const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per identifier.
 const ENTRY_BYTES: usize = 64;
 
@@ -47,13 +47,13 @@ impl Checker for UniqueIds {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let asked: Vec<&Operation> = input
+        let attempts: Vec<&Operation> = input
             .history
             .operations
             .iter()
             .filter(|operation| &*operation.f == "generate")
             .collect();
-        if let Err(limit) = budget.spend((asked.len() * ENTRY_BYTES) as u64) {
+        if let Err(limit) = budget.spend((attempts.len() * ENTRY_BYTES) as u64) {
             return CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
@@ -62,13 +62,13 @@ impl Checker for UniqueIds {
         }
         let mut first: HashMap<&Value, &Operation> = HashMap::new();
         let mut twice: Vec<(&Operation, &Operation)> = Vec::new();
-        let (mut acknowledged, mut silent) = (0_usize, 0);
-        for operation in &asked {
+        let (mut acknowledged, mut null_results) = (0_usize, 0);
+        for operation in &attempts {
             if operation.outcome != Outcome::Ok {
                 continue;
             }
             if operation.output.is_null() {
-                silent += 1;
+                null_results += 1;
                 continue;
             }
             acknowledged += 1;
@@ -96,21 +96,21 @@ impl Checker for UniqueIds {
             (Verdict::Valid, format!("{shown}, all different"))
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
-        result.looked_at = asked.len() as u64;
+        result.looked_at = attempts.len() as u64;
         if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
-        if silent > 0 {
-            let told = format!(
+        if null_results > 0 {
+            let text = format!(
                 "{} gave no identifier and were not judged",
-                words::plural(silent, "answer", "answers")
+                words::plural(null_results, "answer", "answers")
             );
             result
                 .notes
-                .push(words::note("odd-read", Severity::Warning, told));
+                .push(words::note("odd-read", Severity::Warning, text));
         }
         for (one, other) in &twice {
-            let clock = Clock::spanning([end_ns(one), end_ns(other)]);
+            let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
             let story = format!(
                 "Process {}{} was given {} at {}; process {}{} was given it again at {}.",
                 one.process,
@@ -124,7 +124,7 @@ impl Checker for UniqueIds {
             result
                 .notes
                 .push(words::note("duplicated", Severity::Error, story.clone()));
-            if result.witnesses.len() < WITNESSES {
+            if result.witnesses.len() < WITNESS_LIMIT {
                 result.witnesses.push(words::witness(
                     "duplicated",
                     "An identifier was handed out twice.",
@@ -135,7 +135,7 @@ impl Checker for UniqueIds {
             }
         }
         for (name, value) in [
-            ("attempt_count", json!(asked.len())),
+            ("attempt_count", json!(attempts.len())),
             ("acknowledged_count", json!(acknowledged)),
             ("duplicated_count", json!(twice.len())),
         ] {
@@ -163,15 +163,15 @@ struct SimulatedIds {
 }
 
 impl SimulatedObject for SimulatedIds {
-    fn next_request(&mut self, _rng: &mut ChaCha8Rng, _process: usize) -> Option<Request> {
-        Some(Request::reliable("generate", Value::Null))
+    fn next_request(&mut self, _rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
+        Some(ObjectRequest::reliable("generate", Value::Null))
     }
 
     fn apply(
         &mut self,
         rng: &mut ChaCha8Rng,
         _process: usize,
-        _request: &Request,
+        _request: &ObjectRequest,
         bug: &mut BugSwitch,
     ) -> Result<Value, &'static str> {
         if self.next > 0 && bug.fires(0) {

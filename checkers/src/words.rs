@@ -13,11 +13,11 @@ pub(crate) const EXCERPT_LIMIT_CHARS: usize = 240;
 
 /// Formats times in seconds, with enough decimals to distinguish them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+pub(crate) struct TimeFormatter {
     decimals: usize,
 }
 
-impl Clock {
+impl TimeFormatter {
     /// Chooses the precision from the span of these times.
     pub(crate) fn spanning(times: impl IntoIterator<Item = u64>) -> Self {
         let (mut low, mut high) = (u64::MAX, 0);
@@ -80,8 +80,8 @@ pub(crate) fn count(number: impl TryInto<u64>) -> String {
         .try_into()
         .map_or_else(|_| "?".to_owned(), |number: u64| number.to_string());
     let mut shown = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place) % 3 == 0 {
+    for (position, digit) in digits.chars().enumerate() {
+        if position > 0 && (digits.len() - position) % 3 == 0 {
             shown.push(',');
         }
         shown.push(digit);
@@ -137,16 +137,16 @@ pub(crate) fn note(kind: &str, severity: Severity, text: impl Into<String>) -> N
 /// Adds a note with the counts of outcomes, for a history in which the checker found nothing to judge.
 pub(crate) fn nothing_judged(result: &mut CheckResult, history: &History) {
     let outcomes = history.operations.iter().map(|operation| operation.outcome);
-    let told = outcomes_told(outcomes, history.event_count);
-    let told = note(NOTHING_JUDGED, Severity::Error, told);
-    result.notes.push(told);
+    let text = describe_outcomes(outcomes, history.event_count);
+    let text = note(NOTHING_JUDGED, Severity::Error, text);
+    result.notes.push(text);
 }
 
 /// The kind of the note that says why nothing was judged.
 pub(crate) const NOTHING_JUDGED: &str = "nothing-judged";
 
 /// Summarizes the outcomes of client operations. `events` counts all events, including the nemesis's.
-pub(crate) fn outcomes_told(outcomes: impl Iterator<Item = Outcome>, events: u64) -> String {
+pub(crate) fn describe_outcomes(outcomes: impl Iterator<Item = Outcome>, events: u64) -> String {
     let (mut ok, mut fail, mut info) = (0, 0, 0);
     for outcome in outcomes {
         *match outcome {
@@ -179,7 +179,7 @@ pub(crate) fn unreadable(
         true => &first.input,
         false => &first.output,
     };
-    let told = format!(
+    let text = format!(
         "{} could not be judged: the {} of operation {} shows {}, and not {expected}",
         plural(number, "operation", "operations"),
         first.f,
@@ -188,9 +188,9 @@ pub(crate) fn unreadable(
     );
     if result.verdict == Verdict::Valid {
         result.verdict = Verdict::Unknown;
-        result.summary.clone_from(&told);
+        result.summary.clone_from(&text);
     }
-    result.notes.push(note("unreadable", Severity::Error, told));
+    result.notes.push(note("unreadable", Severity::Error, text));
 }
 
 /// The value as an integer. Accepts `2.0`, since some JSON writers emit only floats.
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(count(8_412_u64), "8,412");
         assert_eq!(count(1_000_000_u64), "1,000,000");
         assert_eq!(
-            Clock::spanning([12_400_000_000, 11_000_000_000]).at(12_400_000_000),
+            TimeFormatter::spanning([12_400_000_000, 11_000_000_000]).at(12_400_000_000),
             "12.40 s"
         );
         assert_eq!(cut("abcdef", 4), "abc…");

@@ -77,10 +77,8 @@ fn a_history_that_begins_with_zero_is_judged_as_one_that_begins_with_nothing() {
     let never = ["[[:w :color 100]]", "[[:r :color 200]]"];
     let half = ["[[:w 1 11] [:w 2 11]]", "[[:r 1 0] [:r 2 11]]"];
     let mut counted = [0; 2];
-    for (at_once, transactions_told) in
-        [(true, &lost), (true, &skew), (false, &never), (true, &half)]
-    {
-        let zero = transactions(at_once, transactions_told);
+    for (at_once, values) in [(true, &lost), (true, &skew), (false, &never), (true, &half)] {
+        let zero = transactions(at_once, values);
         let nothing = zero.replace(" 0]", " nil]").replace(" 200]", " nil]");
         for (name, models) in [
             (
@@ -126,7 +124,7 @@ fn a_history_that_begins_with_zero_is_judged_as_one_that_begins_with_nothing() {
 }
 
 #[test]
-fn what_was_said_is_not_assumed() {
+fn given_initial_values_are_not_inferred() {
     let text = transactions(false, &["[[:w 1 5]]", "[[:r 1 0] [:r 2 7]]", "[[:r 2 7]]"]);
     let (valid, invalid, unknown) = (Verdict::Valid, Verdict::Invalid, Verdict::Unknown);
     for (initial, expected, assumes) in [
@@ -148,8 +146,8 @@ fn what_was_said_is_not_assumed() {
             let result = check(name, &options, &text);
             let context = format!("{name} {options}: {}", result.summary);
             assert_eq!(result.verdict, expected, "{context}");
-            let told = result.notes.iter().any(|note| note.kind == "initial-value");
-            assert_eq!(told, assumes, "{context}");
+            let reported = result.notes.iter().any(|note| note.kind == "initial-value");
+            assert_eq!(reported, assumes, "{context}");
         }
     }
     // In a run of the harness, registers start as null.
@@ -166,7 +164,7 @@ fn what_was_said_is_not_assumed() {
 }
 
 #[test]
-fn one_value_of_a_key_was_there_at_first_and_no_second_one() {
+fn a_key_has_only_one_initial_value() {
     let text = transactions(
         true,
         &["[[:r 1 7]]", "[[:r 1 8]]", "[[:r 2 nil]]", "[[:r 2 9]]"],
@@ -175,8 +173,8 @@ fn one_value_of_a_key_was_there_at_first_and_no_second_one() {
         let result = check(name, &json!({"model": "read-committed"}), &text);
         assert_eq!(result.verdict, Verdict::Invalid, "{name}");
         assert_eq!(result.figures["anomalies"], json!({"unwritten-read": 2}));
-        let told = "key 1 is assumed to start with 7, which was never written";
-        assert!(result.summary.ends_with(told), "{}", result.summary);
+        let reported = "key 1 is assumed to start with 7, which was never written";
+        assert!(result.summary.ends_with(reported), "{}", result.summary);
     }
 }
 
@@ -184,9 +182,9 @@ fn one_value_of_a_key_was_there_at_first_and_no_second_one() {
 #[test]
 fn a_register_that_was_read_before_its_first_write_is_taken_to_begin_with_null() {
     let mut text = String::new();
-    for (f, asked, value) in [("read", "nil", 0), ("write", "1", 1), ("write", "0", 0)] {
+    for (f, input, value) in [("read", "nil", 0), ("write", "1", 1), ("write", "0", 0)] {
         text += &format!(
-            "{{:process 0, :type :invoke, :f :{f}, :value {asked}}}\n\
+            "{{:process 0, :type :invoke, :f :{f}, :value {input}}}\n\
              {{:process 0, :type :ok, :f :{f}, :value {value}}}\n"
         );
     }
@@ -200,7 +198,7 @@ fn a_register_that_was_read_before_its_first_write_is_taken_to_begin_with_null()
 
 /// Takes minutes if the checker is quadratic in the number of keys.
 #[test]
-fn many_registers_begin_as_said_by_key() {
+fn per_key_initial_values_scale_to_many_keys() {
     const KEYS: usize = 20_000;
     let mut text = String::new();
     let mut initial = serde_json::Map::new();
@@ -221,7 +219,7 @@ fn many_registers_begin_as_said_by_key() {
 }
 
 #[test]
-fn registers_by_key_begin_as_said_by_key() {
+fn initial_values_can_be_given_per_key() {
     let mut text = String::new();
     for (process, key, value) in [(0, ":x", 0), (1, "7", 5)] {
         text += &format!(

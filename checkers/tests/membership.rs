@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use harness_checkers::{
-    membership::{INVARIANTS, Membership},
+    membership::{INVARIANTS, MembershipChecker},
     selftest::membership::{
-        Profile, RAFT_ONLY, REPLICATED_TRUST, Run, SETTLE, TABLE, consistent, gain, killed_joiner,
-        run,
+        ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, SETTLE, TABLE, consistent, gain,
+        killed_joiner, run,
     },
 };
 use harness_core::{
@@ -36,7 +36,7 @@ fn with(results: &[CheckResult], verdict: Verdict) -> Vec<&str> {
     names
 }
 
-fn told(results: &[CheckResult]) -> String {
+fn describe_problems(results: &[CheckResult]) -> String {
     results
         .iter()
         .filter(|result| !matches!(result.verdict, Verdict::Valid | Verdict::NotApplicable))
@@ -55,7 +55,7 @@ fn consistent_runs_raise_no_alarm() {
     let mut judged = BTreeSet::new();
     for seed in 0..count {
         let results = consistent(seed).judge();
-        let bad = told(&results);
+        let bad = describe_problems(&results);
         assert!(bad.is_empty(), "seed {seed}:\n{bad}");
         judged.extend(
             with(&results, Verdict::Valid)
@@ -71,7 +71,7 @@ fn consistent_runs_raise_no_alarm() {
 }
 
 #[test]
-fn each_broken_thing_is_found_by_exactly_its_row() {
+fn each_mutation_violates_exactly_its_invariants() {
     let mut wrong = String::new();
     for mutation in TABLE {
         let (mut tried, mut seed) = (0, 0);
@@ -96,7 +96,7 @@ fn each_broken_thing_is_found_by_exactly_its_row() {
                     mutation.name
                 ));
                 if std::env::var("MEMBERSHIP_TOLD").is_ok() {
-                    wrong.push_str(&told(&results));
+                    wrong.push_str(&describe_problems(&results));
                 }
             }
             for result in results
@@ -115,7 +115,7 @@ fn each_broken_thing_is_found_by_exactly_its_row() {
 }
 
 #[test]
-fn every_invariant_stands_in_some_row() {
+fn every_invariant_has_a_mutation() {
     let all: BTreeSet<&str> = INVARIANTS.iter().map(|invariant| invariant.name).collect();
     let rows: BTreeSet<&str> = TABLE
         .iter()
@@ -149,7 +149,7 @@ fn a_joiner_killed_inside_its_join_is_half_a_member() {
             "three-source-agreement"
         ],
         "{}",
-        told(&results)
+        describe_problems(&results)
     );
     let of = |name: &str| {
         results
@@ -186,7 +186,7 @@ fn a_joiner_killed_inside_its_join_is_half_a_member() {
     }
 }
 
-fn unread(run: &mut Run, node: &str, source: Source, kind: UnreadKind) {
+fn unread(run: &mut ModelRun, node: &str, source: Source, kind: UnreadKind) {
     for view in &mut run.views {
         if view.start_ns >= run.final_ns && &*view.node == node && view.source == source {
             view.reading = Reading::Unread {
@@ -211,7 +211,7 @@ fn a_needed_source_that_was_not_read_is_unknown() {
         with(&results, Verdict::Invalid),
         Vec::<&str>::new(),
         "{}",
-        told(&results)
+        describe_problems(&results)
     );
     let unknown = with(&results, Verdict::Unknown);
     for name in [
@@ -230,11 +230,11 @@ fn a_needed_source_that_was_not_read_is_unknown() {
         .find(|result| result.checker == "three-source-agreement")
         .unwrap();
     // Either of the two truststores may be reported first.
-    let told = &agreement.summary;
+    let reported = &agreement.summary;
     assert!(
-        told.starts_with("truststore (")
-            && told.ends_with(") of n2 could not be read: timeout: no answer in 5 s"),
-        "{told}"
+        reported.starts_with("truststore (")
+            && reported.ends_with(") of n2 could not be read: timeout: no answer in 5 s"),
+        "{reported}"
     );
 }
 
@@ -258,7 +258,7 @@ fn without_views_nothing_is_valid_that_needs_them() {
 }
 
 #[test]
-fn what_a_removed_node_says_counts_for_nothing() {
+fn views_of_a_removed_node_are_ignored() {
     let mut run = run(2, REPLICATED_TRUST, Profile::Rich);
     // A zombie: n7 was removed, still runs, and keeps its old view.
     let sample = run.views.iter().map(|view| view.sample).max().unwrap();
@@ -276,7 +276,11 @@ fn what_a_removed_node_says_counts_for_nothing() {
         view
     }));
     let results = run.judge();
-    assert!(told(&results).is_empty(), "{}", told(&results));
+    assert!(
+        describe_problems(&results).is_empty(),
+        "{}",
+        describe_problems(&results)
+    );
 }
 
 #[test]
@@ -297,12 +301,12 @@ fn a_difference_that_has_no_moment_in_common_is_not_judged() {
     assert!(
         !with(&results, Verdict::Invalid).contains(&"no-ghost"),
         "{}",
-        told(&results)
+        describe_problems(&results)
     );
 }
 
 #[test]
-fn the_checker_called_membership_says_it_all_in_one() {
+fn the_membership_checker_merges_all_invariants() {
     let run = killed_joiner(1);
     let history = run.history();
     let input = CheckInput {
@@ -312,7 +316,7 @@ fn the_checker_called_membership_says_it_all_in_one() {
         views: &run.views,
         meta: &run.meta,
     };
-    let whole = Membership.check(&input, &Unlimited);
+    let whole = MembershipChecker.check(&input, &Unlimited);
     assert_eq!(whole.verdict, Verdict::Invalid);
     assert!(whole.summary.contains("no-pending"), "{}", whole.summary);
     assert_eq!(whole.witnesses.len(), 5);
@@ -336,7 +340,7 @@ fn the_checker_called_membership_says_it_all_in_one() {
 
 /// Raft's leader sends a spare no log: its view of raft is legitimately stale.
 #[test]
-fn what_a_spare_says_of_raft_is_not_compared() {
+fn raft_views_of_spares_are_not_compared() {
     let mut changed = 0;
     for seed in 0..60 {
         let mut run = run(seed, REPLICATED_TRUST, Profile::Random);
@@ -363,7 +367,7 @@ fn what_a_spare_says_of_raft_is_not_compared() {
             }
         }
         let results = run.judge();
-        let bad = told(&results);
+        let bad = describe_problems(&results);
         assert!(bad.is_empty(), "seed {seed}:\n{bad}");
     }
     assert!(changed > 100, "{changed} views of spares were made old");
@@ -371,7 +375,7 @@ fn what_a_spare_says_of_raft_is_not_compared() {
 
 /// go-dqlite promotes periodically, and caches follow up to a settle time after raft has changed.
 #[test]
-fn a_cache_may_give_the_role_of_before_for_a_settle_time() {
+fn a_cache_may_keep_an_old_role_for_the_settle_time() {
     let other = |role| match role {
         Some(Role::StandBy) => Some(Role::Voter),
         Some(Role::Voter) => Some(Role::StandBy),
@@ -413,7 +417,7 @@ fn a_cache_may_give_the_role_of_before_for_a_settle_time() {
 
 /// The workload may remove, wipe and rejoin a killed member. It then runs although the fault is not healed.
 #[test]
-fn who_joined_again_after_a_kill_runs() {
+fn a_killed_member_that_rejoined_counts_as_running() {
     let row = TABLE.iter().find(|row| row.fails == ["quorum-safety"]);
     let row = row.unwrap();
     let mut cleared = 0;
@@ -423,7 +427,7 @@ fn who_joined_again_after_a_kill_runs() {
         if !(row.breaks)(&mut run) {
             continue;
         }
-        let verdict = |run: &Run| {
+        let verdict = |run: &ModelRun| {
             let results = run.judge();
             let found = results.iter().find(|one| one.checker == "quorum-safety");
             found.unwrap().verdict
@@ -457,8 +461,8 @@ fn a_list_that_forgets_is_explained_where_it_is_known() {
             .find(|result| result.checker == "linearizable-membership")
             .unwrap();
         assert_eq!(found.verdict, Verdict::Invalid);
-        let told = found.witnesses.iter().all(|one| one.explanation.is_some());
-        assert_eq!(told, explained, "{layout:?}: {found:#?}");
+        let reported = found.witnesses.iter().all(|one| one.explanation.is_some());
+        assert_eq!(reported, explained, "{layout:?}: {found:#?}");
     }
 }
 
@@ -476,7 +480,7 @@ fn a_member_that_the_sources_have_just_dropped_is_rightly_not_found() {
             None => removal_ns = event.time_ns,
         }
     }
-    let blames_removal = |run: &Run| {
+    let blames_removal = |run: &ModelRun| {
         let mut witnesses = run.judge().into_iter().flat_map(|result| result.witnesses);
         witnesses
             .any(|witness| witness.kind == "way-out-refused" && witness.story.contains("not-found"))

@@ -92,11 +92,11 @@ fn check(name: &str, options: &Value, text: &str) -> CheckResult {
 
 fn events(process: &str, end: &str, operations: &[[&str; 3]]) -> String {
     let mut text = String::new();
-    for (number, [f, asked, answered]) in operations.iter().enumerate() {
+    for (number, [f, input, output]) in operations.iter().enumerate() {
         let process = process.replace('#', &number.to_string());
-        let told = if end == "ok" { answered } else { asked };
-        text += &format!("{{:process {process}, :type :invoke, :f :{f}, :value {asked}}}\n");
-        text += &format!("{{:process {process}, :type :{end}, :f :{f}, :value {told}}}\n");
+        let value = if end == "ok" { output } else { input };
+        text += &format!("{{:process {process}, :type :invoke, :f :{f}, :value {input}}}\n");
+        text += &format!("{{:process {process}, :type :{end}, :f :{f}, :value {value}}}\n");
     }
     text
 }
@@ -151,7 +151,7 @@ fn answers_that_cannot_be_read_are_unknown() {
     let take = ["dequeue", "nil", "1"];
     let write = ["write", "1", "1"];
     let money = ["read", "nil", "{0 5, 1 5}"];
-    let drain = |told: &'static str| ["drain", "nil", told];
+    let drain = |value: &'static str| ["drain", "nil", value];
     let (valid, unknown, invalid) = (Verdict::Valid, Verdict::Unknown, Verdict::Invalid);
     let both = "[[:r 1 nil] [:r 2 nil]]";
     for (name, operations, expected) in [

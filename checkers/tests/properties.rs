@@ -6,7 +6,7 @@ mod common;
 
 use common::{any_succeeded, judge};
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     linear::{Keyed, Linearizable, Options},
     registry,
 };
@@ -304,15 +304,15 @@ fn prefix(history: &History, before: u64) -> History {
     cut
 }
 
-fn checker_for(workload: Workload) -> Box<dyn harness_core::verdict::Checker> {
+fn checker_for(workload: GeneratedWorkload) -> Box<dyn harness_core::verdict::Checker> {
     let (name, options) = match workload {
-        Workload::Register => ("linearizable", json!({"model": "register"})),
-        Workload::CasRegister => ("linearizable", json!({"model": "cas-register"})),
-        Workload::KeyValue => ("linearizable", json!({"model": "key-value"})),
-        Workload::Set => ("set-full", json!(null)),
-        Workload::Bank => ("bank", json!(null)),
-        Workload::ListAppend => ("append", json!(null)),
-        Workload::RwRegister => ("rw-register", json!(null)),
+        GeneratedWorkload::Register => ("linearizable", json!({"model": "register"})),
+        GeneratedWorkload::CasRegister => ("linearizable", json!({"model": "cas-register"})),
+        GeneratedWorkload::KeyValue => ("linearizable", json!({"model": "key-value"})),
+        GeneratedWorkload::Set => ("set-full", json!(null)),
+        GeneratedWorkload::Bank => ("bank", json!(null)),
+        GeneratedWorkload::ListAppend => ("append", json!(null)),
+        GeneratedWorkload::RwRegister => ("rw-register", json!(null)),
     };
     registry::checker(name, &options).unwrap()
 }
@@ -328,15 +328,15 @@ fn verdict_on(parameters: &Parameters) -> harness_core::verdict::CheckResult {
 
 #[test]
 fn clean_generated_histories_are_valid() {
-    for (workload, name) in Workload::ALL {
-        if workload == Workload::ListAppend {
+    for (workload, name) in GeneratedWorkload::ALL {
+        if workload == GeneratedWorkload::ListAppend {
             continue;
         }
         for seed in 0..60 {
             let mut parameters = Parameters::new(workload, 300);
             parameters.seed = Seed(seed);
             parameters.keys = 1 + seed % 5;
-            parameters.values = if seed % 3 == 0 && workload != Workload::KeyValue {
+            parameters.values = if seed % 3 == 0 && workload != GeneratedWorkload::KeyValue {
                 5
             } else {
                 0
@@ -357,31 +357,47 @@ fn clean_generated_histories_are_valid() {
 #[test]
 fn planted_anomalies_are_found() {
     let table = [
-        (Workload::Register, Plant::StaleRead, &["stale-read"][..]),
-        (Workload::CasRegister, Plant::StaleRead, &["stale-read"]),
         (
-            Workload::KeyValue,
+            GeneratedWorkload::Register,
+            Plant::StaleRead,
+            &["stale-read"][..],
+        ),
+        (
+            GeneratedWorkload::CasRegister,
+            Plant::StaleRead,
+            &["stale-read"],
+        ),
+        (
+            GeneratedWorkload::KeyValue,
             Plant::StaleRead,
             &["not-linearizable", "stale-read"],
         ),
         (
-            Workload::Register,
+            GeneratedWorkload::Register,
             Plant::LostWrite,
             &["lost-write", "stale-read"],
         ),
         (
-            Workload::CasRegister,
+            GeneratedWorkload::CasRegister,
             Plant::LostWrite,
             &["lost-write", "stale-read"],
         ),
         (
-            Workload::KeyValue,
+            GeneratedWorkload::KeyValue,
             Plant::LostWrite,
             &["not-linearizable", "stale-read", "lost-write"],
         ),
-        (Workload::Set, Plant::LostElement, &["lost"]),
-        (Workload::Set, Plant::DuplicateElement, &["duplicated"]),
-        (Workload::Bank, Plant::BrokenTotal, &["wrong-total"]),
+        (GeneratedWorkload::Set, Plant::LostElement, &["lost"]),
+        (
+            GeneratedWorkload::Set,
+            Plant::DuplicateElement,
+            &["duplicated"],
+        ),
+        (
+            GeneratedWorkload::Bank,
+            Plant::BrokenTotal,
+            &["wrong-total"],
+        ),
     ];
     for (workload, plant, kinds) in table {
         for seed in 0..40 {
@@ -422,7 +438,7 @@ fn planted_anomalies_are_found() {
 
 #[test]
 fn the_same_seed_gives_the_same_history() {
-    let parameters = Parameters::new(Workload::ListAppend, 200);
+    let parameters = Parameters::new(GeneratedWorkload::ListAppend, 200);
     assert_eq!(
         generate::collect(&parameters),
         generate::collect(&parameters)

@@ -65,7 +65,7 @@ fn serial(lines: &[(&str, &str, Value, Value)]) -> String {
     text
 }
 
-fn say(name: &str, options: &Value, lines: &str) -> (Verdict, Vec<String>, String) {
+fn run_checker(name: &str, options: &Value, lines: &str) -> (Verdict, Vec<String>, String) {
     let checker = registry::checker(name, options).unwrap();
     let result = judge(&*checker, &history(lines), &Meta::default());
     assert_eq!(result.checker, name);
@@ -91,8 +91,8 @@ fn say(name: &str, options: &Value, lines: &str) -> (Verdict, Vec<String>, Strin
 
 fn table(name: &str, rows: &[(&str, String, Verdict, &[&str])]) {
     for (what, lines, verdict, kinds) in rows {
-        let (said, found, summary) = say(name, &Value::Null, lines);
-        assert_eq!(said, *verdict, "{name}, {what}: {summary}");
+        let (actual, found, summary) = run_checker(name, &Value::Null, lines);
+        assert_eq!(actual, *verdict, "{name}, {what}: {summary}");
         assert_eq!(found, *kinds, "{name}, {what}: {summary}");
     }
 }
@@ -332,7 +332,7 @@ fn total_queue() {
     );
     let twice = serial(&[put(1), take(json!(1)), take(json!(1)), empty()]);
     assert_eq!(
-        say("total-queue", &json!({"at_least_once": true}), &twice).0,
+        run_checker("total-queue", &json!({"at_least_once": true}), &twice).0,
         Verdict::Valid
     );
 }
@@ -634,7 +634,7 @@ fn a_lock_that_only_its_owner_releases() {
     ];
     for (lines, verdict) in table {
         assert_eq!(
-            say("linearizable", &json!({"model": "owned-mutex"}), lines).0,
+            run_checker("linearizable", &json!({"model": "owned-mutex"}), lines).0,
             verdict,
             "{lines}"
         );
@@ -647,7 +647,7 @@ fn no_checker_takes_an_option_that_it_does_not_have() {
         let refused = registry::checker(name, &json!({ "frobs": 1 }));
         let refused = refused.err().map(|error| error.to_string());
         assert!(
-            refused.is_some_and(|said| said.contains(name)),
+            refused.is_some_and(|actual| actual.contains(name)),
             "{name} accepts an unknown option"
         );
     }

@@ -8,7 +8,7 @@ use std::{fs, path::PathBuf};
 
 use common::judge;
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     registry::{self, verify},
     verify::Finding,
 };
@@ -71,30 +71,35 @@ fn both(what: &str, bytes: &[u8], format: Format, options: &Value) -> (bool, Ver
 #[test]
 fn generated_histories_in_all_formats() {
     let table = [
-        (Workload::Register, "register", None, Some(true)),
+        (GeneratedWorkload::Register, "register", None, Some(true)),
         (
-            Workload::Register,
+            GeneratedWorkload::Register,
             "cas-register",
             Some(Plant::StaleRead),
             Some(true),
         ),
         (
-            Workload::Register,
+            GeneratedWorkload::Register,
             "key-value",
             Some(Plant::LostWrite),
             Some(false),
         ),
-        (Workload::CasRegister, "cas-register", None, Some(true)),
+        (
+            GeneratedWorkload::CasRegister,
+            "cas-register",
+            None,
+            Some(true),
+        ),
         // Whether the fast path applies depends on the failing key's share of the history.
         (
-            Workload::CasRegister,
+            GeneratedWorkload::CasRegister,
             "cas-register",
             Some(Plant::StaleRead),
             None,
         ),
-        (Workload::KeyValue, "key-value", None, Some(true)),
+        (GeneratedWorkload::KeyValue, "key-value", None, Some(true)),
         (
-            Workload::KeyValue,
+            GeneratedWorkload::KeyValue,
             "key-value",
             Some(Plant::StaleRead),
             None,
@@ -229,12 +234,12 @@ fn small_histories_with_compare_and_sets_are_judged_alike() {
 }
 
 #[test]
-fn a_large_history_is_the_same_with_threads_and_told_in_part() {
+fn a_large_history_gives_the_same_result_with_threads() {
     for plant in [None, Some(Plant::StaleRead)] {
         let parameters = Parameters {
             keys: 1,
             plant,
-            ..Parameters::new(Workload::Register, 21_000)
+            ..Parameters::new(GeneratedWorkload::Register, 21_000)
         };
         let bytes = encode(&generate::collect(&parameters).unwrap(), Format::Ours);
         let options = json!({"model": "register"});
@@ -256,7 +261,7 @@ fn a_large_history_is_the_same_with_threads_and_told_in_part() {
 }
 
 #[test]
-fn what_is_malformed_or_odd_goes_the_other_way() {
+fn malformed_or_unusual_input_falls_back_to_the_general_reader() {
     let header = "{\"format_version\":1}\n";
     let line = |index: u32, process: u32, kind: &str, value: &str| {
         format!(

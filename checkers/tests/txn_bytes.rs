@@ -9,7 +9,7 @@ use std::{fs, path::PathBuf};
 
 use common::judge;
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     registry,
 };
 use harness_core::{
@@ -32,27 +32,27 @@ const MODELS: [&str; 3] = [
 const THREADS: [usize; 3] = [1, 2, 5];
 
 /// Without the lines and columns of malformed transactions: a history in memory has none.
-fn without_places(value: Value) -> Value {
+fn without_positions(value: Value) -> Value {
     let strip = |text: &str| {
         let mut parts = text.split("line ");
-        let mut told = parts.next().unwrap_or_default().to_owned();
+        let mut message = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
             let rest = rest.strip_prefix(", column ").unwrap_or(rest);
             let rest = rest.trim_start_matches(|c: char| c.is_ascii_digit());
             match rest.strip_prefix(": ") {
-                Some(rest) => told.push_str(rest),
-                None => told.push_str(&format!("line {part}")),
+                Some(rest) => message.push_str(rest),
+                None => message.push_str(&format!("line {part}")),
             }
         }
-        told
+        message
     };
     match value {
         Value::String(text) => strip(&text).into(),
-        Value::Array(items) => items.into_iter().map(without_places).collect(),
+        Value::Array(items) => items.into_iter().map(without_positions).collect(),
         Value::Object(map) => map
             .into_iter()
-            .map(|(name, value)| (name, without_places(value)))
+            .map(|(name, value)| (name, without_positions(value)))
             .collect(),
         other => other,
     }
@@ -60,7 +60,7 @@ fn without_places(value: Value) -> Value {
 
 /// The position is that of the value, or of the whole operation if it needs the general parser.
 #[test]
-fn a_malformed_step_is_told_with_line_and_column() {
+fn a_malformed_step_is_reported_with_line_and_column() {
     let edn = concat!(
         "{:process 0, :type :invoke, :f :txn, :value [[:append 1 1]]}\n",
         "{:process 0, :type :ok, :f :txn, :value [[:append 1 1]]}\n",
@@ -78,7 +78,7 @@ fn a_malformed_step_is_told_with_line_and_column() {
         "{{\"format_version\":1}}\n{}",
         json.replace("{", "{\"index\": 0, \"time_ns\": 0, ")
     );
-    for (text, format, place) in [
+    for (text, format, position) in [
         (edn, Format::Edn, "line 4, column 41"),
         (&*unusual, Format::Edn, "line 5, column 1"),
         (json, Format::JepsenJson, "line 2, column 51"),
@@ -98,10 +98,10 @@ fn a_malformed_step_is_told_with_line_and_column() {
             .check_bytes(&source, &Unlimited);
         let (result, _) = straight.unwrap();
         assert_eq!(result.verdict, Verdict::Unknown);
-        let told = format!("{place}: [\"push\"");
+        let message = format!("{position}: [\"push\"");
         assert!(
-            result.summary.contains(&told),
-            "{place}: {}",
+            result.summary.contains(&message),
+            "{position}: {}",
             result.summary
         );
     }
@@ -134,7 +134,7 @@ fn same(bytes: &[u8], format: Format, models: &[&str]) -> bool {
                 (Ok(history), Some((result, remarks))) => {
                     let checker = registry::checker(name, &options).unwrap();
                     let expected = judge(&*checker, history, &Meta::default());
-                    assert_eq!(without_places(result), json!(expected));
+                    assert_eq!(without_positions(result), json!(expected));
                     assert_eq!(remarks, history.remarks);
                 }
                 (Err(_), None) => return false,
@@ -199,7 +199,7 @@ fn generated_histories() {
                 keys: 3,
                 nodes: 2,
                 plant,
-                ..Parameters::new(Workload::ListAppend, 400)
+                ..Parameters::new(GeneratedWorkload::ListAppend, 400)
             };
             let events = generate::collect(&parameters).unwrap();
             for format in [Format::Ours, Format::Edn, Format::JepsenJson] {
@@ -214,7 +214,7 @@ fn generated_histories() {
 /// A history file that spans several parser chunks, with integer or string keys.
 fn long(
     seed: u64,
-    workload: Workload,
+    workload: GeneratedWorkload,
     plant: Option<Plant>,
     text: bool,
     format: Format,
@@ -257,8 +257,8 @@ proptest! {
     ) {
         let format = if edn { Format::Edn } else { Format::Ours };
         let (workload, plant) = match lists {
-            true => (Workload::ListAppend, plant),
-            false => (Workload::RwRegister, None),
+            true => (GeneratedWorkload::ListAppend, plant),
+            false => (GeneratedWorkload::RwRegister, None),
         };
         let mut bytes = long(seed, workload, plant, text, format);
         assert!(bytes.len() > 3 * 64 * 1024, "{}", bytes.len());

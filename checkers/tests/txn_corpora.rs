@@ -12,7 +12,7 @@ use std::{
 
 use harness_checkers::registry;
 use harness_core::{
-    format::{self, Format, edn::Reader},
+    format::{self, Format, edn::EdnReader},
     history::History,
     meta::Meta,
     verdict::{CheckResult, Verdict},
@@ -81,7 +81,7 @@ struct Row {
 fn compare(checker: &str) -> Option<usize> {
     let folder = corpora()?.join("elle-labelled");
     let text = fs::read(folder.join(format!("{checker}-verdicts.edn"))).unwrap();
-    let mut reader = Reader::new(&text);
+    let mut reader = EdnReader::new(&text);
     let mut rows: BTreeMap<String, Row> = BTreeMap::new();
     let (mut weaker, mut stronger) = (Vec::new(), 0);
     while let Some(label) = reader.next_value().unwrap() {
@@ -161,12 +161,12 @@ fn compare(checker: &str) -> Option<usize> {
 }
 
 #[test]
-fn list_append_as_elle_says() {
+fn list_append_agrees_with_elle() {
     assert_eq!(compare("list-append").unwrap_or(0), 0);
 }
 
 #[test]
-fn rw_register_as_elle_says() {
+fn rw_register_is_at_least_as_strict_as_elle() {
     // Elle infers nothing about the order of values from what a transaction or a process did; its labels are
     // a lower bound.
     compare("rw-register");
@@ -175,14 +175,14 @@ fn rw_register_as_elle_says() {
 /// Elle has no labels for these models. Checks that every history is decided, that those valid by
 /// construction pass, and that stronger models imply weaker ones.
 #[test]
-fn who_saw_what_is_never_left_open() {
+fn visibility_models_are_always_decided() {
     let Some(corpora) = corpora() else { return };
     for checker in ["list-append", "rw-register"] {
-        sight(checker, &corpora.join("elle-labelled").join(checker));
+        check_visibility_models(checker, &corpora.join("elle-labelled").join(checker));
     }
 }
 
-fn sight(checker: &str, folder: &Path) {
+fn check_visibility_models(checker: &str, folder: &Path) {
     let models = [
         "read-atomic",
         "causal",
@@ -199,14 +199,14 @@ fn sight(checker: &str, folder: &Path) {
             .or_default();
         row[0] += 1;
         let verdicts = models.map(|model| judge(checker, model, &history));
-        for (place, result) in verdicts.iter().enumerate() {
+        for (index, result) in verdicts.iter().enumerate() {
             assert_ne!(
                 result.verdict,
                 Verdict::Unknown,
                 "{file}: {}",
                 result.summary
             );
-            row[1 + place] += usize::from(result.verdict == Verdict::Valid);
+            row[1 + index] += usize::from(result.verdict == Verdict::Valid);
         }
         let valid = verdicts
             .each_ref()

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 /// Models that are decided by cycles, not by a serial order. Read atomic and causal are excluded, because a
 /// list read observes more writers than a register read.
-const BY_CIRCLES: [&str; 3] = [
+const BY_CYCLES: [&str; 3] = [
     "cursor-stability",
     "consistent-view",
     "parallel-snapshot-isolation",
@@ -139,7 +139,7 @@ fn registers_with_an_order_are_judged_as_lists() {
         }
         let (registers, lists) = (history(&all, false), history(&all, true));
         let stronger = verdict("rw-register", "snapshot-isolation", &registers);
-        for model in BY_CIRCLES {
+        for model in BY_CYCLES {
             let register = verdict("rw-register", model, &registers);
             let list = verdict("list-append", model, &lists);
             let context = format!("seed {seed}, {model}: {all:?}");
@@ -159,7 +159,7 @@ fn registers_with_an_order_are_judged_as_lists() {
 }
 
 #[test]
-fn two_values_of_a_key_in_one_transaction_are_no_proof() {
+fn a_non_repeatable_read_is_never_valid() {
     // A non-repeatable read, which consistent view forbids, and a long fork, so that no serial order exists.
     let all = vec![
         vec![(0, 1, true)],
@@ -171,7 +171,7 @@ fn two_values_of_a_key_in_one_transaction_are_no_proof() {
         vec![(1, 0, false), (2, 1, false)],
     ];
     let registers = history(&all, false);
-    for model in BY_CIRCLES {
+    for model in BY_CYCLES {
         assert_ne!(
             verdict("rw-register", model, &registers),
             Verdict::Valid,

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 use common::judge;
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     registry,
 };
 use harness_core::{
@@ -227,8 +227,8 @@ fn brute_force(history: &History, realtime: bool) -> bool {
 
 /// The expected verdict; unknown if no transaction succeeded.
 fn by_brute_force(history: &History, realtime: bool) -> Verdict {
-    let told = |txn: &Operation| txn.outcome == Outcome::Ok;
-    if !history.operations.iter().any(told) {
+    let succeeded = |txn: &Operation| txn.outcome == Outcome::Ok;
+    if !history.operations.iter().any(succeeded) {
         Verdict::Unknown
     } else if brute_force(history, realtime) {
         Verdict::Valid
@@ -333,7 +333,7 @@ fn all_violations_of_lists_are_found() {
 }
 
 fn generated(seed: u64, operations: u64, plant: Option<Plant>) -> History {
-    let mut parameters = Parameters::new(Workload::ListAppend, operations);
+    let mut parameters = Parameters::new(GeneratedWorkload::ListAppend, operations);
     parameters.seed = Seed(seed);
     parameters.plant = plant;
     parameters.info = 0.05;

@@ -33,7 +33,7 @@ use serde_json::{Value, json};
 const CASES: u64 = 3_000;
 /// Histories to check with a small budget, and the most budget checks to allow.
 const BUDGET_CASES: u64 = 1_500;
-const QUESTIONS: u64 = 8;
+const BUDGET_CHECKS: u64 = 8;
 /// The maximum number of transactions per history.
 const TRANSACTIONS_LIMIT: usize = 6;
 /// Reads return one of this many latest states.
@@ -111,11 +111,11 @@ fn history(rng: &mut ChaCha8Rng, write: &str) -> History {
             true => snapshot,
             false => state.clone(),
         };
-        let mut told = Vec::new();
+        let mut output = Vec::new();
         for step in &plan {
             let key = step[1].as_u64().unwrap();
             if step[0] == "r" {
-                told.push(json!([
+                output.push(json!([
                     "r",
                     key,
                     view.get(&key).cloned().unwrap_or_default()
@@ -123,7 +123,7 @@ fn history(rng: &mut ChaCha8Rng, write: &str) -> History {
             } else {
                 put(&mut view, step);
                 put(&mut state, step);
-                told.push(step.clone());
+                output.push(step.clone());
             }
         }
         let end = match rng.random_range(0..10) {
@@ -138,7 +138,7 @@ fn history(rng: &mut ChaCha8Rng, write: &str) -> History {
             processes[slot] += 3;
         }
         let value = if end == EventType::Ok {
-            json!(told)
+            json!(output)
         } else {
             json!(null)
         };
@@ -371,32 +371,32 @@ fn serial_history(count: u64) -> History {
     let mut rng = ChaCha8Rng::seed_from_u64(count);
     for at in 0..count {
         let (read, written) = (rng.random_range(0..9), rng.random_range(0..9_u64));
-        let told = json!([["r", read, state.get(&read)], ["w", written, at]]);
+        let output = json!([["r", read, state.get(&read)], ["w", written, at]]);
         event(
             &mut events,
             at % 3,
             EventType::Invoke,
             json!([["r", read, null], ["w", written, at]]),
         );
-        event(&mut events, at % 3, EventType::Ok, told);
+        event(&mut events, at % 3, EventType::Ok, output);
         state.insert(written, at);
     }
     pair(events).unwrap()
 }
 
 /// The checker's size limit for the version order search.
-const WEIGHED: u64 = 4_096;
+const SEARCH_LIMIT: u64 = 4_096;
 
 /// Appends a three-transaction write skew that only saturation finds.
 fn skewed(mut history: History) -> History {
     let mut events = Vec::new();
-    for (process, told) in [
+    for (process, output) in [
         (0, json!([["w", 90, 0], ["w", 91, 0]])),
         (1, json!([["r", 90, 0], ["w", 91, 1]])),
         (2, json!([["r", 91, 0], ["w", 90, 1]])),
     ] {
-        event(&mut events, process, EventType::Invoke, told.clone());
-        event(&mut events, process, EventType::Ok, told);
+        event(&mut events, process, EventType::Invoke, output.clone());
+        event(&mut events, process, EventType::Ok, output);
     }
     let next = 2 * history.operations.len() as u64;
     for mut operation in pair(events).unwrap().operations {
@@ -408,11 +408,11 @@ fn skewed(mut history: History) -> History {
 }
 
 #[test]
-fn what_is_too_large_to_be_decided_is_unknown_and_never_valid() {
+fn an_undecided_large_history_is_unknown() {
     let small = check("serializable", &skewed(serial_history(100)));
     assert_eq!(small.verdict, Verdict::Invalid, "{}", small.summary);
     assert_eq!(small.figures["anomalies"], json!({"no-serial-order": 1}));
-    let large = check("serializable", &skewed(serial_history(WEIGHED)));
+    let large = check("serializable", &skewed(serial_history(SEARCH_LIMIT)));
     assert_eq!(large.verdict, Verdict::Unknown, "{}", large.summary);
     assert!(
         large
@@ -424,7 +424,7 @@ fn what_is_too_large_to_be_decided_is_unknown_and_never_valid() {
     );
     // A history of any size is valid if one order of it is found.
     for model in ["serializable", "strict-serializable", "snapshot-isolation"] {
-        let whole = check(model, &serial_history(4 * WEIGHED));
+        let whole = check(model, &serial_history(4 * SEARCH_LIMIT));
         assert_eq!(whole.verdict, Verdict::Valid, "{model}: {}", whole.summary);
     }
 }
@@ -446,26 +446,26 @@ impl Budget for Lasts {
 #[test]
 fn a_budget_that_runs_out_is_unknown_and_says_so() {
     let checker = registry::checker("rw-register", &json!({ "model": "serializable" })).unwrap();
-    let (mut cut, mut weighing) = (0, 0);
+    let (mut cut, mut searching) = (0, 0);
     for seed in 0..BUDGET_CASES {
         let history = history(&mut ChaCha8Rng::seed_from_u64(seed), "w");
         let meta = Meta::default();
         let input = CheckInput::of_history(&history, &meta);
         let whole = checker.check(&input, &Unlimited).verdict;
-        for questions in 0..QUESTIONS {
+        for questions in 0..BUDGET_CHECKS {
             let result = checker.check(&input, &Lasts(AtomicU64::new(questions)));
             if result.verdict == whole {
                 continue;
             }
             assert_eq!(result.verdict, Verdict::Unknown, "seed {seed}");
-            let mut said: Vec<&str> = result.notes.iter().map(|note| &*note.text).collect();
-            said.push(&result.summary);
-            let says = |words: &str| said.iter().any(|text| text.contains(words));
+            let mut texts: Vec<&str> = result.notes.iter().map(|note| &*note.text).collect();
+            texts.push(&result.summary);
+            let says = |words: &str| texts.iter().any(|text| text.contains(words));
             assert!(says("out of time"), "seed {seed}: {result:#?}");
             cut += 1;
-            weighing += u64::from(says("out of time while searching for a version order"));
+            searching += u64::from(says("out of time while searching for a version order"));
         }
     }
-    println!("{cut} were cut short, {weighing} of them in the version order search");
-    assert!(weighing > 0, "{cut}");
+    println!("{cut} were cut short, {searching} of them in the version order search");
+    assert!(searching > 0, "{cut}");
 }

@@ -8,7 +8,7 @@ use std::{fs, path::PathBuf};
 
 use common::judge;
 use harness_checkers::{
-    generate::{self, Parameters, Plant, Workload},
+    generate::{self, GeneratedWorkload, Parameters, Plant},
     registry::{self, verify},
     verify::Finding,
 };
@@ -29,37 +29,47 @@ fn judged(name: &str, options: &Value, history: &History, meta: &Meta) -> CheckR
 fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
     let table = [
         (
-            Workload::Register,
+            GeneratedWorkload::Register,
             Plant::StaleRead,
             "linearizable",
             json!({"model": "register"}),
         ),
         (
-            Workload::Register,
+            GeneratedWorkload::Register,
             Plant::LostWrite,
             "linearizable",
             json!({"model": "register"}),
         ),
         (
-            Workload::CasRegister,
+            GeneratedWorkload::CasRegister,
             Plant::StaleRead,
             "linearizable",
             json!({}),
         ),
         (
-            Workload::CasRegister,
+            GeneratedWorkload::CasRegister,
             Plant::LostWrite,
             "linearizable",
             json!({}),
         ),
-        (Workload::Set, Plant::LostElement, "set-full", json!({})),
         (
-            Workload::Set,
+            GeneratedWorkload::Set,
+            Plant::LostElement,
+            "set-full",
+            json!({}),
+        ),
+        (
+            GeneratedWorkload::Set,
             Plant::DuplicateElement,
             "set-full",
             json!({}),
         ),
-        (Workload::Bank, Plant::BrokenTotal, "bank", json!({})),
+        (
+            GeneratedWorkload::Bank,
+            Plant::BrokenTotal,
+            "bank",
+            json!({}),
+        ),
     ];
     for (workload, plant, name, options) in table {
         let (mut confirmed, mut refuted) = (0, 0);
@@ -106,15 +116,15 @@ fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
                     && !result
                         .witnesses
                         .iter()
-                        .any(|told| told.operations.contains(&other.index));
+                        .any(|reported| reported.operations.contains(&other.index));
                 if !innocent || witness.kind == "not-linearizable" || witness.kind == "lost" {
                     continue;
                 }
                 witness.culprits = vec![other.index];
                 witness.operations.retain(|index| *index != culprit);
                 witness.operations.push(other.index);
-                let said = verify(&options, &CheckInput::of_history(&history, &meta), &lie);
-                refuted += u32::from(matches!(said[0], Finding::Refuted(_)));
+                let findings = verify(&options, &CheckInput::of_history(&history, &meta), &lie);
+                refuted += u32::from(matches!(findings[0], Finding::Refuted(_)));
             }
         }
         assert!(confirmed >= 10, "{plant:?}: {confirmed} confirmed");
@@ -129,15 +139,15 @@ fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
 fn a_witness_that_names_nothing_is_refuted() {
     let parameters = Parameters {
         plant: Some(Plant::StaleRead),
-        ..Parameters::new(Workload::Register, 200)
+        ..Parameters::new(GeneratedWorkload::Register, 200)
     };
     let history = pair(generate::collect(&parameters).unwrap()).unwrap();
     let (options, meta) = (json!({"model": "register"}), Meta::default());
     let mut result = judged("linearizable", &options, &history, &meta);
     for culprits in [vec![], vec![999_999]] {
         result.witnesses[0].culprits = culprits;
-        let said = verify(&options, &CheckInput::of_history(&history, &meta), &result);
-        assert!(matches!(said[0], Finding::Refuted(_)), "{said:?}");
+        let findings = verify(&options, &CheckInput::of_history(&history, &meta), &result);
+        assert!(matches!(findings[0], Finding::Refuted(_)), "{findings:?}");
     }
 }
 

@@ -29,7 +29,11 @@ const OPERATIONS: usize = 14;
 const OPERATIONS_OF_LOCK: usize = 5;
 
 /// A random operation: `f`, input and output.
-fn asked(checker: &str, number: u64, random: &mut impl Rng) -> (&'static str, Value, Value) {
+fn random_operation(
+    checker: &str,
+    number: u64,
+    random: &mut impl Rng,
+) -> (&'static str, Value, Value) {
     let key = random.random_range(0..2);
     match checker {
         "counter" if random.random_bool(0.5) => {
@@ -46,8 +50,8 @@ fn asked(checker: &str, number: u64, random: &mut impl Rng) -> (&'static str, Va
         }
         "long-fork" => {
             let mut seen = || random.random_bool(0.5).then_some(1);
-            let told = json!([["r", 0, seen()], ["r", 1, seen()]]);
-            ("txn", json!([["r", 0, null], ["r", 1, null]]), told)
+            let reported = json!([["r", 0, seen()], ["r", 1, seen()]]);
+            ("txn", json!([["r", 0, null], ["r", 1, null]]), reported)
         }
         _ if random.random_bool(0.5) => ("write", json!(number), json!(number)),
         _ => {
@@ -67,17 +71,17 @@ fn random_history(checker: &str, seed: u64) -> History {
     };
     while begun < operations || !open.is_empty() {
         let process = random.random_range(0..PROCESSES);
-        let place = open.iter().position(|(busy, ..)| *busy == process);
-        let (kind, f, value) = match place {
+        let position = open.iter().position(|(busy, ..)| *busy == process);
+        let (kind, f, value) = match position {
             None if begun < operations => {
-                let (f, input, output) = asked(checker, begun as u64, &mut random);
+                let (f, input, output) = random_operation(checker, begun as u64, &mut random);
                 open.push((process, f, input.clone(), output));
                 begun += 1;
                 (EventType::Invoke, f, input)
             }
             None => continue,
-            Some(place) => {
-                let (_, f, input, output) = open.swap_remove(place);
+            Some(position) => {
+                let (_, f, input, output) = open.swap_remove(position);
                 match random.random_range(0..10) {
                     0 => (EventType::Fail, f, input),
                     1 => (EventType::Info, f, input),
@@ -117,8 +121,8 @@ fn witnesses_are_confirmed_and_lies_refuted() {
             let judge_of = registry::checker(checker, &Value::Null).unwrap();
             let result = judge(&*judge_of, &history, &meta);
             valid += u32::from(result.verdict == Verdict::Valid);
-            let told = verify(&Value::Null, &input, &result);
-            for (finding, witness) in told.iter().zip(&result.witnesses) {
+            let reported = verify(&Value::Null, &input, &result);
+            for (finding, witness) in reported.iter().zip(&result.witnesses) {
                 assert_eq!(
                     *finding,
                     Finding::Confirmed,
@@ -136,7 +140,7 @@ fn witnesses_are_confirmed_and_lies_refuted() {
                     || result
                         .witnesses
                         .iter()
-                        .any(|told| told.operations.contains(&other.index))
+                        .any(|reported| reported.operations.contains(&other.index))
                 {
                     continue;
                 }
@@ -144,10 +148,10 @@ fn witnesses_are_confirmed_and_lies_refuted() {
                 lie.witnesses = vec![witness.clone()];
                 lie.witnesses[0].operations = vec![other.index];
                 lie.witnesses[0].culprits = vec![other.index];
-                let said = verify(&Value::Null, &input, &lie);
+                let findings = verify(&Value::Null, &input, &lie);
                 assert!(
-                    matches!(said[0], Finding::Refuted(_)),
-                    "{checker} seed {seed}: {said:?}"
+                    matches!(findings[0], Finding::Refuted(_)),
+                    "{checker} seed {seed}: {findings:?}"
                 );
                 refuted += 1;
             }

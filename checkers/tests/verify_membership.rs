@@ -2,9 +2,9 @@
 //! and operations are removed.
 
 use harness_checkers::{
-    membership::Membership,
+    membership::MembershipChecker,
     registry::verify,
-    selftest::membership::{Mutation, Run, TABLE, run},
+    selftest::membership::{ModelRun, Mutation, TABLE, run},
     verify::Finding,
 };
 use harness_core::verdict::{CheckInput, CheckResult, Checker, Unlimited, Verdict};
@@ -14,7 +14,7 @@ use serde_json::Value;
 const RUNS: usize = if cfg!(debug_assertions) { 3 } else { 30 };
 
 /// Pairs of an original run and its mutated copy.
-fn broken(mutation: &Mutation) -> impl Iterator<Item = (Run, Run)> {
+fn broken(mutation: &Mutation) -> impl Iterator<Item = (ModelRun, ModelRun)> {
     let both = |seed| {
         let whole = run(seed, mutation.layout, mutation.profile);
         let mut broken = run(seed, mutation.layout, mutation.profile);
@@ -23,7 +23,7 @@ fn broken(mutation: &Mutation) -> impl Iterator<Item = (Run, Run)> {
     (0..).filter_map(both).take(RUNS)
 }
 
-fn findings(run: &Run, result: &CheckResult) -> Vec<Finding> {
+fn findings(run: &ModelRun, result: &CheckResult) -> Vec<Finding> {
     let history = run.history();
     let input = CheckInput {
         views: &run.views,
@@ -38,34 +38,34 @@ fn is_refuted(finding: &Finding) -> bool {
 }
 
 #[test]
-fn what_is_broken_is_and_was_not_before() {
+fn witnesses_hold_only_on_the_mutated_run() {
     for mutation in TABLE {
         for (whole, broken) in broken(&mutation) {
             let results = broken.judge();
             let invalid = |result: &&CheckResult| result.verdict == Verdict::Invalid;
             for result in results.iter().filter(invalid) {
-                let told = || {
+                let context = || {
                     format!(
                         "{}: {} {:#?}",
                         mutation.name, result.checker, result.witnesses
                     )
                 };
-                let said = findings(&broken, result);
-                assert!(!said.is_empty(), "{}", told());
+                let found = findings(&broken, result);
+                assert!(!found.is_empty(), "{}", context());
                 assert!(
-                    said.iter().all(|one| *one == Finding::Confirmed),
-                    "{said:?} {}",
-                    told()
+                    found.iter().all(|one| *one == Finding::Confirmed),
+                    "{found:?} {}",
+                    context()
                 );
                 let before = findings(&whole, result);
-                assert!(before.iter().all(is_refuted), "{before:?} {}", told());
+                assert!(before.iter().all(is_refuted), "{before:?} {}", context());
             }
         }
     }
 }
 
 #[test]
-fn all_in_one_is_verified_too() {
+fn the_combined_checker_is_verified_too() {
     for mutation in TABLE {
         for (_, broken) in broken(&mutation).take(1) {
             let history = broken.history();
@@ -74,10 +74,14 @@ fn all_in_one_is_verified_too() {
                 faults: &broken.faults,
                 ..CheckInput::of_history(&history, &broken.meta)
             };
-            let result = Membership.check(&input, &Unlimited);
-            let said = verify(&Value::Null, &input, &result);
-            let confirmed = said.iter().all(|one| *one == Finding::Confirmed);
-            assert!(confirmed && !said.is_empty(), "{}: {said:?}", mutation.name);
+            let result = MembershipChecker.check(&input, &Unlimited);
+            let found = verify(&Value::Null, &input, &result);
+            let confirmed = found.iter().all(|one| *one == Finding::Confirmed);
+            assert!(
+                confirmed && !found.is_empty(),
+                "{}: {found:?}",
+                mutation.name
+            );
         }
     }
 }
@@ -94,10 +98,10 @@ fn a_claim_needs_its_time_or_its_operations() {
                     // This kind identifies its faults by their target nodes.
                     witness.nodes.retain(|_| witness.kind != "not-restored");
                 }
-                let said = findings(&broken, &result);
+                let found = findings(&broken, &result);
                 assert!(
-                    said.iter().all(is_refuted),
-                    "{}: {} {said:?}",
+                    found.iter().all(is_refuted),
+                    "{}: {} {found:?}",
                     mutation.name,
                     result.checker
                 );

@@ -78,7 +78,7 @@ fn one_of<'a, T>(rng: &mut impl Rng, all: &'a [T]) -> &'a T {
 }
 
 /// A random input and output. They differ only for operations that return a value.
-fn ask(rng: &mut impl Rng, model: &str, f: &str) -> (Value, Value) {
+fn random_values(rng: &mut impl Rng, model: &str, f: &str) -> (Value, Value) {
     let small = json!([null, 0, 1]);
     let texts = json!([null, "", "a", "ab", "1", 1, "a1"]);
     let lists = json!([null, [], [0], [1], [0, 1], [1, 0]]);
@@ -95,20 +95,20 @@ fn ask(rng: &mut impl Rng, model: &str, f: &str) -> (Value, Value) {
         (_, "read" | "list") => (Value::Null, from(&lists)),
         (_, "dequeue" | "pop") => (Value::Null, from(&small)),
         (_, "txn") => {
-            let (mut asked, mut answered) = (Vec::new(), Vec::new());
+            let (mut argument, mut returned) = (Vec::new(), Vec::new());
             for _ in 0..2 {
                 let head = from(&json!(["r", "read", "w", "write"]));
                 let register = from(&json!(["x", "y", 3]));
                 let value = from(&small);
                 let reads = head.as_str().unwrap().starts_with('r');
-                asked.push(json!([
+                argument.push(json!([
                     head,
                     register,
                     if reads { &Value::Null } else { &value }
                 ]));
-                answered.push(json!([head, register, value]));
+                returned.push(json!([head, register, value]));
             }
-            (asked.into(), answered.into())
+            (argument.into(), returned.into())
         }
         _ => both(from(&json!([0, 1]))),
     }
@@ -129,14 +129,14 @@ fn history(seed: u64, model: &str, kinds: &[&str]) -> History {
         let (event_type, f, value) = match open[at].take() {
             None => {
                 let f = *one_of(&mut rng, kinds);
-                let (asked, answered) = ask(&mut rng, model, f);
-                open[at] = Some((f, asked.clone(), answered));
-                (EventType::Invoke, f, asked)
+                let (argument, returned) = random_values(&mut rng, model, f);
+                open[at] = Some((f, argument.clone(), returned));
+                (EventType::Invoke, f, argument)
             }
-            Some((f, asked, answered)) => match rng.random_range(0..10) {
-                0 => (EventType::Info, f, asked),
-                1 => (EventType::Fail, f, asked),
-                _ => (EventType::Ok, f, answered),
+            Some((f, argument, returned)) => match rng.random_range(0..10) {
+                0 => (EventType::Info, f, argument),
+                1 => (EventType::Fail, f, argument),
+                _ => (EventType::Ok, f, returned),
             },
         };
         events.push(Event {
@@ -237,12 +237,12 @@ fn all_kinds_of_all_models_are_verified_as_the_search_judges_them() {
 /// Interleaves two histories under the keys "a" and 7.
 fn both_keys(one: History, other: History) -> History {
     let mut both = History::default();
-    for (key, history, place) in [(json!("a"), one, 0), (json!(7), other, 1)] {
+    for (key, history, offset) in [(json!("a"), one, 0), (json!(7), other, 1)] {
         for mut operation in history.operations {
-            operation.index = operation.index * 2 + place;
-            operation.completed_index = operation.completed_index.map(|end| end * 2 + place);
+            operation.index = operation.index * 2 + offset;
+            operation.completed_index = operation.completed_index.map(|end| end * 2 + offset);
             operation.process = match operation.process {
-                Process::Client(number) => Process::Client(number * 2 + place),
+                Process::Client(number) => Process::Client(number * 2 + offset),
                 Process::Nemesis => Process::Nemesis,
             };
             operation.input = json!([key, *operation.input]).into();
@@ -274,9 +274,10 @@ fn two_objects_are_judged_and_verified_as_each_by_itself() {
                 .iter()
                 .any(|part| part.operations.iter().any(asks));
             // Registers have their own key detection, and a multi-register is one object.
-            let told = !model.ends_with("register") && model != "key-value" && shows;
+            let keys_detected = !model.ends_with("register") && model != "key-value" && shows;
             let judged = any_succeeded(&one) || any_succeeded(&other);
-            if !told || !judged || one.operations.is_empty() || other.operations.is_empty() {
+            if !keys_detected || !judged || one.operations.is_empty() || other.operations.is_empty()
+            {
                 continue;
             }
             let options = json!({"model": model});
@@ -309,7 +310,7 @@ fn two_objects_are_judged_and_verified_as_each_by_itself() {
 }
 
 #[test]
-fn what_is_read_of_a_set_or_list_is_a_list_or_nothing() {
+fn collection_reads_must_be_lists_or_null() {
     for (model, f) in [("set", "read"), ("list", "read"), ("membership", "list")] {
         let options = json!({"model": model});
         let checker = registry::checker("linearizable", &options).unwrap();
@@ -357,7 +358,7 @@ fn what_is_read_of_a_set_or_list_is_a_list_or_nothing() {
 }
 
 #[test]
-fn a_kind_that_the_model_has_not_is_not_tried() {
+fn operations_outside_the_model_are_not_tried() {
     let mut history = history(1, "counter", &["add", "read"]);
     history.operations[0].f = "multiply".into();
     let meta = Meta::default();

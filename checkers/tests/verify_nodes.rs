@@ -84,7 +84,7 @@ fn attempts(of: &[(&'static str, &[(u64, bool)])]) -> (History, Meta) {
     (history(events), meta)
 }
 
-fn told(history: &History, meta: &Meta, checker: &str, options: &Value) -> CheckResult {
+fn run_checker(history: &History, meta: &Meta, checker: &str, options: &Value) -> CheckResult {
     judge(
         &*registry::checker(checker, options).unwrap(),
         history,
@@ -97,12 +97,12 @@ fn findings(history: &History, meta: &Meta, options: &Value, result: &CheckResul
 }
 
 #[test]
-fn a_node_that_did_not_come_back_did_not() {
+fn availability_witnesses_are_verified() {
     let never: &[(u64, bool)] = &[(100, false), (400, false), (520, false)];
     let late = &[(100, false), (480, false), (600, true)];
     let soon = &[(100, false), (480, true)];
     let (real, meta) = attempts(&[("n1", never), ("n2", late), ("n3", soon)]);
-    let result = told(&real, &meta, "availability", &Value::Null);
+    let result = run_checker(&real, &meta, "availability", &Value::Null);
     assert_eq!(result.witnesses.len(), 2);
     let confirmed = vec![Finding::Confirmed; 2];
     assert_eq!(findings(&real, &meta, &Value::Null, &result), confirmed);
@@ -110,8 +110,8 @@ fn a_node_that_did_not_come_back_did_not() {
     let refuted = |of: &[(&'static str, &[(u64, bool)])], change: fn(&mut Meta)| {
         let (history, mut meta) = attempts(of);
         change(&mut meta);
-        let said = findings(&history, &meta, &Value::Null, &result);
-        assert!(matches!(said[0], Finding::Refuted(_)), "{said:?}");
+        let found = findings(&history, &meta, &Value::Null, &result);
+        assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
     };
     let nothing = |_: &mut Meta| {};
     refuted(&[("n1", soon)], nothing);
@@ -126,8 +126,8 @@ fn a_node_that_did_not_come_back_did_not() {
     });
     // The checker's options override the stored ones.
     let patient = json!({"recovery_timeout_ms": 5000});
-    let said = findings(&real, &meta, &patient, &result);
-    assert!(matches!(said[0], Finding::Refuted(_)), "{said:?}");
+    let found = findings(&real, &meta, &patient, &result);
+    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
 }
 
 fn exit(signal: Option<i32>, code: Option<i32>, core: bool, expected: bool) -> ProcessExit {
@@ -156,9 +156,9 @@ fn ended(exit: ProcessExit, core_dumps: &[&str]) -> Meta {
 }
 
 #[test]
-fn who_died_by_himself_did() {
+fn crash_witnesses_are_verified() {
     let none = history(Vec::new());
-    let politely = exit(None, Some(0), false, false);
+    let clean_exit = exit(None, Some(0), false, false);
     let guilty = [
         exit(Some(11), None, true, false),
         exit(Some(6), None, false, false),
@@ -170,12 +170,12 @@ fn who_died_by_himself_did() {
     ];
     for exit in &guilty {
         let meta = ended(exit.clone(), &["/var/crash/core.1"]);
-        let result = told(&none, &meta, "crashes", &Value::Null);
-        let said = findings(&none, &meta, &Value::Null, &result);
-        assert_eq!(said, vec![Finding::Confirmed; 2], "{exit:?}");
+        let result = run_checker(&none, &meta, "crashes", &Value::Null);
+        let found = findings(&none, &meta, &Value::Null, &result);
+        assert_eq!(found, vec![Finding::Confirmed; 2], "{exit:?}");
         // The witnesses do not fit a clean exit, or another process, time, node or core file.
         let lies = [
-            ended(politely.clone(), &[]),
+            ended(clean_exit.clone(), &[]),
             ended(
                 ProcessExit {
                     pid: 813,
@@ -193,26 +193,26 @@ fn who_died_by_himself_did() {
             Meta::default(),
         ];
         for lie in lies {
-            let said = findings(&none, &lie, &Value::Null, &result);
-            let refuted = said.iter().all(|one| matches!(one, Finding::Refuted(_)));
-            assert!(refuted, "{exit:?} {said:?}");
+            let found = findings(&none, &lie, &Value::Null, &result);
+            let refuted = found.iter().all(|one| matches!(one, Finding::Refuted(_)));
+            assert!(refuted, "{exit:?} {found:?}");
         }
         // A wrong witness kind is refuted.
         for kind in ["crash", "killed", "exit"] {
             let mut other = result.clone();
             if other.witnesses[0].kind != kind {
                 other.witnesses[0].kind = kind.to_owned();
-                let said = findings(&none, &meta, &Value::Null, &other);
-                assert!(matches!(said[0], Finding::Refuted(_)), "{exit:?} {kind}");
+                let found = findings(&none, &meta, &Value::Null, &other);
+                assert!(matches!(found[0], Finding::Refuted(_)), "{exit:?} {kind}");
             }
         }
     }
     // An expected kill is not a crash.
     let wanted = ended(exit(Some(9), None, false, true), &[]);
     let killed = ended(exit(Some(9), None, false, false), &[]);
-    let result = told(&none, &killed, "crashes", &Value::Null);
-    let said = findings(&none, &wanted, &Value::Null, &result);
-    assert!(matches!(said[0], Finding::Refuted(_)), "{said:?}");
+    let result = run_checker(&none, &killed, "crashes", &Value::Null);
+    let found = findings(&none, &wanted, &Value::Null, &result);
+    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
 }
 
 #[test]
@@ -224,20 +224,20 @@ fn a_lock_has_one_owner_and_registers_are_read_together() {
             one(at + 1, process, f, EventType::Ok, output),
         ]
     };
-    let of = |deeds: &[(u64, &'static str, Value, Value)]| {
-        let events = (0..).zip(deeds);
+    let of = |operations: &[(u64, &'static str, Value, Value)]| {
+        let events = (0..).zip(operations);
         let events = events.flat_map(|(at, (process, f, input, output))| {
             whole(10 * at, *process, f, input.clone(), output.clone())
         });
         history(events.collect())
     };
     let nil = Value::Null;
-    let lock = |deeds: &[(u64, &'static str)]| {
-        let deeds: Vec<_> = deeds
+    let lock = |operations: &[(u64, &'static str)]| {
+        let operations: Vec<_> = operations
             .iter()
             .map(|(process, f)| (*process, *f, nil.clone(), nil.clone()))
             .collect();
-        of(&deeds)
+        of(&operations)
     };
     let read = |x: Value, y: Value| json!([["r", "x", x], ["r", "y", y]]);
     let write = json!([["w", "x", 1], ["w", "y", 1]]);
@@ -267,21 +267,24 @@ fn a_lock_has_one_owner_and_registers_are_read_together() {
     let meta = Meta::default();
     for (model, broken, legal) in cases {
         let options = json!({"model": model});
-        let result = told(&broken, &meta, "linearizable", &options);
+        let result = run_checker(&broken, &meta, "linearizable", &options);
         assert!(!result.witnesses.is_empty(), "{model}: {}", result.summary);
-        let said = findings(&broken, &meta, &options, &result);
-        assert_eq!(said, vec![Finding::Confirmed; said.len()], "{model}");
-        let said = findings(&legal, &meta, &options, &result);
-        assert!(matches!(said[0], Finding::Refuted(_)), "{model}: {said:?}");
+        let found = findings(&broken, &meta, &options, &result);
+        assert_eq!(found, vec![Finding::Confirmed; found.len()], "{model}");
+        let found = findings(&legal, &meta, &options, &result);
+        assert!(
+            matches!(found[0], Finding::Refuted(_)),
+            "{model}: {found:?}"
+        );
     }
 }
 
 #[test]
-fn what_a_log_says_it_says() {
+fn log_witnesses_are_verified() {
     let (none, meta) = (history(Vec::new()), Meta::default());
     let bytes = b"level=info msg=ready\nlxd: src/raft.c:12: f: Assertion `x' failed.\n";
-    let told = |node, path, bytes| LogText { node, path, bytes };
-    let logs = [told("n1", "lxd.log", bytes)];
+    let log = |node, path, bytes| LogText { node, path, bytes };
+    let logs = [log("n1", "lxd.log", bytes)];
     let input = |logs| CheckInput {
         logs,
         ..CheckInput::of_history(&none, &meta)
@@ -294,20 +297,20 @@ fn what_a_log_says_it_says() {
         [Finding::Confirmed]
     );
     let lies = [
-        told("n2", "lxd.log", bytes),
-        told("n1", "other.log", bytes),
-        told("n1", "lxd.log", &bytes[21..]),
-        told(
+        log("n2", "lxd.log", bytes),
+        log("n1", "other.log", bytes),
+        log("n1", "lxd.log", &bytes[21..]),
+        log(
             "n1",
             "lxd.log",
             b"level=info msg=ready\nlxd: src/raft.c:12: f: Assertion `x' holds.\n",
         ),
     ];
     for lie in lies.chunks(1) {
-        let said = verify(&Value::Null, &input(lie), &result);
+        let found = verify(&Value::Null, &input(lie), &result);
         assert!(
-            matches!(said[..], [Finding::Refuted(_)]),
-            "{lie:?} {said:?}"
+            matches!(found[..], [Finding::Refuted(_)]),
+            "{lie:?} {found:?}"
         );
     }
 }

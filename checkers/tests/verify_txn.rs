@@ -35,7 +35,7 @@ fn verified(history: &History, result: &CheckResult) -> Vec<Finding> {
 }
 
 impl Table {
-    fn look(&mut self, name: &str, history: &History, result: &CheckResult) {
+    fn verify_and_tamper(&mut self, name: &str, history: &History, result: &CheckResult) {
         let found = verified(history, result);
         assert_eq!(found.len(), result.witnesses.len());
         for (witness, finding) in result.witnesses.iter().zip(found) {
@@ -131,7 +131,7 @@ fn all_witnesses_of_the_corpora_hold() {
             }
             let checker = registry::checker(checker, &options).unwrap();
             let result = judge(&*checker, &history, &Meta::default());
-            table.look(&path.display().to_string(), &history, &result);
+            table.verify_and_tamper(&path.display().to_string(), &history, &result);
         }
     }
     let (mut held, mut refused, mut passed) = (0, 0, 0);
@@ -169,7 +169,7 @@ fn claimed(checker: &str, kind: &str, operations: &[u64], transactions: u64) -> 
 }
 
 #[test]
-fn what_has_no_definition_or_is_too_long_is_not_tried() {
+fn unknown_kinds_and_long_histories_are_not_tried() {
     let not_tried = |found: Vec<Finding>| matches!(found[..], [Finding::NotTried(_)]);
     let refuted = |found: Vec<Finding>| matches!(found[..], [Finding::Refuted(_)]);
     for checker in ["append", "list-append", "rw-register"] {

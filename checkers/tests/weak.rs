@@ -10,7 +10,7 @@ use std::{collections::HashSet, fs, path::PathBuf};
 
 use common::judge;
 use harness_checkers::{
-    generate::{self, Parameters, Workload},
+    generate::{self, GeneratedWorkload, Parameters},
     registry,
     txn::weak::{Options, WeakIsolation, models},
 };
@@ -60,7 +60,7 @@ fn check(bytes: &[u8], format: Format, model: &str) -> CheckResult {
 }
 
 #[test]
-fn as_awdit_says() {
+fn verdicts_agree_with_awdit() {
     let Some(corpora) = std::env::var_os("HARNESS_CORPORA").map(PathBuf::from) else {
         println!("HARNESS_CORPORA is not set: nothing was compared");
         return;
@@ -69,14 +69,14 @@ fn as_awdit_says() {
     let table = fs::read_to_string(folder.join("verdicts.tsv")).unwrap();
     let mut wrong = Vec::new();
     for line in table.lines() {
-        let (file, said) = line.split_once('\t').unwrap();
-        let strongest = said.rsplit(": ").next().unwrap();
+        let (file, label) = line.split_once('\t').unwrap();
+        let strongest = label.rsplit(": ").next().unwrap();
         let bytes = fs::read(folder.join(file)).unwrap();
         assert_eq!(Format::detect(&bytes), Format::Awdit, "{file}");
         let holds = models().iter().position(|model| *model == strongest);
-        for (place, model) in models().into_iter().enumerate() {
+        for (position, model) in models().into_iter().enumerate() {
             let result = check(&bytes, Format::Awdit, model);
-            let expected = holds.is_some_and(|holds| place <= holds);
+            let expected = holds.is_some_and(|holds| position <= holds);
             if (result.verdict == Verdict::Valid) != expected {
                 wrong.push(format!("{file} {model}: {}", result.summary));
             }
@@ -135,12 +135,12 @@ impl Oracle {
                     visible.insert((from, to));
                 }
             }
-            for (place, step) in txn.steps.iter().enumerate() {
+            for (position, step) in txn.steps.iter().enumerate() {
                 if step.0 {
                     continue;
                 }
                 let own = |earlier: &&Step| earlier.0 && earlier.1 == step.1;
-                if let Some(last) = txn.steps[..place].iter().rev().find(own) {
+                if let Some(last) = txn.steps[..position].iter().rev().find(own) {
                     if last.2 != step.2 {
                         return None;
                     }
@@ -182,16 +182,16 @@ impl Oracle {
     fn holds(&self, level: usize) -> bool {
         let mut demands: HashSet<(usize, usize)> = self.visible.clone();
         for (t3, txn) in self.txns.iter().enumerate() {
-            for (place, step) in txn.steps.iter().enumerate() {
+            for (position, step) in txn.steps.iter().enumerate() {
                 let own = |earlier: &Step| earlier.0 && earlier.1 == step.1;
-                if step.0 || txn.steps[..place].iter().any(own) {
+                if step.0 || txn.steps[..position].iter().any(own) {
                     continue;
                 }
                 let t1 = writer(&self.txns, step).unwrap();
                 for (t2, other) in self.txns.iter().enumerate() {
                     let writes = other.steps.iter().any(|did| did.0 && did.1 == step.1);
                     let before = match level {
-                        0 => txn.steps[..place]
+                        0 => txn.steps[..position]
                             .iter()
                             .any(|earlier| !earlier.0 && writer(&self.txns, earlier) == Some(t2)),
                         1 => self.visible.contains(&(t2, t3)),
@@ -304,7 +304,7 @@ fn small_histories_by_definition() {
 
 /// Both readers reject empty and truncated input.
 #[test]
-fn what_is_no_history_is_left_to_the_general_reader() {
+fn malformed_input_is_left_to_the_general_reader() {
     for (text, format) in [
         ("", Format::Plume),
         ("\n", Format::Plume),
@@ -328,7 +328,7 @@ fn what_is_no_history_is_left_to_the_general_reader() {
 }
 
 #[test]
-fn witnesses_tell_the_story() {
+fn witnesses_explain_the_anomaly() {
     // T4 saw T2's y, and then an older x.
     let text = "w(0,1,0,0)\nw(0,2,0,1)\nw(1,3,0,1)\nr(1,3,1,2)\nr(0,1,1,2)\n";
     let result = check(text.as_bytes(), Format::Plume, "read-committed");
@@ -349,12 +349,12 @@ fn witnesses_tell_the_story() {
 }
 
 #[test]
-fn threads_come_to_the_same() {
+fn results_do_not_depend_on_the_thread_count() {
     let parameters = Parameters {
         processes: 7,
         keys: 50,
         info: 0.0,
-        ..Parameters::new(Workload::RwRegister, 100_000)
+        ..Parameters::new(GeneratedWorkload::RwRegister, 100_000)
     };
     let mut text = Vec::new();
     generate::generate(&parameters, |event| {
@@ -379,12 +379,12 @@ fn threads_come_to_the_same() {
         number(early, 3)
     );
     let at = lines.iter().position(|line| *line == early).unwrap();
-    let circle = [&lines[..at], &[read.as_str()], &lines[at..]]
+    let cycle = [&lines[..at], &[read.as_str()], &lines[at..]]
         .concat()
         .join("\n");
     for (text, verdict) in [
         (text.as_slice(), Verdict::Valid),
-        (circle.as_bytes(), Verdict::Invalid),
+        (cycle.as_bytes(), Verdict::Invalid),
     ] {
         for model in models() {
             let by = |threads| {

@@ -20,7 +20,7 @@ pub enum Credential {
 /// How a host's identity is verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum KnownBy {
+pub enum HostVerification {
     /// Its public host key: `ssh-ed25519 AAAA…`.
     HostKey(String),
     /// An OpenSSH known_hosts file that has it.
@@ -29,14 +29,14 @@ pub enum KnownBy {
 
 /// An SSH jump host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hop {
+pub struct JumpAccess {
     /// Host name or IP address.
     pub host: String,
     /// TCP port of its sshd.
     pub port: u16,
     pub user: String,
     pub credential: Credential,
-    pub known_by: KnownBy,
+    pub known_by: HostVerification,
 }
 
 /// How to reach a node.
@@ -51,10 +51,10 @@ pub struct Access {
     pub port: u16,
     pub user: String,
     pub credential: Credential,
-    pub known_by: KnownBy,
+    pub known_by: HostVerification,
     /// Whether the user becomes root by `sudo -n`.
     pub sudo: bool,
-    pub jump: Option<Hop>,
+    pub jump: Option<JumpAccess>,
 }
 
 impl Access {
@@ -87,9 +87,9 @@ fn auth(credential: &Credential) -> Auth {
     }
 }
 
-fn policy(known_by: &KnownBy) -> HostKeyPolicy {
+fn policy(known_by: &HostVerification) -> HostKeyPolicy {
     match known_by {
-        KnownBy::HostKey(key) => HostKeyPolicy::Pinned(vec![key.clone()]),
-        KnownBy::KnownHosts(path) => HostKeyPolicy::KnownHosts(path.clone()),
+        HostVerification::HostKey(key) => HostKeyPolicy::Pinned(vec![key.clone()]),
+        HostVerification::KnownHosts(path) => HostKeyPolicy::KnownHosts(path.clone()),
     }
 }

@@ -95,7 +95,7 @@ pub enum CapabilityError {
     },
     /// The expected effect was not observed in time.
     #[error("{what} on {node} was not observed within {waited_ms} ms")]
-    NotSeen {
+    NotObserved {
         /// The effect, such as `the end of process 812`.
         what: String,
         node: String,
@@ -105,7 +105,7 @@ pub enum CapabilityError {
 
 /// The observed state of a process after an action: the evidence of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ProcessEvidence {
     /// The process that was acted on; `None` if there was none to act on.
     pub pid: Option<u32>,
     /// One sentence, such as `process 812 gone after SIGKILL, exit by signal 9`.
@@ -116,7 +116,7 @@ pub struct Seen {
 pub trait Start: Send + Sync {
     /// Starts the system unless it runs, and waits for its process. On a node that must run nothing
     /// until it joins, does nothing and reports no process.
-    async fn start(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 
     /// An idempotent `/bin/sh -c` script that starts the system, so the ledger works without the controller.
     fn start_script(&self, node: &Node) -> String;
@@ -130,22 +130,26 @@ pub trait Start: Send + Sync {
 pub trait Stop: Send + Sync {
     /// Requests shutdown, now or at `at_ns` on the node's `CLOCK_MONOTONIC`, and waits for the exit.
     /// With `at_ns`, the evidence includes how late the request was.
-    async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<Seen, CapabilityError>;
+    async fn stop(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError>;
 }
 
 #[async_trait]
 pub trait Kill: Send + Sync {
     /// SIGKILL, then waits until its process is gone.
-    async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 }
 
 #[async_trait]
 pub trait Pause: Send + Sync {
     /// SIGSTOP, then waits until the process is seen in state T.
-    async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 
     /// SIGCONT, then waits until the process is seen in another state than T.
-    async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 
     /// The same as a command for the node; see [`Start::start_script`].
     fn resume_script(&self, node: &Node) -> String;
@@ -156,7 +160,7 @@ pub trait Pause: Send + Sync {
 pub trait Wipe: Send + Sync {
     /// Sends SIGKILL and removes all data, including membership. Nothing restarts automatically.
     /// If no process ran, reports none and still removes the data.
-    async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 
     /// The same as a script (see [`Start::start_script`]). Leaves a clean non-member.
     fn wipe_script(&self, node: &Node) -> String;
@@ -166,7 +170,8 @@ pub trait Wipe: Send + Sync {
 #[async_trait]
 pub trait Transfer: Send + Sync {
     /// Requests a transfer to `to`, and waits until `to` is reported as leader.
-    async fn transfer(&self, nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError>;
+    async fn transfer(&self, nodes: &[Node], to: &Node)
+    -> Result<ProcessEvidence, CapabilityError>;
 }
 
 /// The system's executable, for crash points.
@@ -232,7 +237,7 @@ pub enum ChangeError {
     Refused(OpError),
     /// It may have taken effect, fully or in part, or may still do so.
     #[error("indeterminate: {}", .0.message)]
-    Unclear(OpError),
+    Indeterminate(OpError),
 }
 
 /// Permission for one node to join. The token is secret: histories record only its digest.
@@ -259,7 +264,7 @@ impl std::fmt::Debug for Invitation {
 pub trait Membership: Send + Sync {
     /// Wipes a non-member and starts any process that it needs to join immediately.
     /// Never called for a node that may be a member.
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError>;
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError>;
 
     /// Asks the member `via` to let `member` in. Changes nothing but tokens.
     async fn invite(
@@ -317,11 +322,11 @@ pub trait Membership: Send + Sync {
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError>;
 
     /// Whether a removed node can still read or write the cluster's data.
-    async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError>;
+    async fn can_access_data(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError>;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cost {
+pub enum ReadCost {
     /// Read in every round.
     Low,
     /// Read less often.
@@ -330,17 +335,17 @@ pub enum Cost {
 
 /// One per-node store of a membership source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct SourceStore {
     pub source: Source,
     /// Which one, where a node has several: see [`harness_core::view`].
     pub label: Option<&'static str>,
-    pub cost: Cost,
+    pub cost: ReadCost,
 }
 
 /// One reading of a store. Older configurations in a log are further readings, labelled
 /// [`harness_core::view::LOG`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlaceReading {
+pub struct StoreReading {
     pub label: Option<&'static str>,
     /// Members, or why it could not be read.
     pub reading: Reading,
@@ -355,8 +360,9 @@ pub struct PlaceReading {
 #[async_trait]
 pub trait Sources: Send + Sync {
     /// The stores, in display order. The same on every node.
-    fn places(&self) -> &[Place];
+    fn stores(&self) -> &[SourceStore];
 
     /// Reads one store on one node. Returns at least one reading.
-    async fn read(&self, node: &Node, place: &Place, deadline: Duration) -> Vec<PlaceReading>;
+    async fn read(&self, node: &Node, store: &SourceStore, deadline: Duration)
+    -> Vec<StoreReading>;
 }

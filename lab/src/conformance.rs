@@ -22,7 +22,7 @@ use std::{
 };
 
 use crate::transport::{Exec, Transport};
-use support::Node;
+use support::TestNode;
 
 /// Time that one case may take.
 const CASE_LIMIT: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ pub async fn run(transport: Arc<dyn Transport>) -> Vec<CaseResult> {
 
 /// Runs the cases whose name contains `part`, one after the other.
 pub async fn run_matching(transport: Arc<dyn Transport>, part: &str) -> Vec<CaseResult> {
-    let node = Node::new(transport);
+    let node = TestNode::new(transport);
     let mut results = Vec::new();
     macro_rules! cases {
         ($($module:ident :: $name:ident),+ $(,)?) => {
@@ -91,7 +91,7 @@ pub async fn run_matching(transport: Arc<dyn Transport>, part: &str) -> Vec<Case
 }
 
 async fn case(name: &'static str, body: impl Future<Output = Result<(), CaseError>>) -> CaseResult {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let outcome = match tokio::time::timeout(CASE_LIMIT, body).await {
         Ok(result) => result.map_err(|error| with_sources(error.as_ref())),
         Err(_) => Err(format!("it hung for {} s", CASE_LIMIT.as_secs())),
@@ -99,7 +99,7 @@ async fn case(name: &'static str, body: impl Future<Output = Result<(), CaseErro
     CaseResult {
         name,
         outcome,
-        duration: begun.elapsed(),
+        duration: started_at.elapsed(),
     }
 }
 

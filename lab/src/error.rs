@@ -87,7 +87,7 @@ pub enum LabError {
     #[error(
         "node {node} started and does not answer: {detail} (remedy: harness lab down, then this command again)"
     )]
-    Silent {
+    Unresponsive {
         node: String,
         /// The last error and the console's output.
         detail: String,
@@ -115,7 +115,7 @@ pub enum LabError {
     },
     /// A machine could not be reached for its checks.
     #[error("{detail} (remedy: harness doctor --lab {inventory} checks every machine)")]
-    Away {
+    Unreachable {
         /// The machine and the cause.
         detail: String,
         /// Path of lab.yaml, shell-quoted.
@@ -144,7 +144,7 @@ pub enum LabError {
     #[error(
         "{node} keeps what the harness put there: {detail} (remedy: correct lab.yaml, run harness lab up --lab lab.yaml, then harness lab down; to leave it as it is, harness lab down --forget)"
     )]
-    Kept { node: String, detail: String },
+    CleanupUnreachable { node: String, detail: String },
     /// Cleanup failed on a machine.
     #[error(
         "what harness put on {node} could not be removed: {detail} (remedy: remove table inet harness and /etc/harness-node there, then harness lab down)"
@@ -213,7 +213,7 @@ pub enum ServerError {
     },
     /// The connection broke, or the response was malformed.
     #[error("{call} got no valid response: {detail}")]
-    Answer {
+    BadResponse {
         /// Method and path.
         call: String,
         detail: String,

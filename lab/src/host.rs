@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(3);
 /// Time to wait for EOF after a tool exits; its children may hold the pipes open.
 const DRAIN: Duration = Duration::from_millis(500);
 /// Time that a quick tool may take.
-pub(crate) const QUICK: Duration = Duration::from_secs(20);
+pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Where tools are that an ordinary user's `PATH` may lack.
 const SYSTEM_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
@@ -66,7 +66,7 @@ pub enum HostError {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Ran {
+pub(crate) struct ToolOutput {
     /// Exit code; `None` if a signal ended it.
     pub code: Option<i32>,
     /// Stdout, lossily as text.
@@ -95,7 +95,7 @@ pub(crate) fn run<S: AsRef<OsStr>>(
 
 /// The error for a non-zero exit status.
 pub(crate) fn failed(command: &str, code: Option<i32>, stdout: &str, stderr: &str) -> HostError {
-    let said = if stderr.trim().is_empty() {
+    let output = if stderr.trim().is_empty() {
         stdout
     } else {
         stderr
@@ -103,7 +103,7 @@ pub(crate) fn failed(command: &str, code: Option<i32>, stdout: &str, stderr: &st
     HostError::Failed {
         command: command.to_owned(),
         status: code.map_or_else(|| "a signal".into(), |code| format!("status {code}")),
-        detail: last_lines(said),
+        detail: last_lines(output),
     }
 }
 
@@ -112,7 +112,7 @@ pub(crate) fn run_any<S: AsRef<OsStr>>(
     tool: &str,
     args: &[S],
     timeout: Duration,
-) -> Result<Ran, HostError> {
+) -> Result<ToolOutput, HostError> {
     let mut child = command(tool)?
         .args(args)
         .stdin(Stdio::null())
@@ -139,7 +139,7 @@ pub(crate) fn run_any<S: AsRef<OsStr>>(
         let bytes = bytes.recv_timeout(DRAIN).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     };
-    Ok(Ran {
+    Ok(ToolOutput {
         code,
         stdout: text(stdout),
         stderr: text(stderr),
@@ -243,7 +243,7 @@ pub(crate) fn line<S: AsRef<OsStr>>(tool: &str, args: &[S]) -> String {
 }
 
 /// Runs `work` on all items in parallel; `None` for those that exceed `limit`.
-pub(crate) fn at_once<T, R>(
+pub(crate) fn in_parallel<T, R>(
     items: Vec<T>,
     limit: Duration,
     work: impl Fn(T) -> R + Clone + Send + 'static,
@@ -270,7 +270,7 @@ where
 }
 
 /// Quotes a word for the shell, if necessary.
-pub(crate) fn shell_word(word: &str) -> String {
+pub(crate) fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         return word.to_owned();
@@ -293,22 +293,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tool_ends_with_its_output_or_an_error_that_says_what_it_said() {
-        assert_eq!(run("echo", &["a", "b"], QUICK).unwrap(), "a b\n");
-        let error = run("sh", &["-c", "echo no >&2; exit 3"], QUICK).unwrap_err();
+    fn tool_returns_stdout_or_an_error_with_stderr() {
+        assert_eq!(run("echo", &["a", "b"], QUICK_TIMEOUT).unwrap(), "a b\n");
+        let error = run("sh", &["-c", "echo no >&2; exit 3"], QUICK_TIMEOUT).unwrap_err();
         assert_eq!(
             error.to_string(),
             "sh -c echo no >&2; exit 3 ended with status 3: no"
         );
         let error = run("sleep", &["9"], Duration::from_millis(20)).unwrap_err();
         assert!(matches!(error, HostError::TimedOut { .. }), "{error}");
-        let error = run("no-such-tool", &["9"], QUICK).unwrap_err();
+        let error = run("no-such-tool", &["9"], QUICK_TIMEOUT).unwrap_err();
         assert!(matches!(error, HostError::Missing { .. }), "{error}");
     }
 
     #[test]
-    fn who_takes_too_long_holds_up_nobody() {
-        let results = at_once(vec![0, 60_000, 0], Duration::from_millis(300), |ms| {
+    fn slow_item_does_not_block_others() {
+        let results = in_parallel(vec![0, 60_000, 0], Duration::from_millis(300), |ms| {
             thread::sleep(Duration::from_millis(ms));
             ms
         });
@@ -317,8 +317,8 @@ mod tests {
 
     #[test]
     fn a_process_that_lives_on_with_our_pipes_does_not_hold_us() {
-        let begun = Instant::now();
-        run("sh", &["-c", "sleep 5 & exit 0"], QUICK).unwrap();
-        assert!(begun.elapsed() < Duration::from_secs(3));
+        let started_at = Instant::now();
+        run("sh", &["-c", "sleep 5 & exit 0"], QUICK_TIMEOUT).unwrap();
+        assert!(started_at.elapsed() < Duration::from_secs(3));
     }
 }

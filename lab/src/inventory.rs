@@ -43,17 +43,17 @@ use crate::{
     image::{Catalog, Recipe, Suite},
     provider::{DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, LxcSpec},
     subnet::{Subnet, SubnetError},
-    yaml::{Document, Step, YamlError},
+    yaml::{Document, YamlError, YamlStep},
 };
 
 #[derive(Deserialize)]
-struct Head {
-    provider: Option<Provider>,
+struct InventoryHead {
+    provider: Option<RawProvider>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Provider {
+enum RawProvider {
     Lxc,
     Lxd,
     Ssh,
@@ -63,7 +63,7 @@ enum Provider {
 #[serde(deny_unknown_fields)]
 struct RawLxc {
     #[serde(rename = "provider")]
-    _provider: Provider,
+    _provider: RawProvider,
     nodes: Option<usize>,
     suite: Option<Suite>,
     with: Option<BTreeSet<String>>,
@@ -79,7 +79,7 @@ struct RawLxc {
 /// If the file cannot be read, something in it is wrong, or a file that it names cannot be used.
 pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
-    let reader = Reader::new(&document, &endpoint::look_up);
+    let reader = InventoryReader::new(&document, &endpoint::look_up);
     let spec = reader.resolved(catalog)?;
     match reader.files.into_inner().into_iter().next() {
         Some(error) => Err(error),
@@ -93,7 +93,7 @@ pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
 /// If the file cannot be read, or something in it is wrong.
 pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
-    Reader::new(&document, &endpoint::look_up).resolved(catalog)
+    InventoryReader::new(&document, &endpoint::look_up).resolved(catalog)
 }
 
 /// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names
@@ -103,17 +103,17 @@ pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, Yaml
 /// If something in it is wrong.
 pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
     let document = Document::from_bytes(file, text.as_bytes())?;
-    Reader::new(&document, &endpoint::look_up).spec()
+    InventoryReader::new(&document, &endpoint::look_up).spec()
 }
 
-struct Reader<'a> {
+struct InventoryReader<'a> {
     document: &'a Document,
     lookup: &'a Lookup,
     /// Errors about the files that the inventory refers to.
     files: RefCell<Vec<YamlError>>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> InventoryReader<'a> {
     fn new(document: &'a Document, lookup: &'a Lookup) -> Self {
         Self {
             document,
@@ -123,10 +123,10 @@ impl<'a> Reader<'a> {
     }
 
     fn spec(&self) -> Result<LabSpec, YamlError> {
-        match self.document.parse::<Head>()?.provider {
-            Some(Provider::Lxc) => self.lxc().map(LabSpec::Lxc),
-            Some(Provider::Lxd) => self.lxd().map(Box::new).map(LabSpec::Lxd),
-            Some(Provider::Ssh) => self.machines().map(LabSpec::Ssh),
+        match self.document.parse::<InventoryHead>()?.provider {
+            Some(RawProvider::Lxc) => self.lxc().map(LabSpec::Lxc),
+            Some(RawProvider::Lxd) => self.lxd().map(Box::new).map(LabSpec::Lxd),
+            Some(RawProvider::Ssh) => self.machines().map(LabSpec::Ssh),
             None => Err(self.at(
                 "provider",
                 "is missing; write `provider: ssh` for machines that exist, `lxc` or `lxd` for nodes that are made",
@@ -148,7 +148,7 @@ impl<'a> Reader<'a> {
 
     /// An error at a top-level field.
     fn at(&self, field: &str, problem: impl fmt::Display) -> YamlError {
-        self.document.error(&[Step::Field(field)], problem)
+        self.document.error(&[YamlStep::Field(field)], problem)
     }
 
     fn lxc(&self) -> Result<LxcSpec, YamlError> {

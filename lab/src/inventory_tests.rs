@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::*;
 use crate::{
-    access::{Credential, KnownBy},
+    access::{Credential, HostVerification},
     image::software::tests::CATALOG,
     provider::SshSpec,
 };
@@ -25,14 +25,19 @@ fn names(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
 
 /// An inventory's lab, and what is wrong with the files that it names.
 fn read_all(text: &str) -> Result<(LabSpec, Vec<String>), String> {
-    let told = |error: YamlError| error.to_string().replace("/etc/lab.yaml:", "");
+    let describe = |error: YamlError| error.to_string().replace("/etc/lab.yaml:", "");
     let document =
-        Document::from_bytes(Path::new("/etc/lab.yaml"), text.as_bytes()).map_err(told)?;
-    let reader = Reader::new(&document, &names);
-    let spec = reader.resolved(CATALOG).map_err(told)?;
+        Document::from_bytes(Path::new("/etc/lab.yaml"), text.as_bytes()).map_err(describe)?;
+    let reader = InventoryReader::new(&document, &names);
+    let spec = reader.resolved(CATALOG).map_err(describe)?;
     Ok((
         spec,
-        reader.files.into_inner().into_iter().map(told).collect(),
+        reader
+            .files
+            .into_inner()
+            .into_iter()
+            .map(describe)
+            .collect(),
     ))
 }
 
@@ -64,18 +69,21 @@ nodes:
     assert_eq!(first.access.host, "node1");
     assert_eq!(first.access.port, 2222);
     assert_eq!(first.access.credential, Credential::Key("/etc/id".into()));
-    assert_eq!(first.access.known_by, KnownBy::KnownHosts("/k".into()));
+    assert_eq!(
+        first.access.known_by,
+        HostVerification::KnownHosts("/k".into())
+    );
     assert!(first.access.sudo, "a non-root user defaults to sudo");
     assert_eq!(second.ordinal, 1);
     assert_eq!(second.access.credential, Credential::Agent);
     assert_eq!(
         second.access.known_by,
-        KnownBy::HostKey("ssh-ed25519 AAAA".into())
+        HostVerification::HostKey("ssh-ed25519 AAAA".into())
     );
     assert!(!second.access.sudo);
     let hop = second.access.jump.as_ref().unwrap();
     assert_eq!((hop.user.as_str(), hop.port), ("root", 22));
-    assert_eq!(hop.known_by, KnownBy::KnownHosts("/k".into()));
+    assert_eq!(hop.known_by, HostVerification::KnownHosts("/k".into()));
 }
 
 /// Each case: the fields, then the expected address, host, port and user.
@@ -189,7 +197,7 @@ fn a_host_key_is_taken_as_programs_print_it() {
         let known_by = &machines(&text).nodes[0].access.known_by;
         assert_eq!(
             *known_by,
-            KnownBy::HostKey("ssh-ed25519 AAAA".into()),
+            HostVerification::HostKey("ssh-ed25519 AAAA".into()),
             "{written}"
         );
     }
@@ -210,7 +218,7 @@ fn an_inventory_of_containers_is_read_with_its_defaults() {
 
 /// A key and a file of known hosts that are not there are named with their lines, once each.
 #[test]
-fn files_that_cannot_be_used_are_told_with_their_fields() {
+fn unusable_files_are_reported_with_their_fields() {
     let folder = tempfile::tempdir().unwrap();
     let public = folder.path().join("id.pub");
     std::fs::write(&public, "ssh-ed25519 AAAA me\n").unwrap();
@@ -225,19 +233,19 @@ fn files_that_cannot_be_used_are_told_with_their_fields() {
         "8:34: nodes[2].key: ",
     ];
     assert_eq!(files.len(), expected.len(), "{files:?}");
-    for (said, expected) in files.iter().zip(expected) {
-        assert!(said.starts_with(expected), "{said}");
+    for (message, expected) in files.iter().zip(expected) {
+        assert!(message.starts_with(expected), "{message}");
     }
     assert!(files[2].contains("is a public key"), "{}", files[2]);
     let file = folder.path().join("lab.yaml");
     std::fs::write(&file, text).unwrap();
-    let said = super::read(&file, CATALOG).unwrap_err().to_string();
-    assert!(said.contains("defaults.key: "), "{said}");
+    let message = super::read(&file, CATALOG).unwrap_err().to_string();
+    assert!(message.contains("defaults.key: "), "{message}");
     assert!(read_without_files(&file, CATALOG).is_ok());
 }
 
 #[test]
-fn a_bad_inventory_is_answered_with_place_field_and_remedy() {
+fn errors_name_position_field_and_remedy() {
     let node = |fields: &str| format!("provider: ssh\nnodes:\n  - {{{fields}}}\n");
     let good = "agent: true, host_key: ssh-rsa AAAA";
     let table = [
@@ -277,11 +285,14 @@ fn a_bad_inventory_is_answered_with_place_field_and_remedy() {
         ),
     ];
     for (text, expected) in table {
-        let said = read(&text).unwrap_err();
-        assert!(said.contains(expected), "{text}\n{said}\nlacks {expected}");
+        let message = read(&text).unwrap_err();
+        assert!(
+            message.contains(expected),
+            "{text}\n{message}\nlacks {expected}"
+        );
         // Rust type names must not leak into messages.
         for word in ["Raw", "struct", "enum", "Visitor"] {
-            assert!(!said.contains(word), "{said}");
+            assert!(!message.contains(word), "{message}");
         }
     }
 }

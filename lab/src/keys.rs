@@ -9,7 +9,7 @@ use std::{fs, path::Path};
 use crate::{
     error::LabError,
     host,
-    state::{self, State},
+    state::{self, StateFolder},
 };
 
 /// An ed25519 key pair in OpenSSH's form.
@@ -21,7 +21,7 @@ pub(crate) struct KeyPair {
 }
 
 /// Returns the controller's public key, generating the pair on first use.
-pub(crate) fn ensure(state: &State) -> Result<String, LabError> {
+pub(crate) fn ensure(state: &StateFolder) -> Result<String, LabError> {
     let folder = state.keys();
     state::make_folder(&folder, 0o700)?;
     let private = folder.join(PRIVATE_KEY);
@@ -51,7 +51,7 @@ pub(crate) fn generate(folder: &Path, comment: &str) -> Result<KeyPair, LabError
     host::run(
         "ssh-keygen",
         &["-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", &path],
-        host::QUICK,
+        host::QUICK_TIMEOUT,
     )
     .map_err(LabError::Tool)?;
     let read =
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn our_key_is_made_once_and_private() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         let first = ensure(&state).unwrap();
         assert!(first.starts_with("ssh-ed25519 AAAA"), "{first}");
         assert_eq!(ensure(&state).unwrap(), first);

@@ -17,11 +17,11 @@ use crate::{
     marker,
     node::Node,
     provider::{
-        Gone, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
+        DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
         NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, plan_nodes,
         random_hex, ssh::SshProvider,
     },
-    state::{self, RunLock, STATE_FORMAT_VERSION, State, StateError},
+    state::{self, RunLock, STATE_FORMAT_VERSION, StateError, StateFolder},
     transport::TransportError,
 };
 
@@ -59,9 +59,9 @@ impl UpOptions {
 
 /// The action that `up` takes on an already recorded lab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum UpAction {
     /// It is the requested lab: verify and repair it.
-    GoOn,
+    Reuse,
     /// Take it down and create the requested lab.
     Replace,
     /// Keep it, and refuse.
@@ -71,17 +71,17 @@ pub enum Next {
 /// A different lab is replaced with `recreate`, if it is not fully up, or if it is an on-demand built-in lab.
 /// The caller must check that no fault is active before replacing it.
 #[must_use]
-pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> Next {
+pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> UpAction {
     let goes_down = recorded.phase == LabPhase::GoingDown;
     // Machines outlive their lab; their markers show which are not released yet.
     if recorded.spec.is_same_lab(wanted) && (!goes_down || matches!(wanted, LabSpec::Ssh(_))) {
-        return Next::GoOn;
+        return UpAction::Reuse;
     }
     let made_for_itself = recorded.on_demand && matches!(recorded.spec, LabSpec::Lxc(_));
     if recorded.phase != LabPhase::Up || options.recreate || made_for_itself {
-        return Next::Replace;
+        return UpAction::Replace;
     }
-    Next::Refuse
+    UpAction::Refuse
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -106,7 +106,7 @@ impl Lab {
     ///
     /// # Errors
     /// [`LabError::NoLab`] if none is up, or only half of one.
-    pub fn load(state: &State) -> Result<Self, LabError> {
+    pub fn load(state: &StateFolder) -> Result<Self, LabError> {
         let record = state
             .read_lab()?
             .filter(|record| record.phase == LabPhase::Up);
@@ -155,7 +155,7 @@ impl Lab {
     }
 }
 
-fn provider(state: &State, spec: &LabSpec, options: &UpOptions) -> Box<dyn Provider> {
+fn provider(state: &StateFolder, spec: &LabSpec, options: &UpOptions) -> Box<dyn Provider> {
     match spec {
         LabSpec::Lxc(_) => Box::new(LxcProvider::new(state.clone())),
         LabSpec::Lxd(_) => Box::new(LxdProvider::new(state.clone())),
@@ -168,7 +168,7 @@ fn provider(state: &State, spec: &LabSpec, options: &UpOptions) -> Box<dyn Provi
 /// # Errors
 /// If it cannot be brought up. The partial lab stays recorded, so `down` removes it and `up` resumes.
 pub fn up<'a>(
-    state: &'a State,
+    state: &'a StateFolder,
     lock: &'a RunLock,
     spec: &'a LabSpec,
     options: &'a UpOptions,
@@ -178,7 +178,7 @@ pub fn up<'a>(
 }
 
 async fn bring_up(
-    state: &State,
+    state: &StateFolder,
     lock: &RunLock,
     spec: &LabSpec,
     options: &UpOptions,
@@ -187,15 +187,15 @@ async fn bring_up(
     spec.check()?;
     let recorded = state.read_lab()?;
     let next = recorded.as_ref().map(|record| next(record, spec, options));
-    if let (Some(record), Some(Next::Refuse)) = (&recorded, next) {
+    if let (Some(record), Some(UpAction::Refuse)) = (&recorded, next) {
         return Err(different(&record.spec, spec));
     }
     // Build the image first, so that a failed build leaves the old lab intact.
     let image = make_image(state, spec, options, progress).await?;
-    let mut record = match recorded.filter(|_| next == Some(Next::GoOn)) {
-        Some(record) => reached_as(record, spec),
+    let mut record = match recorded.filter(|_| next == Some(UpAction::Reuse)) {
+        Some(record) => with_access_of(record, spec),
         None => {
-            if next == Some(Next::Replace) {
+            if next == Some(UpAction::Replace) {
                 down(state, lock).await?;
             }
             plan(state, spec)?
@@ -227,7 +227,7 @@ async fn bring_up(
 /// # Errors
 /// If such a lab cannot be made, or the image cannot be built.
 pub fn make_image<'a>(
-    state: &'a State,
+    state: &'a StateFolder,
     spec: &'a LabSpec,
     options: &'a UpOptions,
     progress: &'a ProgressFn,
@@ -236,7 +236,7 @@ pub fn make_image<'a>(
 }
 
 async fn image_of(
-    state: &State,
+    state: &StateFolder,
     spec: &LabSpec,
     options: &UpOptions,
     progress: &ProgressFn,
@@ -250,7 +250,7 @@ async fn image_of(
 }
 
 /// The recorded lab with the access settings of `spec`.
-fn reached_as(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
+fn with_access_of(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
     match spec {
         LabSpec::Ssh(spec) => record.nodes.clone_from(&spec.nodes),
         LabSpec::Lxd(spec) => {
@@ -268,7 +268,7 @@ fn reached_as(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
 }
 
 fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
-    let told = |spec: &LabSpec| match spec {
+    let describe = |spec: &LabSpec| match spec {
         // Include addresses: different machines may have the same names.
         LabSpec::Ssh(machines) => {
             let one = |node: &NodeRecord| format!("{} at {}", node.name, node.address);
@@ -277,7 +277,7 @@ fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
         }
         _ => spec.summary(),
     };
-    let (up, mut asked) = (told(up), told(asked));
+    let (up, mut asked) = (describe(up), describe(asked));
     if up == asked {
         "one with other settings".clone_into(&mut asked);
     }
@@ -288,7 +288,7 @@ fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
 ///
 /// # Errors
 /// If the record cannot be read or written.
-pub fn keep(state: &State, lock: &RunLock) -> Result<(), LabError> {
+pub fn keep(state: &StateFolder, lock: &RunLock) -> Result<(), LabError> {
     if let Some(mut record) = state.read_lab()?
         && record.on_demand
     {
@@ -298,7 +298,7 @@ pub fn keep(state: &State, lock: &RunLock) -> Result<(), LabError> {
     Ok(())
 }
 
-fn plan(state: &State, spec: &LabSpec) -> Result<LabRecord, LabError> {
+fn plan(state: &StateFolder, spec: &LabSpec) -> Result<LabRecord, LabError> {
     Ok(LabRecord {
         format_version: STATE_FORMAT_VERSION,
         id: random_hex(ID_BYTES)?,
@@ -317,7 +317,7 @@ fn plan(state: &State, spec: &LabSpec) -> Result<LabRecord, LabError> {
 
 /// Finds or builds the image that the nodes are made from; returns its name.
 async fn image(
-    state: &State,
+    state: &StateFolder,
     recipe: &Recipe,
     options: &UpOptions,
     progress: &ProgressFn,
@@ -329,8 +329,9 @@ async fn image(
     );
     let progress = progress.clone();
     crate::provider::blocking(move || {
-        let mut tell = |step: &crate::image::Progress| progress(&LabProgress::Image(step.clone()));
-        Ok(store.build(&recipe, &build, &mut tell)?.name)
+        let mut report =
+            |step: &crate::image::BuildProgress| progress(&LabProgress::Image(step.clone()));
+        Ok(store.build(&recipe, &build, &mut report)?.name)
     })
     .await
 }
@@ -340,10 +341,10 @@ async fn image(
 /// # Errors
 /// If something cannot be removed. The lab stays recorded, and another `down` resumes.
 pub fn down<'a>(
-    state: &'a State,
+    state: &'a StateFolder,
     lock: &'a RunLock,
 ) -> BoxFuture<'a, Result<Vec<String>, LabError>> {
-    Box::pin(async move { Ok(let_go(state, lock, false).await?.removed) })
+    Box::pin(async move { Ok(tear_down(state, lock, false).await?.removed) })
 }
 
 /// Like [`down`]. With `forget`, drops the record even if nodes are unreachable, and reports those nodes.
@@ -352,15 +353,19 @@ pub fn down<'a>(
 /// # Errors
 /// As those of [`down`].
 pub fn take_down<'a>(
-    state: &'a State,
+    state: &'a StateFolder,
     lock: &'a RunLock,
     forget: bool,
-) -> BoxFuture<'a, Result<Gone, LabError>> {
-    Box::pin(let_go(state, lock, forget))
+) -> BoxFuture<'a, Result<DownOutcome, LabError>> {
+    Box::pin(tear_down(state, lock, forget))
 }
 
-async fn let_go(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, LabError> {
-    let mut gone = Gone::default();
+async fn tear_down(
+    state: &StateFolder,
+    lock: &RunLock,
+    forget: bool,
+) -> Result<DownOutcome, LabError> {
+    let mut gone = DownOutcome::default();
     match state.read_lab() {
         Ok(Some(mut record)) => {
             let phase = std::mem::replace(&mut record.phase, LabPhase::GoingDown);
@@ -394,11 +399,11 @@ async fn let_go(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Lab
 ///
 /// # Errors
 /// If the record or a tool of the controller fails; a node that cannot be reached is a status, not an error.
-pub fn status(state: &State) -> BoxFuture<'_, Result<Option<LabStatus>, LabError>> {
+pub fn status(state: &StateFolder) -> BoxFuture<'_, Result<Option<LabStatus>, LabError>> {
     Box::pin(find_status(state))
 }
 
-async fn find_status(state: &State) -> Result<Option<LabStatus>, LabError> {
+async fn find_status(state: &StateFolder) -> Result<Option<LabStatus>, LabError> {
     let Some(record) = state.read_lab()? else {
         return Ok(None);
     };
@@ -407,14 +412,14 @@ async fn find_status(state: &State) -> Result<Option<LabStatus>, LabError> {
         .status(&record)
         .await?;
     let lab = Lab::of(record);
-    let mut asking = JoinSet::new();
+    let mut checking = JoinSet::new();
     for (index, status) in nodes.iter().enumerate() {
         if status.state == NodeState::Up {
             let (node, id) = (lab.nodes[index].clone(), lab.record.id.clone());
-            asking.spawn(async move { (index, marker::assert_ours(&node, &id).await) });
+            checking.spawn(async move { (index, marker::assert_ours(&node, &id).await) });
         }
     }
-    while let Some(ended) = asking.join_next().await {
+    while let Some(ended) = checking.join_next().await {
         let (index, answer) = ended.map_err(|error| LabError::Panicked(error.to_string()))?;
         if let Err(error) = answer {
             nodes[index].state = match error {

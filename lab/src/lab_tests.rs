@@ -30,7 +30,7 @@ fn instances(certificate: &str) -> LabSpec {
 
 fn record(spec: &LabSpec, phase: LabPhase, on_demand: bool) -> LabRecord {
     let folder = tempfile::tempdir().unwrap();
-    let state = State::at(folder.path()).unwrap();
+    let state = StateFolder::at(folder.path()).unwrap();
     LabRecord {
         phase,
         on_demand,
@@ -39,32 +39,32 @@ fn record(spec: &LabSpec, phase: LabPhase, on_demand: bool) -> LabRecord {
 }
 
 #[test]
-fn a_lab_gives_way_only_if_nobody_asked_for_it_or_it_never_came_up() {
+fn only_on_demand_or_incomplete_labs_are_replaced() {
     use LabPhase::{ComingUp, GoingDown, Up};
-    use Next::{GoOn, Refuse, Replace};
+    use UpAction::{Refuse, Replace, Reuse};
     let (key, other_key, moved) = (
         machines("192.0.2.1", "id"),
         machines("192.0.2.1", "other"),
         machines("192.0.2.9", "id"),
     );
     for (up, phase, on_demand, wanted, next_is) in [
-        (containers(5), Up, true, containers(5), GoOn),
+        (containers(5), Up, true, containers(5), Reuse),
         (containers(5), Up, true, containers(6), Replace),
         (containers(5), Up, false, containers(6), Refuse),
         (containers(5), Up, true, key.clone(), Replace),
-        (containers(5), ComingUp, false, containers(5), GoOn),
+        (containers(5), ComingUp, false, containers(5), Reuse),
         (containers(5), ComingUp, false, containers(6), Replace),
         (containers(5), GoingDown, false, containers(5), Replace),
         // A changed key is the same lab. A changed address replaces only a lab that never came up.
-        (key.clone(), Up, false, other_key.clone(), GoOn),
-        (key.clone(), ComingUp, false, other_key.clone(), GoOn),
-        (key.clone(), GoingDown, false, other_key, GoOn),
+        (key.clone(), Up, false, other_key.clone(), Reuse),
+        (key.clone(), ComingUp, false, other_key.clone(), Reuse),
+        (key.clone(), GoingDown, false, other_key, Reuse),
         (key.clone(), ComingUp, false, moved.clone(), Replace),
         (key.clone(), Up, false, moved.clone(), Refuse),
         // `on_demand` does not make a lab of machines replaceable.
         (key.clone(), Up, true, moved, Refuse),
         (key, Up, false, containers(5), Refuse),
-        (instances("a"), Up, false, instances("b"), GoOn),
+        (instances("a"), Up, false, instances("b"), Reuse),
         (instances("a"), Up, false, containers(5), Refuse),
     ] {
         let recorded = record(&up, phase, on_demand);
@@ -89,10 +89,10 @@ fn a_lab_gives_way_only_if_nobody_asked_for_it_or_it_never_came_up() {
 }
 
 #[test]
-fn a_way_to_the_machines_that_was_corrected_counts_and_their_lab_stays_the_same() {
+fn corrected_access_applies_to_the_same_lab() {
     let recorded = record(&machines("192.0.2.1", "id"), LabPhase::GoingDown, false);
     let wanted = machines("192.0.2.1", "other");
-    let now = reached_as(recorded.clone(), &wanted);
+    let now = with_access_of(recorded.clone(), &wanted);
     assert_eq!(now.id, recorded.id);
     assert_eq!(now.phase, LabPhase::ComingUp);
     assert_eq!(now.spec, wanted);
@@ -104,19 +104,19 @@ fn a_way_to_the_machines_that_was_corrected_counts_and_their_lab_stays_the_same(
 
 /// The error shows a difference even if both summaries are equal.
 #[test]
-fn what_differs_is_told() {
-    let said = different(&containers(5), &containers(6)).to_string();
+fn error_shows_the_difference() {
+    let message = different(&containers(5), &containers(6)).to_string();
     assert!(
-        said.contains("5 containers") && said.contains("6 containers"),
-        "{said}"
+        message.contains("5 containers") && message.contains("6 containers"),
+        "{message}"
     );
-    let said = different(&machines("192.0.2.1", "id"), &machines("192.0.2.9", "id")).to_string();
+    let message = different(&machines("192.0.2.1", "id"), &machines("192.0.2.9", "id")).to_string();
     assert!(
-        said.contains("n1 at 192.0.2.1") && said.contains("n1 at 192.0.2.9"),
-        "{said}"
+        message.contains("n1 at 192.0.2.1") && message.contains("n1 at 192.0.2.9"),
+        "{message}"
     );
-    let said = different(&instances("a"), &instances("b")).to_string();
-    assert!(said.contains("one with other settings"), "{said}");
+    let message = different(&instances("a"), &instances("b")).to_string();
+    assert!(message.contains("one with other settings"), "{message}");
 }
 
 /// `lab.json` as the release of commit 8534c11 wrote it after `lab up --adopt` had failed on a wrong port.
@@ -138,9 +138,9 @@ const NODE_OF_8534C11: &str = r#"{
   }
 }"#;
 
-fn state_of_8534c11(phase: &str) -> (tempfile::TempDir, State) {
+fn state_of_8534c11(phase: &str) -> (tempfile::TempDir, StateFolder) {
     let folder = tempfile::tempdir().unwrap();
-    let state = State::at(folder.path()).unwrap();
+    let state = StateFolder::at(folder.path()).unwrap();
     let text = OF_8534C11
         .replace("NODE", NODE_OF_8534C11)
         .replace("PHASE", phase);
@@ -156,7 +156,7 @@ async fn a_lab_of_machines_that_never_came_up_is_forgotten() {
     assert!(!record.on_demand);
     assert_eq!(
         next(&record, &containers(5), &UpOptions::default()),
-        Next::Replace
+        UpAction::Replace
     );
     let lock = state.lock("test").unwrap();
     let gone = take_down(&state, &lock, false).await.unwrap();
@@ -169,11 +169,11 @@ async fn a_lab_of_machines_that_never_came_up_is_forgotten() {
 async fn machines_that_were_ours_are_forgotten_only_if_asked() {
     let (_folder, state) = state_of_8534c11("going-down");
     let lock = state.lock("test").unwrap();
-    let said = take_down(&state, &lock, false)
+    let message = take_down(&state, &lock, false)
         .await
         .unwrap_err()
         .to_string();
-    assert!(said.contains("harness lab down --forget"), "{said}");
+    assert!(message.contains("harness lab down --forget"), "{message}");
     assert!(state.read_lab().unwrap().is_some());
     take_down(&state, &lock, true).await.unwrap();
     assert_eq!(state.read_lab().unwrap(), None);
@@ -181,10 +181,10 @@ async fn machines_that_were_ours_are_forgotten_only_if_asked() {
 
 /// The remedy must name `lab down`: with a fault left, `lab up` refuses and there is no lab to heal.
 #[test]
-fn a_lab_that_is_going_down_can_go_on_with_that() {
+fn interrupted_down_suggests_lab_down() {
     let (_folder, state) = state_of_8534c11("going-down");
-    let said = Lab::load(&state).unwrap_err().to_string();
-    assert!(said.contains("harness lab down first"), "{said}");
+    let message = Lab::load(&state).unwrap_err().to_string();
+    assert!(message.contains("harness lab down first"), "{message}");
 }
 
 #[tokio::test]

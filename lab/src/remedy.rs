@@ -5,7 +5,7 @@
 
 use std::error::Error;
 
-const BEGIN: &str = " (remedy: ";
+const PREFIX: &str = " (remedy: ";
 
 /// Returns the message with all distinct causes, and the first remedy.
 #[must_use]
@@ -13,10 +13,10 @@ pub fn split(error: &dyn Error) -> (String, Option<String>) {
     let (mut text, mut remedy) = split_text(&error.to_string());
     let mut source = error.source();
     while let Some(cause) = source {
-        let (told, another) = split_text(&cause.to_string());
-        if !text.contains(&told) {
+        let (cause_text, another) = split_text(&cause.to_string());
+        if !text.contains(&cause_text) {
             text.push_str(": ");
-            text.push_str(&told);
+            text.push_str(&cause_text);
         }
         remedy = remedy.or(another);
         source = cause.source();
@@ -29,13 +29,13 @@ pub fn split(error: &dyn Error) -> (String, Option<String>) {
 pub fn chain(error: &dyn Error) -> String {
     match split(error) {
         (text, None) => text,
-        (text, Some(remedy)) => format!("{text}{BEGIN}{remedy})"),
+        (text, Some(remedy)) => format!("{text}{PREFIX}{remedy})"),
     }
 }
 
 /// Splits one message into text and remedy. The remedy may contain balanced parentheses.
 pub(crate) fn split_text(text: &str) -> (String, Option<String>) {
-    let Some((before, rest)) = text.split_once(BEGIN) else {
+    let Some((before, rest)) = text.split_once(PREFIX) else {
         return (text.to_owned(), None);
     };
     let mut open = 1_usize;

@@ -29,7 +29,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
-use crate::host::shell_word;
+use crate::host::shell_quote;
 
 /// Used unless `HARNESS_STATE` is set.
 pub const DEFAULT_STATE: &str = "/var/lib/harness";
@@ -98,7 +98,7 @@ fn remedy_of_damage(path: &Path) -> String {
     } else if path.ends_with(LEDGER_FILE) {
         "harness lab heal --run RUN, with the folder of the last run".to_owned()
     } else {
-        format!("rm {}", shell_word(&path.to_string_lossy()))
+        format!("rm {}", shell_quote(&path.to_string_lossy()))
     }
 }
 
@@ -148,7 +148,7 @@ pub struct ActiveLedger {
 
 /// The state folder.
 #[derive(Clone, Debug)]
-pub struct State {
+pub struct StateFolder {
     root: PathBuf,
     images: PathBuf,
 }
@@ -166,13 +166,13 @@ impl Drop for RunLock {
     }
 }
 
-impl State {
+impl StateFolder {
     /// Opens the state folder, honouring `HARNESS_STATE` and `HARNESS_IMAGES`.
     ///
     /// # Errors
     /// If the folder cannot be made or used.
     pub fn from_environment() -> Result<Self, StateError> {
-        let state = Self::look_from_environment()?;
+        let state = Self::locate_from_environment()?;
         make_folder(&state.root, 0o755)?;
         Ok(state)
     }
@@ -182,18 +182,18 @@ impl State {
     /// # Errors
     /// If the folder cannot be made or used.
     pub fn at(root: impl Into<PathBuf>) -> Result<Self, StateError> {
-        let state = Self::look_at(root)?;
+        let state = Self::locate(root)?;
         make_folder(&state.root, 0o755)?;
         Ok(state)
     }
 
-    /// Like [`State::from_environment`], but does not create the folder.
+    /// Like [`StateFolder::from_environment`], but does not create the folder.
     ///
     /// # Errors
     /// If the folder's name cannot be used.
-    pub fn look_from_environment() -> Result<Self, StateError> {
+    pub fn locate_from_environment() -> Result<Self, StateError> {
         let named = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
-        let state = Self::look_at(named(STATE_VARIABLE).unwrap_or_else(|| DEFAULT_STATE.into()))?;
+        let state = Self::locate(named(STATE_VARIABLE).unwrap_or_else(|| DEFAULT_STATE.into()))?;
         Ok(match named(IMAGES_VARIABLE) {
             Some(images) => state.with_images(images),
             None => state,
@@ -204,7 +204,7 @@ impl State {
     ///
     /// # Errors
     /// If the folder's name cannot be used.
-    pub fn look_at(root: impl Into<PathBuf>) -> Result<Self, StateError> {
+    pub fn locate(root: impl Into<PathBuf>) -> Result<Self, StateError> {
         let root: PathBuf = root.into();
         let unusable = |reason| StateError::Unusable {
             path: root.clone(),
@@ -383,14 +383,14 @@ fn read_holder(file: &mut File) -> Holder {
     let read = file
         .rewind()
         .and_then(|()| file.take(FILE_LIMIT_BYTES).read_to_string(&mut text));
-    let nobody = Holder {
+    let unknown = Holder {
         pid: 0,
         purpose: String::new(),
         since_unix_ms: 0,
     };
     read.ok()
         .and_then(|_| serde_json::from_str(&text).ok())
-        .unwrap_or(nobody)
+        .unwrap_or(unknown)
 }
 
 /// Milliseconds since the Unix epoch, now.
@@ -489,9 +489,9 @@ mod tests {
     use crate::record::LabRecord;
 
     #[test]
-    fn the_lock_has_one_holder_and_says_who() {
+    fn lock_is_exclusive_and_names_its_holder() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         assert_eq!(state.holder().unwrap(), None);
         let lock = state.lock("run").unwrap();
         let error = state.lock("lab down").unwrap_err().to_string();
@@ -509,7 +509,7 @@ mod tests {
     #[test]
     fn the_active_ledger_is_remembered_and_forgotten() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         assert_eq!(state.active_ledger().unwrap(), None);
         state
             .set_active_ledger(Some(Path::new("/r/ledger.jsonl")))
@@ -526,7 +526,7 @@ mod tests {
     #[test]
     fn damaged_and_newer_files_are_named() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         fs::write(state.lab_file(), "{").unwrap();
         fs::write(state.ledger_file(), "{").unwrap();
         let image = folder.path().join("images/x/meta.json");
@@ -551,7 +551,7 @@ mod tests {
     fn folders_that_an_overlay_cannot_name_are_refused() {
         for bad in ["relative", "/tmp/a:b", "/tmp/a,b", "/tmp/a b"] {
             assert!(
-                matches!(State::at(bad), Err(StateError::Unusable { .. })),
+                matches!(StateFolder::at(bad), Err(StateError::Unusable { .. })),
                 "{bad}"
             );
         }

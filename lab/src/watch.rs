@@ -20,7 +20,7 @@ pub trait Watches: Send + Sync {
     /// # Errors
     /// [`TransportError::Refused`], with a remedy, for a kernel error or an invalid request; or a connection
     /// error.
-    async fn watch(&self, request: WatchRequest) -> Result<Watching, TransportError>;
+    async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError>;
 }
 
 /// The watch ended before the requested event.
@@ -33,12 +33,12 @@ pub struct WatchLost {
 
 /// An active watch. Dropping it cancels it.
 #[derive(Debug)]
-pub struct Watching {
+pub struct NodeWatch {
     node: String,
     ended: oneshot::Receiver<Result<WatchHit, String>>,
 }
 
-impl Watching {
+impl NodeWatch {
     /// A watch and the sender of its result. The driver stops when the channel closes.
     #[must_use]
     pub fn new(node: &str) -> (Self, oneshot::Sender<Result<WatchHit, String>>) {
@@ -51,7 +51,7 @@ impl Watching {
     ///
     /// # Errors
     /// If the connection or the agent was lost, and the watch with it.
-    pub async fn seen(self) -> Result<WatchHit, WatchLost> {
+    pub async fn wait_hit(self) -> Result<WatchHit, WatchLost> {
         let ended = self.ended.await;
         let ended = ended.unwrap_or_else(|_| Err("its driver has stopped".to_owned()));
         ended.map_err(|detail| WatchLost {

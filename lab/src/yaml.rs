@@ -65,20 +65,20 @@ impl fmt::Display for YamlError {
 
 /// One component of the path to a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step<'a> {
+pub enum YamlStep<'a> {
     /// To the value of this key.
     Field(&'a str),
     /// To this item of a list, from 0.
     Item(usize),
 }
 
-impl<'a> From<&'a str> for Step<'a> {
+impl<'a> From<&'a str> for YamlStep<'a> {
     fn from(name: &'a str) -> Self {
         Self::Field(name)
     }
 }
 
-impl From<usize> for Step<'_> {
+impl From<usize> for YamlStep<'_> {
     fn from(index: usize) -> Self {
         Self::Item(index)
     }
@@ -169,7 +169,7 @@ impl Document {
 
     /// The position of a field's key or a list item. For a missing value, that of its nearest ancestor.
     #[must_use]
-    pub fn position(&self, path: &[Step<'_>]) -> Option<Position> {
+    pub fn position(&self, path: &[YamlStep<'_>]) -> Option<Position> {
         (1..=path.len())
             .rev()
             .find_map(|length| walk::find(&self.text, &path[..length]))
@@ -177,13 +177,13 @@ impl Document {
 
     /// An error about the value at this path.
     #[must_use]
-    pub fn error(&self, path: &[Step<'_>], message: impl fmt::Display) -> YamlError {
+    pub fn error(&self, path: &[YamlStep<'_>], message: impl fmt::Display) -> YamlError {
         let mut field = String::new();
         for step in path {
             match step {
-                Step::Field(name) if field.is_empty() => field.push_str(name),
-                Step::Field(name) => field.push_str(&format!(".{name}")),
-                Step::Item(index) => field.push_str(&format!("[{index}]")),
+                YamlStep::Field(name) if field.is_empty() => field.push_str(name),
+                YamlStep::Field(name) => field.push_str(&format!(".{name}")),
+                YamlStep::Item(index) => field.push_str(&format!("[{index}]")),
             }
         }
         YamlError {

@@ -23,7 +23,7 @@ use harness_lab::{
     Exec, Lab, TransportError, UpOptions, conformance, inventory, lab,
     marker::MARKER,
     provider::{LabError, LabSpec, LxcSpec, NodeState, ProgressFn, lxc},
-    state::State,
+    state::StateFolder,
 };
 use tempfile::TempDir;
 
@@ -33,7 +33,7 @@ const CHILD_SUBNET: &str = "10.189.0.0/24";
 const CHILD_BRIDGE: &str = "hltkill";
 
 struct Fixture {
-    state: State,
+    state: StateFolder,
     spec: LxcSpec,
     folder: TempDir,
 }
@@ -45,8 +45,11 @@ impl Fixture {
             "the live tests need root: run ./lab/test"
         );
         let folder = TempDir::new_in("/var/tmp").unwrap();
-        let images = State::look_from_environment().unwrap().images().to_owned();
-        let state = State::at(folder.path()).unwrap().with_images(images);
+        let images = StateFolder::locate_from_environment()
+            .unwrap()
+            .images()
+            .to_owned();
+        let state = StateFolder::at(folder.path()).unwrap().with_images(images);
         let subnet = subnet.parse().unwrap();
         let spec = LxcSpec {
             nodes,
@@ -68,17 +71,17 @@ impl Fixture {
 
     async fn up_with(&self, spec: &LabSpec, options: &UpOptions) -> Result<Lab, LabError> {
         let lock = self.state.lock("test").unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let lab = lab::up(&self.state, &lock, spec, options, &quiet()).await;
-        eprintln!("{} up: {:?}", self.spec.bridge, begun.elapsed());
+        eprintln!("{} up: {:?}", self.spec.bridge, started_at.elapsed());
         lab
     }
 
     async fn down(&self) -> Vec<String> {
         let lock = self.state.lock("test").unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let removed = lab::down(&self.state, &lock).await.unwrap();
-        eprintln!("{} down: {:?}", self.spec.bridge, begun.elapsed());
+        eprintln!("{} down: {:?}", self.spec.bridge, started_at.elapsed());
         removed
     }
 
@@ -284,7 +287,7 @@ async fn a_lab_whose_machine_was_restarted_is_noticed_and_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_are_adopted_only_with_consent_and_given_back() {
+async fn machines_are_adopted_only_with_consent_and_released() {
     let fixture = Fixture::new("hltssh", "10.185.0.0/24", 2);
     let containers = fixture.up().await.unwrap();
     for node in ["n1", "n2"] {
@@ -297,11 +300,11 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
     }
     containers.close().await;
 
-    let strangers = Fixture::new("none", "10.184.0.0/24", 1);
-    let file = strangers.folder.path().join("lab.yaml");
+    let machines = Fixture::new("none", "10.184.0.0/24", 1);
+    let file = machines.folder.path().join("lab.yaml");
     fs::write(&file, inventory_of(&fixture, &containers)).unwrap();
     let spec = inventory::read(&file, &[]).unwrap();
-    let refused = strangers.up_with(&spec, &software::up_options()).await;
+    let refused = machines.up_with(&spec, &software::up_options()).await;
     assert!(
         matches!(refused, Err(LabError::NotAdopted { .. })),
         "{refused:?}"
@@ -315,18 +318,12 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
         adopt: true,
         ..software::up_options()
     };
-    let lab = strangers.up_with(&spec, &adopt).await.unwrap();
+    let lab = machines.up_with(&spec, &adopt).await.unwrap();
     assert_conforms(&lab).await;
     shell(&lab, "a2", "nft add table inet harness").await;
-    assert!(
-        lab::status(&strangers.state)
-            .await
-            .unwrap()
-            .unwrap()
-            .healthy
-    );
+    assert!(lab::status(&machines.state).await.unwrap().unwrap().healthy);
     // An adopted machine needs no new consent, and another lab cannot adopt it.
-    strangers
+    machines
         .up_with(&spec, &software::up_options())
         .await
         .unwrap();
@@ -338,7 +335,7 @@ async fn strangers_are_adopted_only_with_consent_and_given_back() {
     );
 
     lab.close().await;
-    assert_eq!(strangers.down().await.len(), 2);
+    assert_eq!(machines.down().await.len(), 2);
     for node in ["a1", "a2"] {
         assert!(ssh(
             &fixture,
@@ -427,8 +424,11 @@ async fn a_lab_whose_up_was_killed_is_taken_down_or_finished() {
 #[ignore = "the child that the kill test starts and kills"]
 async fn child_of_the_kill_test() {
     let folder = std::env::var_os(CHILD_STATE).unwrap();
-    let images = State::look_from_environment().unwrap().images().to_owned();
-    let state = State::at(folder).unwrap().with_images(images);
+    let images = StateFolder::locate_from_environment()
+        .unwrap()
+        .images()
+        .to_owned();
+    let state = StateFolder::at(folder).unwrap().with_images(images);
     let (bridge, subnet) = (CHILD_BRIDGE.into(), CHILD_SUBNET.parse().unwrap());
     let spec = LabSpec::Lxc(LxcSpec {
         nodes: 3,

@@ -23,7 +23,7 @@ use harness_lab::{
         LabError, LabSpec, NodeState, ProgressFn,
         lxd::{Https, Instance, LxdSpec, Remote, ServerError},
     },
-    state::State,
+    state::StateFolder,
 };
 use tempfile::TempDir;
 
@@ -34,7 +34,7 @@ const KILL_NETWORK: &str = "hltlxdkill";
 
 /// A private LXD and a state folder, both removed on drop.
 struct Fixture {
-    state: State,
+    state: StateFolder,
     spec: LxdSpec,
     folder: TempDir,
 }
@@ -52,10 +52,10 @@ impl Fixture {
             spec,
             folder,
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let started = fixture.script("start");
         assert!(started.status.success(), "{started:?}");
-        eprintln!("lxd started: {:?}", begun.elapsed());
+        eprintln!("lxd started: {:?}", started_at.elapsed());
         fixture
     }
 
@@ -82,18 +82,18 @@ impl Fixture {
 
     async fn up(&self, spec: &LxdSpec) -> Result<Lab, LabError> {
         let lock = self.state.lock("test").unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let (spec, options) = (LabSpec::Lxd(Box::new(spec.clone())), software::up_options());
         let lab = lab::up(&self.state, &lock, &spec, &options, &quiet()).await;
-        eprintln!("{} up: {:?}", self.spec.network, begun.elapsed());
+        eprintln!("{} up: {:?}", self.spec.network, started_at.elapsed());
         lab
     }
 
     async fn down(&self) -> Vec<String> {
         let lock = self.state.lock("test").unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let removed = lab::down(&self.state, &lock).await.unwrap();
-        eprintln!("{} down: {:?}", self.spec.network, begun.elapsed());
+        eprintln!("{} down: {:?}", self.spec.network, started_at.elapsed());
         removed
     }
 
@@ -141,9 +141,12 @@ impl Drop for Fixture {
     }
 }
 
-fn state(folder: &Path) -> State {
-    let images = State::look_from_environment().unwrap().images().to_owned();
-    State::at(folder).unwrap().with_images(images)
+fn state(folder: &Path) -> StateFolder {
+    let images = StateFolder::locate_from_environment()
+        .unwrap()
+        .images()
+        .to_owned();
+    StateFolder::at(folder).unwrap().with_images(images)
 }
 
 fn spec(folder: &Path, network: &str, subnet: &str, nodes: usize) -> LxdSpec {
@@ -250,13 +253,13 @@ async fn instances_come_up_conform_and_leave_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_ours_is_refused_and_stays() {
+async fn foreign_resources_are_refused_and_kept() {
     let fixture = Fixture::new("hltlxdother", "10.152.0.0/24", 1);
     let refusal = async |what: &str| {
         let refused = fixture.up(&fixture.spec).await.unwrap_err();
         assert!(matches!(refused, LabError::Taken { .. }), "{refused}");
-        let said = refused.to_string();
-        assert!(said.contains(what), "{said}");
+        let message = refused.to_string();
+        assert!(message.contains(what), "{message}");
         fixture.down().await;
     };
     let config = ["ipv4.address=none", "ipv6.address=none"];
@@ -329,7 +332,7 @@ async fn child_of_the_kill_test() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_far_away_is_known_and_knows_us_and_places_nodes() {
+async fn remote_server_uses_mutual_tls_and_targets() {
     let fixture = Fixture::new("hltlxdfar", "10.154.0.0/24", 2);
     let folder = fixture.folder.path();
     let (certificate, key) = (folder.join("c.crt"), folder.join("c.key"));
@@ -418,12 +421,12 @@ async fn a_server_far_away_is_known_and_knows_us_and_places_nodes() {
         ),
     ] {
         fixture.down_record();
-        let said = fixture.up(&spec).await.unwrap_err().to_string();
-        assert!(said.contains(expected), "{said}");
+        let message = fixture.up(&spec).await.unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
         let checked = LabSpec::Lxd(Box::new(spec));
         let checks = examine(&fixture.state, checked).await;
         let failed = |check: &doctor::Check| {
-            check.status == doctor::Status::Fail
+            check.status == doctor::CheckStatus::Fail
                 && check.detail.contains(expected.split(" (").next().unwrap())
         };
         assert!(checks.iter().any(failed), "{checks:?}");
@@ -447,7 +450,7 @@ async fn a_server_far_away_is_known_and_knows_us_and_places_nodes() {
     lab.close().await;
     let checks = examine(&fixture.state, LabSpec::Lxd(Box::new(spec))).await;
     let server = checks.iter().find(|check| check.name == "server").unwrap();
-    assert_eq!(server.status, doctor::Status::Pass, "{server:?}");
+    assert_eq!(server.status, doctor::CheckStatus::Pass, "{server:?}");
     assert_eq!(fixture.down().await.len(), 4);
     fixture.assert_nothing_left(&[]);
 }
@@ -460,7 +463,7 @@ impl Fixture {
     }
 }
 
-async fn examine(state: &State, lab: LabSpec) -> Vec<doctor::Check> {
+async fn examine(state: &StateFolder, lab: LabSpec) -> Vec<doctor::Check> {
     let state = state.clone();
     tokio::task::spawn_blocking(move || {
         doctor::examine(&doctor::Subject {

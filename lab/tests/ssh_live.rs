@@ -102,10 +102,10 @@ impl Sshd {
             .stdin(Stdio::null())
             .spawn()
             .unwrap();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             assert!(child.try_wait().unwrap().is_none(), "sshd ended at once");
-            assert!(begun.elapsed() < START_LIMIT, "sshd does not listen");
+            assert!(started_at.elapsed() < START_LIMIT, "sshd does not listen");
             thread::sleep(Duration::from_millis(10));
         }
         Self {
@@ -144,10 +144,10 @@ impl Sshd {
 
     /// Waits for the sessions' processes to exit, and returns those that remain.
     async fn sessions_end(&self) -> Vec<String> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             let left = self.mark.processes();
-            if left.is_empty() || begun.elapsed() > SESSION_END_LIMIT {
+            if left.is_empty() || started_at.elapsed() > SESSION_END_LIMIT {
                 let line = |pid: &Pid| {
                     let path = format!("/proc/{}/cmdline", pid.as_raw_nonzero());
                     let line = fs::read(path).unwrap_or_default();
@@ -191,7 +191,7 @@ fn user() -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-async fn says_hello(transport: &SshTransport) -> Result<(), TransportError> {
+async fn echo_hello(transport: &SshTransport) -> Result<(), TransportError> {
     let output = transport.exec(Exec::new(["echo", "hello"])).await?;
     assert_eq!(output.stdout, b"hello\n");
     Ok(())
@@ -245,7 +245,7 @@ async fn a_host_with_another_key_is_refused() {
     ] {
         let mut target = sshd.target();
         target.host_key = policy.clone();
-        let result = says_hello(&SshTransport::new(target)).await;
+        let result = echo_hello(&SshTransport::new(target)).await;
         assert!(
             matches!(result, Err(TransportError::HostKey { .. })),
             "{policy:?} gave {result:?}"
@@ -259,7 +259,7 @@ async fn a_known_host_is_let_through_and_a_new_one_only_if_asked() {
     let file = sshd.at("known_hosts");
     let mut target = sshd.target();
     target.host_key = HostKeyPolicy::AcceptNew(file.clone());
-    says_hello(&SshTransport::new(target.clone()))
+    echo_hello(&SshTransport::new(target.clone()))
         .await
         .unwrap();
     let learnt = fs::read_to_string(&file).unwrap();
@@ -268,11 +268,11 @@ async fn a_known_host_is_let_through_and_a_new_one_only_if_asked() {
         "{learnt}"
     );
     target.host_key = HostKeyPolicy::KnownHosts(file.clone());
-    says_hello(&SshTransport::new(target.clone()))
+    echo_hello(&SshTransport::new(target.clone()))
         .await
         .unwrap();
     target.host_key = HostKeyPolicy::AcceptNew(file.clone());
-    says_hello(&SshTransport::new(target.clone()))
+    echo_hello(&SshTransport::new(target.clone()))
         .await
         .unwrap();
     assert_eq!(fs::read_to_string(&file).unwrap(), learnt);
@@ -280,7 +280,7 @@ async fn a_known_host_is_let_through_and_a_new_one_only_if_asked() {
     // A hashed name is found, and a name with a different key takes precedence over the address.
     target.host_key = HostKeyPolicy::KnownHosts(file.clone());
     target.known_as = Some("node1.example.org".into());
-    says_hello(&SshTransport::new(target.clone()))
+    echo_hello(&SshTransport::new(target.clone()))
         .await
         .unwrap();
     let named = learnt.replace("127.0.0.1", "node1.example.org");
@@ -291,14 +291,14 @@ async fn a_known_host_is_let_through_and_a_new_one_only_if_asked() {
         .output()
         .unwrap();
     assert!(hashed.status.success() && !fs::read_to_string(&file).unwrap().contains("node1"));
-    says_hello(&SshTransport::new(target.clone()))
+    echo_hello(&SshTransport::new(target.clone()))
         .await
         .unwrap();
     keygen(&sshd.at("other"), "ed25519");
     let other = fs::read_to_string(sshd.at("other.pub")).unwrap();
     let other = format!("[node1.example.org]:{} {other}", sshd.port);
     fs::write(&file, format!("{learnt}{other}")).unwrap();
-    let refused = says_hello(&SshTransport::new(target)).await;
+    let refused = echo_hello(&SshTransport::new(target)).await;
     assert!(
         matches!(refused, Err(TransportError::HostKey { .. })),
         "{refused:?}"
@@ -313,17 +313,17 @@ async fn keys_of_each_kind_log_in_and_others_do_not() {
         keygen(&key, kind);
         let mut target = sshd.target();
         target.auth = Auth::KeyFile(key.clone());
-        let result = says_hello(&SshTransport::new(target.clone())).await;
+        let result = echo_hello(&SshTransport::new(target.clone())).await;
         assert!(
             matches!(result, Err(TransportError::Authentication { .. })),
             "an unknown {kind} key gave {result:?}"
         );
         sshd.authorize(&key.with_extension("pub"));
-        says_hello(&SshTransport::new(target)).await.unwrap();
+        echo_hello(&SshTransport::new(target)).await.unwrap();
     }
     let mut target = sshd.target();
     target.auth = Auth::KeyFile(sshd.at("no-such-key"));
-    let result = says_hello(&SshTransport::new(target)).await;
+    let result = echo_hello(&SshTransport::new(target)).await;
     assert!(
         matches!(result, Err(TransportError::Authentication { .. })),
         "{result:?}"
@@ -331,7 +331,7 @@ async fn keys_of_each_kind_log_in_and_others_do_not() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_there_is_said_so_in_time() {
+async fn unreachable_node_is_reported_in_time() {
     let port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
@@ -341,7 +341,7 @@ async fn a_node_that_is_not_there_is_said_so_in_time() {
     let mut target = sshd.target();
     target.port = port;
     let transport = SshTransport::new(target);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let result = transport
         .exec(Exec::new(["true"]).timeout(Duration::from_millis(700)))
         .await;
@@ -350,9 +350,9 @@ async fn a_node_that_is_not_there_is_said_so_in_time() {
         "{result:?}"
     );
     assert!(
-        begun.elapsed() < Duration::from_secs(2),
+        started_at.elapsed() < Duration::from_secs(2),
         "{:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
 }
 
@@ -364,7 +364,7 @@ async fn a_node_that_answers_nothing_is_given_up_in_time() {
     let mut target = sshd.target();
     target.port = silent.local_addr().unwrap().port();
     let transport = SshTransport::new(target);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let result = transport
         .exec(Exec::new(["true"]).timeout(Duration::from_millis(700)))
         .await;
@@ -376,9 +376,9 @@ async fn a_node_that_answers_nothing_is_given_up_in_time() {
         "{result:?}"
     );
     assert!(
-        begun.elapsed() < Duration::from_secs(3),
+        started_at.elapsed() < Duration::from_secs(3),
         "{:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
 }
 
@@ -407,13 +407,13 @@ async fn a_node_that_comes_back_is_found_within_the_call() {
         }
     });
     let transport = SshTransport::new(target);
-    says_hello(&transport).await.unwrap();
+    echo_hello(&transport).await.unwrap();
     transport.close().await;
     relay.join().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_way_over_a_jump_host_works_and_is_checked() {
+async fn jump_host_works_and_both_keys_are_checked() {
     let (sshd, jump) = (Sshd::start(), Sshd::start());
     let host = JumpHost {
         host: "127.0.0.1".into(),
@@ -440,14 +440,14 @@ async fn the_way_over_a_jump_host_works_and_is_checked() {
     // Swap the keys of the node and the jump host.
     let mut wrong = target.clone();
     wrong.jump.as_mut().unwrap().host_key = target.host_key.clone();
-    let result = says_hello(&SshTransport::new(wrong)).await;
+    let result = echo_hello(&SshTransport::new(wrong)).await;
     assert!(
         matches!(result, Err(TransportError::HostKey { .. })),
         "{result:?}"
     );
     let mut wrong = target;
     wrong.host_key = host.host_key;
-    let result = says_hello(&SshTransport::new(wrong)).await;
+    let result = echo_hello(&SshTransport::new(wrong)).await;
     assert!(
         matches!(result, Err(TransportError::HostKey { .. })),
         "{result:?}"
@@ -496,7 +496,7 @@ async fn a_sudo_that_wants_a_password_is_named_as_the_reason() {
     });
     let mut target = sshd.target();
     target.sudo = true;
-    match says_hello(&SshTransport::new(target)).await {
+    match echo_hello(&SshTransport::new(target)).await {
         Err(TransportError::Authentication { detail, .. }) => {
             assert!(detail.contains("a password is required"), "{detail}");
             assert!(detail.contains("NOPASSWD"), "{detail}");
@@ -524,7 +524,7 @@ fn keys_of_an_ssh_agent_log_in() {
         let sshd = Sshd::start();
         let mut target = sshd.target();
         target.auth = Auth::Agent;
-        let result = says_hello(&SshTransport::new(target.clone())).await;
+        let result = echo_hello(&SshTransport::new(target.clone())).await;
         assert!(
             matches!(result, Err(TransportError::Authentication { .. })),
             "{result:?}"
@@ -538,7 +538,7 @@ fn keys_of_an_ssh_agent_log_in() {
                 .unwrap();
             assert!(status.success());
         }
-        says_hello(&SshTransport::new(target.clone()))
+        echo_hello(&SshTransport::new(target.clone()))
             .await
             .unwrap();
 
@@ -547,30 +547,30 @@ fn keys_of_an_ssh_agent_log_in() {
         keygen_with(&locked, "ed25519", "secret");
         sshd.authorize(&locked.with_extension("pub"));
         target.auth = Auth::KeyFile(locked.clone());
-        let refused = says_hello(&SshTransport::new(target.clone())).await;
-        let said = refused.unwrap_err().to_string();
+        let refused = echo_hello(&SshTransport::new(target.clone())).await;
+        let message = refused.unwrap_err().to_string();
         assert!(
-            said.contains("has a passphrase") && said.contains("ssh-add"),
-            "{said}"
+            message.contains("has a passphrase") && message.contains("ssh-add"),
+            "{message}"
         );
-        let tell = sshd.at("tell");
-        fs::write(&tell, "#!/bin/sh\necho secret\n").unwrap();
-        fs::set_permissions(&tell, fs::Permissions::from_mode(0o700)).unwrap();
+        let askpass = sshd.at("tell");
+        fs::write(&askpass, "#!/bin/sh\necho secret\n").unwrap();
+        fs::set_permissions(&askpass, fs::Permissions::from_mode(0o700)).unwrap();
         let mut add = Command::new("ssh-add");
-        add.arg("-q").arg(&locked).env("SSH_ASKPASS", &tell);
+        add.arg("-q").arg(&locked).env("SSH_ASKPASS", &askpass);
         add.env("SSH_ASKPASS_REQUIRE", "force").stdin(Stdio::null());
         assert!(add.status().unwrap().success());
-        says_hello(&SshTransport::new(target)).await.unwrap();
+        echo_hello(&SshTransport::new(target)).await.unwrap();
     });
 }
 
 /// A proxy that throttles traffic to sshd and returns its responses in bursts, so that sends often block
 /// while much data waits to be read.
-struct NarrowWay {
+struct ThrottlingProxy {
     port: u16,
 }
 
-impl NarrowWay {
+impl ThrottlingProxy {
     /// Bytes that go to the sshd at a time, and the pause after them.
     const UP_BYTES: usize = 32 * 1024;
     const UP_PAUSE: Duration = Duration::from_micros(500);
@@ -615,9 +615,9 @@ impl NarrowWay {
             .unwrap();
         loop {
             let mut burst = Vec::new();
-            let begun = Instant::now();
+            let started_at = Instant::now();
             let mut open = true;
-            while open && begun.elapsed() < Self::DOWN_PAUSE {
+            while open && started_at.elapsed() < Self::DOWN_PAUSE {
                 match from.read(&mut buffer) {
                     Ok(0) => open = false,
                     Ok(count) => burst.extend_from_slice(&buffer[..count]),
@@ -732,7 +732,7 @@ async fn an_agent_that_falls_silent_is_given_up_and_replaced() {
     let idle = Exec::new(["sleep", "32"]).timeout(Duration::from_secs(60));
     assert!(transport.exec(idle).await.unwrap().status.success());
     kill_process(pid, Signal::STOP).unwrap();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let result = transport
         .exec(Exec::new(["true"]).timeout(Duration::from_secs(90)))
         .await;
@@ -740,26 +740,26 @@ async fn an_agent_that_falls_silent_is_given_up_and_replaced() {
         matches!(&result, Err(TransportError::Lost { detail, .. }) if detail.contains("silent")),
         "{result:?}"
     );
-    assert!(begun.elapsed() < LOST_BY, "{:?}", begun.elapsed());
-    says_hello(&transport).await.unwrap();
+    assert!(started_at.elapsed() < LOST_BY, "{:?}", started_at.elapsed());
+    echo_hello(&transport).await.unwrap();
     assert_ne!(transport.hello().await.unwrap().pid, first);
 }
 
 /// More rounds: `HARNESS_STRESS_ROUNDS=200`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_byte_is_lost_on_a_narrow_way() {
+async fn no_byte_is_lost_when_throttled() {
     let rounds = std::env::var("HARNESS_STRESS_ROUNDS").map_or(3, |text| text.parse().unwrap());
     let sshd = Sshd::start();
     let mut target = sshd.target();
-    target.port = NarrowWay::to(sshd.port).port;
+    target.port = ThrottlingProxy::to(sshd.port).port;
     let port = target.port;
     let transport = Arc::new(SshTransport::new(target));
     let (address, pid) = echo(&transport, &sshd).await;
     narrow_sockets_to(port);
     for round in 0..rounds {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         everything_at_once(&transport, &address, round).await;
-        println!("round {round}: {:?}", begun.elapsed());
+        println!("round {round}: {:?}", started_at.elapsed());
     }
     transport
         .exec(Exec::shell(format!("kill {pid}")))
@@ -794,18 +794,18 @@ async fn echo(transport: &SshTransport, sshd: &Sshd) -> (Address, u32) {
 async fn measure() {
     let sshd = Sshd::start();
     let transport = Arc::new(sshd.transport());
-    let begun = Instant::now();
-    says_hello(&transport).await.unwrap();
+    let started_at = Instant::now();
+    echo_hello(&transport).await.unwrap();
     println!(
         "first call, agent uploaded if missing: {:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
     transport.close().await;
-    let begun = Instant::now();
-    says_hello(&transport).await.unwrap();
+    let started_at = Instant::now();
+    echo_hello(&transport).await.unwrap();
     println!(
         "first call after close:                {:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
 
     let mut on_node = Vec::new();
@@ -821,12 +821,12 @@ async fn measure() {
     );
     let mut own = Vec::new();
     spread("  the same without the transport", 300, async || {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         assert!(Command::new("true").status().unwrap().success());
-        own.push(begun.elapsed());
+        own.push(started_at.elapsed());
     })
     .await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let many: Vec<_> = (0..200)
         .map(|_| {
             let transport = transport.clone();
@@ -838,7 +838,7 @@ async fn measure() {
     }
     println!(
         "200 execs of true at once:             {:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
 
     let (address, pid) = echo(&transport, &sshd).await;
@@ -856,7 +856,7 @@ async fn measure() {
         stream.read_exact(&mut back).await.unwrap();
     })
     .await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let tasks: Vec<_> = (0..10)
         .map(|_| {
             let (transport, address) = (transport.clone(), address.clone());
@@ -876,7 +876,7 @@ async fn measure() {
     for task in tasks {
         task.await.unwrap();
     }
-    let rate = 20_000.0 / begun.elapsed().as_secs_f64();
+    let rate = 20_000.0 / started_at.elapsed().as_secs_f64();
     println!(
         "ping-pong of 100 bytes, 10 streams:    {rate:.0}/s together, {:.0} us each",
         1e7 / rate
@@ -884,28 +884,28 @@ async fn measure() {
 
     const LARGE: usize = 200 * 1024 * 1024;
     fs::write(sshd.at("large"), vec![7; LARGE]).unwrap();
-    let rate = |begun: Instant| LARGE as f64 / 1e6 / begun.elapsed().as_secs_f64();
+    let rate = |started_at: Instant| LARGE as f64 / 1e6 / started_at.elapsed().as_secs_f64();
     transport
         .upload(&sshd.at("user.pub"), &sshd.at("warm"), 0o600)
         .await
         .unwrap();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     transport
         .upload(&sshd.at("large"), &sshd.at("up"), 0o600)
         .await
         .unwrap();
     println!(
         "upload of 200 MiB:                     {:.0} MB/s",
-        rate(begun)
+        rate(started_at)
     );
-    let begun = Instant::now();
+    let started_at = Instant::now();
     transport
         .download(&sshd.at("up"), &sshd.at("down"), LARGE as u64)
         .await
         .unwrap();
     println!(
         "download of 200 MiB:                   {:.0} MB/s",
-        rate(begun)
+        rate(started_at)
     );
     println!(
         "clock offset:                          {:?}",
@@ -924,9 +924,9 @@ async fn measure() {
 async fn spread(name: &str, rounds: usize, mut once: impl AsyncFnMut()) {
     let mut times = Vec::with_capacity(rounds);
     for _ in 0..rounds {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         once().await;
-        times.push(begun.elapsed());
+        times.push(started_at.elapsed());
     }
     times.sort_unstable();
     let at = |part: f64| times[((rounds - 1) as f64 * part) as usize];

@@ -94,7 +94,7 @@ Options, targets and requirements of one fault: harness faults NAME
 
 #[cfg(test)]
 mod tests {
-    use harness_lab::doctor::Status;
+    use harness_lab::doctor::CheckStatus;
 
     use super::*;
 
@@ -102,7 +102,7 @@ mod tests {
     fn kernel_checks_name_the_faults_that_need_them() {
         let mut checks = ["FUSE", "overlayfs"].map(|name| Check {
             name: name.to_owned(),
-            status: Status::Warn,
+            status: CheckStatus::Warn,
             detail: "none".to_owned(),
             mend: None,
             nodes: Vec::new(),

@@ -35,7 +35,7 @@ pub enum PrepareError {
     #[error(transparent)]
     Node(#[from] TransportError),
     #[error("{node} did not answer within {} s", PREPARE_LIMIT.as_secs())]
-    Silent { node: String },
+    NoAnswer { node: String },
     /// A node cannot be cut.
     #[error("{node} cannot be partitioned ({detail}); it needs nftables and the right to use it")]
     NoNft { node: String, detail: String },
@@ -68,12 +68,12 @@ pub enum PrepareError {
         source: TransportError,
     },
     /// The node or its kernel does not support the fault.
-    #[error("{kind} is not supported on {node}: {reason}{}", .mend.as_ref().map(|mend| format!("; {mend}")).unwrap_or_default())]
+    #[error("{kind} is not supported on {node}: {reason}{}", .remedy.as_ref().map(|remedy| format!("; {remedy}")).unwrap_or_default())]
     NotOffered {
         kind: &'static str,
         node: String,
         reason: String,
-        mend: Option<String>,
+        remedy: Option<String>,
     },
     /// A fault of an earlier run is still there.
     #[error(
@@ -82,7 +82,7 @@ pub enum PrepareError {
     FaultsLeft { node: String, faults: String },
     /// The check for support failed.
     #[error("cannot check whether {node} supports {kind} ({detail})")]
-    Unasked {
+    SupportUnknown {
         kind: &'static str,
         node: String,
         detail: String,

@@ -38,7 +38,7 @@ impl Instants {
     /// Measures all clocks, at the same time.
     pub async fn measure(nodes: &[&Node]) -> Self {
         let mut measuring = JoinSet::new();
-        for (place, node) in nodes.iter().enumerate() {
+        for (index, node) in nodes.iter().enumerate() {
             let node = (*node).clone();
             measuring.spawn(async move {
                 let mut best: Option<ClockOffset> = None;
@@ -48,17 +48,17 @@ impl Instants {
                             best = Some(offset);
                         }
                         Ok(_) => {}
-                        Err(error) => return (place, Err(error.to_string())),
+                        Err(error) => return (index, Err(error.to_string())),
                     }
                 }
                 (
-                    place,
+                    index,
                     best.ok_or_else(|| "its clock was not read".to_owned()),
                 )
             });
         }
         let mut offsets = measuring.join_all().await;
-        offsets.sort_by_key(|(place, _)| *place);
+        offsets.sort_by_key(|(index, _)| *index);
         Self {
             offsets: offsets.into_iter().map(|(_, offset)| offset).collect(),
         }

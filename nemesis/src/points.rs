@@ -66,7 +66,7 @@ pub enum PointError {
 
 /// A program or library of a node, with its symbols.
 #[derive(Clone, Debug)]
-pub struct Program {
+pub struct ProgramFile {
     /// Its path on the node, symbolic links resolved.
     pub path: PathBuf,
     /// SHA-256 of its bytes, in hexadecimal.
@@ -76,7 +76,7 @@ pub struct Program {
 
 /// A crash point that is armed.
 #[derive(Debug)]
-pub struct Point {
+pub struct ArmedPoint {
     pub function: Function,
     /// Dropping it disarms it.
     pub probe: Probe,
@@ -84,7 +84,7 @@ pub struct Point {
 
 /// Functions that are traced: site `i` of the probe is function `i`.
 #[derive(Debug)]
-pub struct Trace {
+pub struct ArmedTrace {
     pub functions: Vec<Function>,
     /// Dropping it disarms it.
     pub probe: Probe,
@@ -104,7 +104,7 @@ pub trait Functions: Send + Sync {
         function: &str,
         fire: Fire,
         keep: Option<Keep>,
-    ) -> Result<Point, PointError>;
+    ) -> Result<ArmedPoint, PointError>;
 }
 
 #[async_trait]
@@ -116,7 +116,7 @@ impl Functions for Programs {
         function: &str,
         fire: Fire,
         keep: Option<Keep>,
-    ) -> Result<Point, PointError> {
+    ) -> Result<ArmedPoint, PointError> {
         self.arm_kept(node, program, function, fire, keep).await
     }
 }
@@ -145,7 +145,7 @@ impl Programs {
     /// # Errors
     /// [`PointError::NoProgram`], [`PointError::Symbol`] for an unparsable file, or
     /// [`PointError::Transport`].
-    pub async fn read(&self, node: &Node, program: &Path) -> Result<Program, PointError> {
+    pub async fn read(&self, node: &Node, program: &Path) -> Result<ProgramFile, PointError> {
         let (path, sha256) = identify(node, program).await?;
         let mut known = self.known.lock().await;
         let symbols = match known.get(&sha256) {
@@ -156,7 +156,7 @@ impl Programs {
                 symbols
             }
         };
-        Ok(Program {
+        Ok(ProgramFile {
             path,
             sha256,
             symbols,
@@ -175,7 +175,7 @@ impl Programs {
         function: &str,
         nth: u64,
         signal: Option<ProbeSignal>,
-    ) -> Result<Point, PointError> {
+    ) -> Result<ArmedPoint, PointError> {
         let fire = Fire { nth, signal };
         self.arm_kept(node, program, function, fire, None).await
     }
@@ -188,7 +188,7 @@ impl Programs {
         function: &str,
         fire: Fire,
         keep: Option<Keep>,
-    ) -> Result<Point, PointError> {
+    ) -> Result<ArmedPoint, PointError> {
         let program = self.read(node, program).await?;
         let found = program.symbols.find(function);
         let function = found.map_err(|source| PointError::Symbol {
@@ -203,7 +203,7 @@ impl Programs {
             fire: Some(fire),
             keep,
         };
-        Ok(Point {
+        Ok(ArmedPoint {
             function: function.clone(),
             probe: arm(node, order).await?,
         })
@@ -216,10 +216,10 @@ impl Programs {
     pub async fn trace(
         &self,
         node: &Node,
-        program: &Program,
+        program: &ProgramFile,
         functions: Vec<Function>,
         report_hits: u64,
-    ) -> Result<Trace, PointError> {
+    ) -> Result<ArmedTrace, PointError> {
         let count = functions.len();
         if count == 0 {
             return Err(PointError::Nothing);
@@ -234,7 +234,7 @@ impl Programs {
             fire: None,
             keep: None,
         };
-        Ok(Trace {
+        Ok(ArmedTrace {
             functions,
             probe: arm(node, order).await?,
         })

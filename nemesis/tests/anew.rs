@@ -7,19 +7,20 @@ mod support;
 use std::{sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{Heal, Step, fold},
+    fault::{Heal, LedgerStep, fold},
     frame::guard::GuardHealed,
 };
 use harness_nemesis::{
     exec::{
-        Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Setup, heal_ledger,
+        Cause, Executor, FINAL_HEAL_LIMIT, JournalClock, Ledger, PlanOutcome, PrepareError, Setup,
+        heal_ledger,
     },
     plan::{Planned, Schedule},
 };
-use support::{Mood, Sim, SimClock, plan, planned};
+use support::{NodeBehaviour, Sim, SimClock, plan, planned};
 use tokio::{sync::watch, time::sleep};
 
-async fn done(sim: &Sim, setup: Setup, faults: Vec<Planned>) -> (Arc<Executor>, Outcome) {
+async fn done(sim: &Sim, setup: Setup, faults: Vec<Planned>) -> (Arc<Executor>, PlanOutcome) {
     let plan: Schedule = plan(faults);
     let executor = Executor::prepare(setup, &plan).await;
     let executor = Arc::new(executor.unwrap_or_else(|error| panic!("refused: {error}")));
@@ -30,7 +31,7 @@ async fn done(sim: &Sim, setup: Setup, faults: Vec<Planned>) -> (Arc<Executor>, 
     (executor, outcome)
 }
 
-fn said(sim: &Sim, fault: u32) -> String {
+fn evidence_text(sim: &Sim, fault: u32) -> String {
     let records = fold(&sim.world().lines);
     let record = records.iter().find(|record| record.id == fault);
     let record = record.expect("a fault of that number");
@@ -58,23 +59,27 @@ async fn a_restart_is_another_process_and_undoes_itself() {
     assert!(outcome.done[0].observed && outcome.done[0].healed);
     assert!(sim.when("n1 stopped") < sim.when("n1 started"));
     assert!(sim.world().nodes[0].pid.is_some_and(|pid| pid > 200));
-    assert!(said(&sim, 1).contains("then process"), "{}", said(&sim, 1));
+    assert!(
+        evidence_text(&sim, 1).contains("then process"),
+        "{}",
+        evidence_text(&sim, 1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_stopped_and_did_not_start_is_no_restart_and_is_started_at_the_heal() {
+async fn a_failed_restart_is_not_observed_and_is_started_by_the_heal() {
     let sim = Sim::new(5);
-    sim.mood(0, Mood::WontStart);
+    sim.set_behaviour(0, NodeBehaviour::WontStart);
     let faults = vec![planned(1, 0, "restart:n1", 1, 5)];
     let (executor, outcome) = done(&sim, sim.setup(), faults).await;
     assert!(!outcome.done[0].observed && !outcome.done[0].healed);
-    sim.mood(0, Mood::Well);
+    sim.set_behaviour(0, NodeBehaviour::Healthy);
     assert!(executor.final_heal(FINAL_HEAL_LIMIT).await.is_clean());
     assert!(sim.world().nodes[0].pid.is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_another_fault_holds_is_not_restarted_nor_wiped() {
+async fn a_held_process_is_not_restarted_or_wiped() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "kill:n1", 1, 20),
@@ -126,15 +131,15 @@ async fn faults_that_overlap_a_boot_are_observed_and_healed() {
                 results,
                 [(true, true); 2],
                 "{fault} at {from_s} s: {} {}",
-                said(&sim, 1),
-                said(&sim, 2)
+                evidence_text(&sim, 1),
+                evidence_text(&sim, 2)
             );
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_boot_is_seen_by_process_1_and_leaves_the_cut_of_others_in_force() {
+async fn a_reboot_is_observed_and_keeps_partitions_active() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "partition:n1|n2+n3", 1, 30),
@@ -162,11 +167,11 @@ async fn a_boot_is_seen_by_process_1_and_leaves_the_cut_of_others_in_force() {
         outcome.done.iter().all(|done| done.observed && done.healed),
         "{outcome:?}"
     );
-    let said = said(&sim, 2);
+    let text = evidence_text(&sim, 2);
     assert!(
-        said.contains("began at tick 0 and now at 1")
-            && said.contains("the system that ran is gone"),
-        "{said}"
+        text.contains("began at tick 0 and now at 1")
+            && text.contains("the system that ran is gone"),
+        "{text}"
     );
     assert!(sim.world().nodes[0].pid.is_some());
 }
@@ -205,7 +210,7 @@ async fn a_boot_is_refused_without_the_right_to_it_and_on_our_own_machine() {
     ] {
         let sim = Sim::new(5);
         let setup = with_agents(&sim);
-        sim.world().looks = looks.clone();
+        sim.world().reboot_check_output = looks.clone();
         let plan = plan(vec![planned(1, 0, "reboot:n1", 1, 5)]);
         match Executor::prepare(setup, &plan).await {
             Ok(_) => assert_eq!(word, "", "{looks}"),
@@ -221,7 +226,7 @@ async fn a_boot_is_refused_without_the_right_to_it_and_on_our_own_machine() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wiped_node_is_removed_by_force_and_joins_anew_and_is_nobody_elses_until_then() {
+async fn a_wiped_node_is_closed_to_other_faults_until_it_rejoins() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "wipe:n2", 1, 10),
@@ -231,17 +236,17 @@ async fn a_wiped_node_is_removed_by_force_and_joins_anew_and_is_nobody_elses_unt
     assert!(outcome.done.iter().all(|done| done.healed), "{outcome:?}");
     assert!(outcome.done[0].observed && !outcome.done[1].observed);
     assert!(
-        said(&sim, 2).contains("was wiped by fault 1"),
+        evidence_text(&sim, 2).contains("was wiped by fault 1"),
         "{}",
-        said(&sim, 2)
+        evidence_text(&sim, 2)
     );
     assert!(!sim.happened("n2 started") && !sim.happened("n2 killed"));
     assert!(sim.when("n2 removed, by force true") < sim.when("n2 stands by"));
     assert!(sim.when("n2 stands by") < sim.when("n2 joined"));
     assert!(
-        said(&sim, 1).contains("rejoined through n1"),
+        evidence_text(&sim, 1).contains("rejoined through n1"),
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
     let heals = fold(&sim.world().lines)[0].heals.clone();
     assert_eq!(
@@ -251,7 +256,7 @@ async fn a_wiped_node_is_removed_by_force_and_joins_anew_and_is_nobody_elses_unt
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_majority_is_not_wiped_and_nobody_can_let_in_without_one() {
+async fn wipe_and_rejoin_need_a_quorum() {
     let sim = Sim::new(5);
     sim.world().voters = Some(vec![0, 1, 2]);
     let faults = vec![
@@ -263,11 +268,15 @@ async fn a_majority_is_not_wiped_and_nobody_can_let_in_without_one() {
         !outcome.done[0].observed && outcome.done[0].healed,
         "{outcome:?}"
     );
-    assert!(said(&sim, 1).contains("2 of 3 voters"), "{}", said(&sim, 1));
+    assert!(
+        evidence_text(&sim, 1).contains("2 of 3 voters"),
+        "{}",
+        evidence_text(&sim, 1)
+    );
     assert!(
         outcome.done[1].observed && outcome.done[1].healed,
         "{}",
-        said(&sim, 2)
+        evidence_text(&sim, 2)
     );
 
     let sim = Sim::new(3);
@@ -289,7 +298,7 @@ async fn a_majority_is_not_wiped_and_nobody_can_let_in_without_one() {
     assert!(!running.await.expect("no panic").done[0].healed);
     let report = executor.final_heal(FINAL_HEAL_LIMIT).await;
     assert_eq!(
-        report.troubles().next().map(|trouble| trouble.cause),
+        report.failures().next().map(|trouble| trouble.cause),
         Some(Cause::System)
     );
     assert!(!report.is_clean() && !report.lab_is_dirty());
@@ -309,7 +318,7 @@ async fn a_wipe_is_refused_where_a_workload_changes_the_membership() {
         "{error}"
     );
     let mut setup = sim.setup();
-    setup.can.membership = None;
+    setup.capabilities.membership = None;
     let error = Executor::prepare(setup, &plan)
         .await
         .err()
@@ -334,18 +343,22 @@ async fn leadership_goes_to_a_voter_that_does_not_lead() {
     let observed: Vec<bool> = outcome.done.iter().map(|done| done.observed).collect();
     assert_eq!(observed, [true, true, false]);
     assert!(outcome.done.iter().all(|done| done.healed));
-    assert!(said(&sim, 1).contains("n1 led before"), "{}", said(&sim, 1));
+    assert!(
+        evidence_text(&sim, 1).contains("n1 led before"),
+        "{}",
+        evidence_text(&sim, 1)
+    );
     assert_eq!(sim.label(2), "leader-transfer n2+n3+n4: n4");
     assert!(
-        said(&sim, 3).contains("none of them is a voter"),
+        evidence_text(&sim, 3).contains("none of them is a voter"),
         "{}",
-        said(&sim, 3)
+        evidence_text(&sim, 3)
     );
     assert_eq!(sim.world().leader, Some(3));
 }
 
 #[tokio::test(start_paused = true)]
-async fn several_nodes_are_struck_at_one_instant_by_their_agents() {
+async fn agents_signal_several_nodes_at_one_instant() {
     for (kind, signal) in [("kill", "Kill"), ("pause", "Stop")] {
         let sim = Sim::new(5);
         let setup = with_agents(&sim);
@@ -354,7 +367,7 @@ async fn several_nodes_are_struck_at_one_instant_by_their_agents() {
         assert!(
             outcome.done[0].observed && outcome.done[0].healed,
             "{}",
-            said(&sim, 1)
+            evidence_text(&sim, 1)
         );
         for node in ["n1", "n2", "n3"] {
             assert!(sim.happened(&format!("{node} {signal} at true")), "{kind}");
@@ -364,9 +377,9 @@ async fn several_nodes_are_struck_at_one_instant_by_their_agents() {
             "{kind}"
         );
         assert!(
-            said(&sim, 1).contains("sent 9 µs after the instant"),
+            evidence_text(&sim, 1).contains("sent 9 µs after the instant"),
             "{}",
-            said(&sim, 1)
+            evidence_text(&sim, 1)
         );
         assert!(
             (0..3).all(|at| sim.world().nodes[at].pid.is_some() && !sim.world().nodes[at].frozen)
@@ -375,7 +388,7 @@ async fn several_nodes_are_struck_at_one_instant_by_their_agents() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_nothing_runs_the_others_are_struck_all_the_same() {
+async fn a_missing_process_does_not_spare_the_other_nodes() {
     let sim = Sim::new(5);
     sim.world().nodes[1].pid = None;
     let setup = with_agents(&sim);
@@ -383,12 +396,12 @@ async fn where_nothing_runs_the_others_are_struck_all_the_same() {
     assert!(
         outcome.done[0].observed && outcome.done[0].healed,
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
     assert!(
-        said(&sim, 1).contains("no process is running"),
+        evidence_text(&sim, 1).contains("no process is running"),
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
 }
 
@@ -408,8 +421,8 @@ async fn guards_know_a_fault_before_it_is_injected_and_forget_it_when_it_is_heal
     assert!(sim.when("ledger 1 intend") < sim.when("n1 guarded"));
     assert!(sim.when("n1 guarded") < sim.when("n1 drops 1"));
     assert!(sim.when("n1 guarded") < sim.when("ledger 1 asked"));
-    let told = sim.world().nodes[0].guarded.clone();
-    let both = told
+    let requests = sim.world().nodes[0].guarded.clone();
+    let both = requests
         .iter()
         .find(|request| request.heals.len() == 2)
         .expect("both at once");
@@ -420,15 +433,19 @@ async fn guards_know_a_fault_before_it_is_injected_and_forget_it_when_it_is_heal
         [1, 2]
     );
     // Twenty seconds of faults and a renewal every two.
-    assert!(told.len() > 10, "{}", told.len());
-    assert!(told.last().is_some_and(|request| request.heals.is_empty()));
+    assert!(requests.len() > 10, "{}", requests.len());
+    assert!(
+        requests
+            .last()
+            .is_some_and(|request| request.heals.is_empty())
+    );
     let elsewhere = sim.world().nodes[4].guarded.clone();
     assert!(
         elsewhere.iter().all(|request| request.heals.is_empty()),
         "nothing holds there"
     );
     drop(executor);
-    let count = told.len();
+    let count = requests.len();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(
         sim.world().nodes[0].guarded.len(),
@@ -449,13 +466,13 @@ async fn a_fault_that_no_guard_could_undo_is_not_injected() {
         tokio::spawn(async move { executor.run(cancelled).await })
     };
     sleep(Duration::from_secs(5)).await;
-    sim.mood(1, Mood::Unreachable);
+    sim.set_behaviour(1, NodeBehaviour::Unreachable);
     let outcome = running.await.expect("no panic");
     assert!(!outcome.done[0].observed);
     assert!(
-        said(&sim, 1).contains("no guard could be set"),
+        evidence_text(&sim, 1).contains("no guard could be set"),
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
     assert!(!sim.happened("killed") && !sim.happened("n1 Kill"));
 }
@@ -472,7 +489,7 @@ fn healed(run: &str, fault: u32, wall_ns: i64) -> GuardHealed {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_guard_healed_while_we_lived_is_told_once_and_earns_nothing() {
+async fn a_self_heal_is_recorded_once_and_earns_no_coverage() {
     let sim = Sim::new(5);
     let setup = sim.setup_with_guards(Duration::from_secs(10));
     let executor = Executor::prepare(setup, &plan(vec![planned(1, 0, "kill:n1", 1, 21)])).await;
@@ -492,16 +509,16 @@ async fn what_a_guard_healed_while_we_lived_is_told_once_and_earns_nothing() {
         "{steps:?}"
     );
     let record = fold(&sim.world().lines).remove(0);
-    assert!(record.self_healed && !record.took_hold() && !record.is_open());
+    assert!(record.self_healed && !record.took_effect() && !record.needs_heal());
     assert!(
-        said(&sim, 1).contains("after 10.1 s without contact"),
+        evidence_text(&sim, 1).contains("after 10.1 s without contact"),
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ledger_is_healed_after_the_guards_let_go_and_says_what_they_did() {
+async fn replay_disarms_guards_first_and_records_their_heals() {
     let sim = Sim::new(5);
     sim.world().has_agents = true;
     let setup = sim.setup_with_guards(Duration::from_secs(10));
@@ -519,7 +536,7 @@ async fn a_ledger_is_healed_after_the_guards_let_go_and_says_what_they_did() {
     sim.world().nodes[0].healed = vec![healed("this-run", 1, i64::MAX), healed("older", 1, -1)];
     let lines = sim.world().lines.clone();
     let ledger: Arc<dyn Ledger> = Arc::new(sim.clone());
-    let clock: Arc<dyn Clock> = Arc::new(SimClock::default());
+    let clock: Arc<dyn JournalClock> = Arc::new(SimClock::default());
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
     assert!(report.is_clean(), "{report:?}");
     assert!(sim.when("n1 idle") < sim.when("n1 script start-it"));
@@ -532,7 +549,7 @@ async fn a_ledger_is_healed_after_the_guards_let_go_and_says_what_they_did() {
     assert!(
         fold(&sim.world().lines)
             .iter()
-            .all(|record| !record.is_open() && record.self_healed)
+            .all(|record| !record.needs_heal() && record.self_healed)
     );
     assert!(
         sim.world().nodes[0]
@@ -544,7 +561,7 @@ async fn a_ledger_is_healed_after_the_guards_let_go_and_says_what_they_did() {
 
 /// The controller is killed while a node is wiped. The fault is not healed until the node rejoins.
 #[tokio::test(start_paused = true)]
-async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
+async fn replay_rejoins_or_reports_a_wiped_node() {
     let sim = Sim::new(5);
     let faults = plan(vec![planned(1, 0, "wipe:n2", 1, 60)]);
     let executor = Arc::new(
@@ -556,7 +573,7 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
     let running = tokio::spawn(async move { executor.run(cancelled).await });
     sleep(Duration::from_secs(5)).await;
     running.abort();
-    let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
+    let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
         (Arc::new(sim.clone()), Arc::new(SimClock::default()));
 
     // Without capabilities, as with an older ledger, every attempt reports the lost data.
@@ -564,54 +581,59 @@ async fn a_wiped_node_is_let_in_again_from_the_ledger_or_reported() {
         let lines = sim.world().lines.clone();
         let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
         assert!(!report.is_clean() && report.only_data_left(), "{report:#?}");
-        let trouble = report.troubles().next().expect("what is left").to_string();
+        let trouble = report.failures().next().expect("what is left").to_string();
         assert_eq!(
             trouble,
             "n2: its data were removed by the fault, and it is no longer a member"
         );
         let record = fold(&sim.world().lines).remove(0);
-        assert!(record.is_open() && !record.blocks_a_run());
+        assert!(record.needs_heal() && !record.blocks_a_run());
     }
 
-    let can = sim.setup().can;
+    let can = sim.setup().capabilities;
     let lines = sim.world().lines.clone();
     for at in [0, 2, 3, 4] {
-        sim.mood(at, Mood::WontStart);
+        sim.set_behaviour(at, NodeBehaviour::WontStart);
     }
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&can)).await;
     assert!(report.only_data_left(), "{report:#?}");
-    let trouble = report.troubles().next().expect("what is left").to_string();
+    let trouble = report.failures().next().expect("what is left").to_string();
     assert!(
         trouble.contains("could not rejoin: no member answers"),
         "{trouble}"
     );
 
     for at in [0, 2, 3, 4] {
-        sim.mood(at, Mood::Well);
+        sim.set_behaviour(at, NodeBehaviour::Healthy);
     }
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&can)).await;
     assert!(report.is_clean(), "{report:#?}");
     assert!(
-        said(&sim, 1).contains("rejoined through n1"),
+        evidence_text(&sim, 1).contains("rejoined through n1"),
         "{}",
-        said(&sim, 1)
+        evidence_text(&sim, 1)
     );
-    assert!(sim.world().nodes[1].pid.is_some() && !fold(&sim.world().lines)[0].is_open());
+    assert!(sim.world().nodes[1].pid.is_some() && !fold(&sim.world().lines)[0].needs_heal());
 }
 
 /// The heal of a wipe that was refused for too many voters must not wipe them.
 #[tokio::test(start_paused = true)]
-async fn what_was_not_wiped_is_not_wiped_by_a_heal() {
+async fn the_heal_of_a_refused_wipe_wipes_nothing() {
     let sim = Sim::new(5);
     sim.world().voters = Some(vec![0, 1, 2]);
     let faults = vec![planned(1, 0, "wipe:n1+n2", 1, 5)];
     done(&sim, sim.setup(), faults).await;
     let mut lines = sim.world().lines.clone();
-    lines.retain(|line| matches!(line.step, Step::Intend(_) | Step::NotObserved { .. }));
+    lines.retain(|line| {
+        matches!(
+            line.step,
+            LedgerStep::Intend(_) | LedgerStep::NotObserved { .. }
+        )
+    });
     assert!(fold(&lines)[0].heals.is_empty());
     // Older ledgers contain heal scripts even for a refused wipe.
     for line in &mut lines {
-        if let Step::Intend(intent) = &mut line.step {
+        if let LedgerStep::Intend(intent) = &mut line.step {
             let heal = |node: &str| Heal {
                 node: node.to_owned(),
                 script: "wipe-it".to_owned(),
@@ -620,7 +642,7 @@ async fn what_was_not_wiped_is_not_wiped_by_a_heal() {
             intent.nodes = vec!["n1".to_owned(), "n2".to_owned()];
         }
     }
-    let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
+    let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
         (Arc::new(sim.clone()), Arc::new(SimClock::default()));
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
     assert!(report.is_clean(), "{report:#?}");

@@ -8,15 +8,15 @@ use std::{sync::Arc, time::Duration};
 use harness_core::fault::fold;
 use harness_nemesis::{
     exec::{
-        Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, heal_everything,
-        heal_ledger,
+        Executor, FINAL_HEAL_LIMIT, JournalClock, Ledger, PlanOutcome, PrepareError,
+        heal_everything, heal_ledger,
     },
     plan::{ParseError, Planned, parse},
 };
-use support::{Mood, Sim, SimClock, plan, planned};
+use support::{NodeBehaviour, Sim, SimClock, plan, planned};
 use tokio::{sync::watch, time::sleep};
 
-async fn run(sim: &Sim, faults: Vec<Planned>) -> Outcome {
+async fn run(sim: &Sim, faults: Vec<Planned>) -> PlanOutcome {
     let executor = Executor::prepare(sim.setup(), &plan(faults)).await;
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (_cancel, cancelled) = watch::channel(false);
@@ -30,7 +30,7 @@ async fn refusal(sim: &Sim, what: &str) -> PrepareError {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_journalled_then_injected_then_seen_then_healed() {
+async fn a_fault_is_journalled_injected_observed_and_healed() {
     let sim = Sim::new(5);
     let outcome = run(&sim, vec![planned(1, 0, "loss/share=40%:n2+n3", 1, 5)]).await;
     assert!(
@@ -43,15 +43,15 @@ async fn it_is_journalled_then_injected_then_seen_then_healed() {
     assert!(sim.when("n3 condition 1 undone") < sim.when("ledger 1 healed"));
     assert_eq!(sim.label(1), "loss n2+n3, share=40%");
     let record = fold(&sim.world().lines).remove(0);
-    assert!(record.took_hold() && !record.is_open());
+    assert!(record.took_effect() && !record.needs_heal());
     assert_eq!(record.heals.len(), 2);
     assert!(!sim.happened("n1 condition"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_seen_to_hold_earns_nothing_and_is_undone() {
+async fn an_unobserved_fault_is_still_healed() {
     let sim = Sim::new(5);
-    sim.mood(1, Mood::IgnoresRules);
+    sim.set_behaviour(1, NodeBehaviour::IgnoresRules);
     let outcome = run(&sim, vec![planned(1, 0, "cpu:n2", 1, 30)]).await;
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
     assert!(sim.reason(1).contains("n2: not observed: it does not hold"));
@@ -61,7 +61,7 @@ async fn what_is_not_seen_to_hold_earns_nothing_and_is_undone() {
 /// For example, a time service has corrected the clock. Limits that end with the process are not
 /// rechecked.
 #[tokio::test(start_paused = true)]
-async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
+async fn a_lapsed_fault_earns_no_coverage() {
     for (what, held) in [("clock:n2", false), ("loss:n2", false), ("cpu:n2", true)] {
         let sim = Sim::new(5);
         let faults = plan(vec![planned(1, 0, what, 1, 30)]);
@@ -71,7 +71,7 @@ async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
         let (_cancel, cancelled) = watch::channel(false);
         let undone = async {
             sleep(Duration::from_secs(20)).await;
-            sim.mood(1, Mood::Resists);
+            sim.set_behaviour(1, NodeBehaviour::UndoesFaults);
         };
         let (outcome, ()) = tokio::join!(executor.run(cancelled), undone);
         assert_eq!(
@@ -81,7 +81,7 @@ async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
         );
         let record = fold(&sim.world().lines).remove(0);
         assert_eq!(
-            (record.took_hold(), record.is_open()),
+            (record.took_effect(), record.needs_heal()),
             (held, false),
             "{what}"
         );
@@ -95,9 +95,9 @@ async fn what_something_else_has_undone_before_the_heal_earns_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_node_lacks_is_refused_with_the_mend() {
+async fn an_unsupported_fault_is_refused_with_a_remedy() {
     let sim = Sim::new(5);
-    sim.mood(2, Mood::Lacks);
+    sim.set_behaviour(2, NodeBehaviour::LacksSupport);
     let refused = refusal(&sim, "slow:one").await;
     assert!(refused.is_refusal());
     assert_eq!(
@@ -107,7 +107,7 @@ async fn what_a_node_lacks_is_refused_with_the_mend() {
     // Nodes outside the target need not support the fault.
     run(&sim, vec![planned(1, 0, "slow:n1+n2", 1, 5)]).await;
     let mut setup = sim.setup();
-    setup.can.data = None;
+    setup.capabilities.data = None;
     let faults = plan(vec![planned(1, 0, "disk-full:n1", 1, 5)]);
     let refused = Executor::prepare(setup, &faults)
         .await
@@ -121,7 +121,7 @@ async fn what_a_node_lacks_is_refused_with_the_mend() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_only_one_can_have_is_not_taken_from_it() {
+async fn exclusive_faults_do_not_overlap() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "rate:n1", 1, 20),
@@ -139,7 +139,7 @@ async fn what_only_one_can_have_is_not_taken_from_it() {
 
 /// Files are damaged and restored while no process has them open.
 #[tokio::test(start_paused = true)]
-async fn a_file_is_struck_between_a_kill_and_a_start() {
+async fn a_file_is_damaged_between_a_kill_and_a_start() {
     let sim = Sim::new(5);
     let outcome = run(&sim, vec![planned(1, 0, "bitflip/rejoin=no:n1", 1, 5)]).await;
     assert!(outcome.done[0].observed && outcome.done[0].healed);
@@ -166,7 +166,7 @@ async fn a_file_is_struck_between_a_kill_and_a_start() {
 
 /// An older copy of the file lacks the writes that the node has acknowledged since.
 #[tokio::test(start_paused = true)]
-async fn a_node_with_damaged_data_joins_anew_where_it_may() {
+async fn a_node_with_damaged_data_rejoins_if_possible() {
     let of_n1 = |sim: &Sim| -> Vec<String> {
         let trace = &sim.world().trace;
         let of_n1 = trace.iter().filter_map(|entry| entry.strip_prefix("n1 "));
@@ -211,7 +211,7 @@ async fn another_fault_that_holds_the_process_down_keeps_it() {
 
 /// All processes are killed before any node loses writes, and stay down until the heal.
 #[tokio::test(start_paused = true)]
-async fn what_loses_writes_kills_all_first_and_keeps_them_down() {
+async fn lose_writes_kills_all_first_and_keeps_them_down() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "lose-writes:n1+n2", 1, 10),
@@ -221,8 +221,8 @@ async fn what_loses_writes_kills_all_first_and_keeps_them_down() {
     assert!(outcome.done[0].observed && outcome.done[0].healed);
     for node in ["n1", "n2"] {
         for killed in ["n1", "n2"] {
-            let struck = format!("{node} condition 1 injected");
-            assert!(sim.when(&format!("{killed} killed")) < sim.when(&struck));
+            let injected = format!("{node} condition 1 injected");
+            assert!(sim.when(&format!("{killed} killed")) < sim.when(&injected));
         }
         assert!(sim.when("ledger 1 heal-asked") < sim.when(&format!("{node} started")));
     }
@@ -254,7 +254,7 @@ async fn a_killed_run_is_healed_from_its_ledger_or_from_the_nodes() {
     let sim = killed().await;
     let lines = sim.world().lines.clone();
     let ledger: Arc<dyn Ledger> = Arc::new(sim.clone());
-    let clock: Arc<dyn Clock> = Arc::new(SimClock::default());
+    let clock: Arc<dyn JournalClock> = Arc::new(SimClock::default());
     let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
     assert!(report.is_clean(), "{report:?}");
     assert!(sim.world().nodes.iter().all(|node| node.notes.is_empty()));

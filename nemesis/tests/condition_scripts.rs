@@ -11,7 +11,10 @@ use std::{
 use harness_nemesis::{
     fault::{
         Fault,
-        script::{DATA_LEFT, Look, NOTES, Place, Scripts, heal_leftovers, leftovers, look},
+        script::{
+            DATA_LEFT, NOTES, ScriptEnv, ScriptObservation, Scripts, heal_leftovers, leftovers,
+            parse_observation,
+        },
     },
     faults,
 };
@@ -39,26 +42,23 @@ case "$1" in
 esac
 "#;
 
-struct Ground {
+struct ScriptSandbox {
     folder: tempfile::TempDir,
     scripts: Scripts,
 }
 
-impl Ground {
-    fn new(condition: &Fault, options: &[&str]) -> Self {
+impl ScriptSandbox {
+    fn new(fault: &Fault, options: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let data = folder.path().join("data/member");
         fs::create_dir_all(&data).expect("a folder");
         fs::create_dir_all(folder.path().join("bin")).expect("a folder");
-        let asked = condition.parse_options(options).expect("options");
-        let place = Place {
+        let parsed = fault.parse_options(options).expect("options");
+        let env = ScriptEnv {
             data_folder: Some(folder.path().join("data")),
-            ..Place::default()
+            ..ScriptEnv::default()
         };
-        let scripts = condition
-            .scripted()
-            .expect("scripts")
-            .scripts(&asked, 1, &place);
+        let scripts = fault.scripted().expect("scripts").scripts(&parsed, 1, &env);
         Self { folder, scripts }
     }
 
@@ -68,8 +68,8 @@ impl Ground {
 
     /// Returns whether the script succeeded, and its output.
     fn run(&self, script: &str) -> (bool, String) {
-        let (code, said) = self.run_to(script);
-        (code == Some(0), said)
+        let (code, text) = self.run_to(script);
+        (code == Some(0), text)
     }
 
     /// Returns the script's exit code and output.
@@ -82,28 +82,28 @@ impl Ground {
             .env("PATH", path)
             .output()
             .expect("a shell");
-        let said = [output.stdout, output.stderr].concat();
+        let text = [output.stdout, output.stderr].concat();
         (
             output.status.code(),
-            String::from_utf8_lossy(&said).into_owned(),
+            String::from_utf8_lossy(&text).into_owned(),
         )
     }
 
     fn inject(&self) -> String {
-        let (done, said) = self.run(&self.scripts.inject);
-        assert!(done, "{said}");
-        let seen = look(&self.run(&self.scripts.observe).1);
-        assert!(matches!(seen, Look::Seen(_)), "{seen:?}");
-        said
+        let (done, text) = self.run(&self.scripts.inject);
+        assert!(done, "{text}");
+        let seen = parse_observation(&self.run(&self.scripts.observe).1);
+        assert!(matches!(seen, ScriptObservation::Observed(_)), "{seen:?}");
+        text
     }
 
     fn heal(&self) -> String {
-        let (done, said) = self.run(&self.scripts.heal);
-        assert!(done, "{said}");
+        let (done, text) = self.run(&self.scripts.heal);
+        assert!(done, "{text}");
         assert!(!self.folder.path().join("notes/1").exists());
         let again = self.run(&self.scripts.heal);
         assert_eq!(again, (true, "nothing was done here\n".to_owned()));
-        said
+        text
     }
 }
 
@@ -125,15 +125,15 @@ fn a_file_is_damaged_as_asked_and_put_back() {
         ),
         (&faults::remove::FAULT, &["file=seg*"], None),
     ];
-    for (condition, options, expected) in cases {
-        let ground = Ground::new(condition, options);
-        fs::write(ground.file(), &was).unwrap();
-        let said = ground.inject();
-        assert!(said.contains("member/segment"), "{said}");
-        assert_eq!(damaged(&ground.file()), expected, "{condition}");
-        let said = ground.heal();
-        assert!(said.contains("put back as it was"), "{condition}: {said}");
-        assert_eq!(damaged(&ground.file()), Some(was.clone()), "{condition}");
+    for (fault, options, expected) in cases {
+        let sandbox = ScriptSandbox::new(fault, options);
+        fs::write(sandbox.file(), &was).unwrap();
+        let text = sandbox.inject();
+        assert!(text.contains("member/segment"), "{text}");
+        assert_eq!(damaged(&sandbox.file()), expected, "{fault}");
+        let text = sandbox.heal();
+        assert!(text.contains("put back as it was"), "{fault}: {text}");
+        assert_eq!(damaged(&sandbox.file()), Some(was.clone()), "{fault}");
     }
 }
 
@@ -141,120 +141,115 @@ fn a_file_is_damaged_as_asked_and_put_back() {
 /// gone.
 #[test]
 fn damage_that_the_system_wrote_over_is_reported_until_it_is_gone() {
-    for condition in [
+    for fault in [
         &faults::bitflip::FAULT,
         &faults::truncate::FAULT,
         &faults::remove::FAULT,
     ] {
-        let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was broken").unwrap();
-        ground.inject();
-        fs::write(ground.file(), b"written since").unwrap();
+        let sandbox = ScriptSandbox::new(fault, &[]);
+        fs::write(sandbox.file(), b"before it was broken").unwrap();
+        sandbox.inject();
+        fs::write(sandbox.file(), b"written since").unwrap();
         for script in [
-            &ground.scripts.heal,
+            &sandbox.scripts.heal,
             &heal_leftovers(),
-            &ground.scripts.heal,
+            &sandbox.scripts.heal,
         ] {
-            let (code, said) = ground.run_to(script);
-            assert_eq!(code, Some(DATA_LEFT), "{condition}: {said}");
+            let (code, text) = sandbox.run_to(script);
+            assert_eq!(code, Some(DATA_LEFT), "{fault}: {text}");
             assert!(
-                said.contains("member/segment was damaged ("),
-                "{condition}: {said}"
+                text.contains("member/segment was damaged ("),
+                "{fault}: {text}"
             );
         }
-        assert_eq!(ground.run(&leftovers()), (true, "1\n".to_owned()));
-        let member = ground.folder.path().join("data/member");
-        fs::rename(&member, ground.folder.path().join("old")).unwrap();
+        assert_eq!(sandbox.run(&leftovers()), (true, "1\n".to_owned()));
+        let member = sandbox.folder.path().join("data/member");
+        fs::rename(&member, sandbox.folder.path().join("old")).unwrap();
         fs::create_dir(&member).unwrap();
         // A new cluster: the next run finds nothing.
-        assert_eq!(ground.run(&leftovers()), (true, String::new()));
+        assert_eq!(sandbox.run(&leftovers()), (true, String::new()));
     }
 }
 
 /// The heal keeps the system's later writes, and a recreated folder belongs to a new member.
 #[test]
-fn what_the_system_made_since_is_left() {
-    for condition in [
+fn later_writes_of_the_system_are_kept() {
+    for fault in [
         &faults::bitflip::FAULT,
         &faults::truncate::FAULT,
         &faults::remove::FAULT,
     ] {
-        let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was broken").unwrap();
-        ground.inject();
-        fs::write(ground.file(), b"written since").unwrap();
-        let asked = condition.parse_options(&[]).expect("options");
-        let (done, said) = ground.run(
-            &condition
-                .scripted()
-                .expect("scripts")
-                .heal_in_run(&asked, 1),
-        );
-        assert!(done, "{said}");
-        assert!(said.contains("left as it is"), "{condition}: {said}");
-        assert_eq!(fs::read(ground.file()).unwrap(), b"written since");
+        let sandbox = ScriptSandbox::new(fault, &[]);
+        fs::write(sandbox.file(), b"before it was broken").unwrap();
+        sandbox.inject();
+        fs::write(sandbox.file(), b"written since").unwrap();
+        let parsed = fault.parse_options(&[]).expect("options");
+        let (done, text) = sandbox.run(&fault.scripted().expect("scripts").heal_in_run(&parsed, 1));
+        assert!(done, "{text}");
+        assert!(text.contains("left as it is"), "{fault}: {text}");
+        assert_eq!(fs::read(sandbox.file()).unwrap(), b"written since");
 
-        let ground = Ground::new(condition, &[]);
-        fs::write(ground.file(), b"before it was broken").unwrap();
-        ground.inject();
-        let member = ground.folder.path().join("data/member");
-        fs::rename(&member, ground.folder.path().join("old")).unwrap();
+        let sandbox = ScriptSandbox::new(fault, &[]);
+        fs::write(sandbox.file(), b"before it was broken").unwrap();
+        sandbox.inject();
+        let member = sandbox.folder.path().join("data/member");
+        fs::rename(&member, sandbox.folder.path().join("old")).unwrap();
         fs::create_dir(&member).unwrap();
-        let said = ground.heal();
-        assert!(said.contains("made anew"), "{condition}: {said}");
-        assert!(!ground.file().exists(), "{condition}");
+        let text = sandbox.heal();
+        assert!(text.contains("made anew"), "{fault}: {text}");
+        assert!(!sandbox.file().exists(), "{fault}");
     }
 }
 
 #[test]
-fn without_a_file_of_that_name_nothing_is_struck() {
-    let ground = Ground::new(&faults::remove::FAULT, &["file=open-*"]);
-    fs::write(ground.file(), b"x").unwrap();
-    let (done, said) = ground.run(&ground.scripts.inject);
+fn without_a_matching_file_nothing_is_damaged() {
+    let sandbox = ScriptSandbox::new(&faults::remove::FAULT, &["file=open-*"]);
+    fs::write(sandbox.file(), b"x").unwrap();
+    let (done, text) = sandbox.run(&sandbox.scripts.inject);
     assert!(
-        !done && said.contains("no file of the data folder is called open-*"),
-        "{said}"
+        !done && text.contains("no file of the data folder is called open-*"),
+        "{text}"
     );
-    assert!(ground.heal().contains("no file was struck"));
-    assert!(ground.file().exists());
+    assert!(sandbox.heal().contains("no file was struck"));
+    assert!(sandbox.file().exists());
 }
 
 /// The notes of a leftover fault with the same number are needed to heal it.
 #[test]
 fn notes_of_an_earlier_fault_are_not_overwritten() {
-    let ground = Ground::new(&faults::remove::FAULT, &[]);
-    fs::write(ground.file(), b"x").unwrap();
-    ground.inject();
-    let (done, said) = ground.run(&ground.scripts.inject);
-    assert!(!done && said.contains("harness lab heal"), "{said}");
-    assert!(ground.heal().contains("put back"));
+    let sandbox = ScriptSandbox::new(&faults::remove::FAULT, &[]);
+    fs::write(sandbox.file(), b"x").unwrap();
+    sandbox.inject();
+    let (done, text) = sandbox.run(&sandbox.scripts.inject);
+    assert!(!done && text.contains("harness lab heal"), "{text}");
+    assert!(sandbox.heal().contains("put back"));
 }
 
 /// Simulates a node that owns its clock, with stubs for the clock and the time services.
-fn own_clock(options: &[&str]) -> Ground {
-    let mut ground = Ground::new(&faults::clock::FAULT, options);
-    let path = |name: &str| ground.folder.path().join(name).display().to_string();
+fn own_clock(options: &[&str]) -> ScriptSandbox {
+    let mut sandbox = ScriptSandbox::new(&faults::clock::FAULT, options);
+    let path = |name: &str| sandbox.folder.path().join(name).display().to_string();
     let (offset, active) = (path("offset"), path("active"));
     fs::write(&active, "").expect("the stand-in");
     for (name, text) in [("date", DATE), ("systemctl", SYSTEMCTL)] {
-        let program = ground.folder.path().join("bin").join(name);
+        let program = sandbox.folder.path().join("bin").join(name);
         let text = text.replace("OFFSET", &offset).replace("ACTIVE", &active);
         fs::write(&program, text).expect("the stand-in");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the stand-in");
     }
-    let inject = ground.scripts.inject;
-    ground.scripts.inject = inject.replace("if owns_clock; then", "if true; then");
-    assert_ne!(ground.scripts.inject, inject);
-    ground
+    let inject = sandbox.scripts.inject;
+    sandbox.scripts.inject = inject.replace("if owns_clock; then", "if true; then");
+    assert_ne!(sandbox.scripts.inject, inject);
+    sandbox
 }
 
 /// The start and stop requests to services, in order.
-fn asked_services(ground: &Ground) -> String {
-    fs::read_to_string(ground.folder.path().join("active.log")).unwrap_or_default()
+fn service_log(sandbox: &ScriptSandbox) -> String {
+    fs::read_to_string(sandbox.folder.path().join("active.log")).unwrap_or_default()
 }
 
-fn far_ms(ground: &Ground) -> i64 {
-    let far = fs::read_to_string(ground.folder.path().join("offset")).expect("the stand-in");
+fn offset_ms(sandbox: &ScriptSandbox) -> i64 {
+    let far = fs::read_to_string(sandbox.folder.path().join("offset")).expect("the stand-in");
     far.trim().parse().expect("the stand-in")
 }
 
@@ -265,34 +260,34 @@ fn a_clock_jumps_both_ways_and_is_set_back() {
         ("-2500ms", -2_500),
         ("+1800ms", 1_800),
     ] {
-        let ground = own_clock(&[&format!("by={by}")]);
-        ground.inject();
-        let far = far_ms(&ground);
+        let sandbox = own_clock(&[&format!("by={by}")]);
+        sandbox.inject();
+        let far = offset_ms(&sandbox);
         let near = by_ms.abs() / 2;
         assert!((far - by_ms).abs() < near, "{by}: {far}");
-        ground.heal();
-        let far = far_ms(&ground);
+        sandbox.heal();
+        let far = offset_ms(&sandbox);
         assert!(far.abs() <= near.min(1_000), "{by}: {far}");
     }
 }
 
 /// A time service would correct the clock at once.
 #[test]
-fn what_keeps_the_clock_right_is_stopped_until_the_heal() {
+fn time_services_are_stopped_until_the_heal() {
     for options in [&["by=+60s"][..], &["how=strobe", "by=+5s", "period=200ms"]] {
-        let ground = own_clock(options);
-        let active = ground.folder.path().join("active");
+        let sandbox = own_clock(options);
+        let active = sandbox.folder.path().join("active");
         fs::write(&active, "chrony\nssh\n").unwrap();
-        let said = ground.inject();
+        let text = sandbox.inject();
         assert!(
-            said.contains("chrony, which keeps the clock right, is stopped"),
-            "{said}"
+            text.contains("chrony, which keeps the clock right, is stopped"),
+            "{text}"
         );
         assert_eq!(fs::read_to_string(&active).unwrap(), "ssh\n");
-        let said = ground.heal();
-        assert!(said.contains("chrony runs again"), "{said}");
+        let text = sandbox.heal();
+        assert!(text.contains("chrony runs again"), "{text}");
         assert_eq!(fs::read_to_string(&active).unwrap(), "ssh\nchrony\n");
-        assert_eq!(asked_services(&ground), "stop chrony\nstart chrony\n");
+        assert_eq!(service_log(&sandbox), "stop chrony\nstart chrony\n");
     }
 }
 
@@ -300,89 +295,95 @@ fn what_keeps_the_clock_right_is_stopped_until_the_heal() {
 /// the service fails.
 #[test]
 fn a_service_that_was_stopped_is_started_by_the_notes_alone() {
-    let ground = own_clock(&[]);
-    let active = ground.folder.path().join("active");
+    let sandbox = own_clock(&[]);
+    let active = sandbox.folder.path().join("active");
     fs::write(&active, "systemd-timesyncd\n").unwrap();
-    let cut_off = ground
+    let cut_off = sandbox
         .scripts
         .inject
         .replace("stop_services\nclocks", "stop_services\nexit 0\nclocks");
-    assert_ne!(cut_off, ground.scripts.inject);
-    assert!(ground.run(&cut_off).0);
+    assert_ne!(cut_off, sandbox.scripts.inject);
+    assert!(sandbox.run(&cut_off).0);
     assert_eq!(fs::read_to_string(&active).unwrap(), "");
-    let broken = ground.folder.path().join("active.broken");
+    let broken = sandbox.folder.path().join("active.broken");
     fs::write(&broken, "").unwrap();
-    let (done, said) = ground.run(&ground.scripts.heal);
+    let (done, text) = sandbox.run(&sandbox.scripts.heal);
     assert!(
-        !done && said.contains("systemd-timesyncd does not start again"),
-        "{said}"
+        !done && text.contains("systemd-timesyncd does not start again"),
+        "{text}"
     );
     fs::remove_file(&broken).unwrap();
     let left = heal_leftovers();
-    let (done, said) = ground.run(&left);
+    let (done, text) = sandbox.run(&left);
     assert!(
-        done && said.contains("systemd-timesyncd runs again"),
-        "{said}"
+        done && text.contains("systemd-timesyncd runs again"),
+        "{text}"
     );
-    assert_eq!(ground.run(&left), (true, String::new()));
+    assert_eq!(sandbox.run(&left), (true, String::new()));
 }
 
 /// An unknown service corrects the clock, and the next observation detects that.
 #[test]
-fn a_clock_that_was_set_right_again_is_not_said_to_be_off() {
-    let ground = own_clock(&["by=+60s"]);
-    ground.inject();
-    fs::remove_file(ground.folder.path().join("offset")).unwrap();
-    let seen = look(&ground.run(&ground.scripts.observe).1);
-    assert!(matches!(seen, Look::Unseen(_)), "{seen:?}");
-    ground.heal();
+fn a_corrected_clock_is_not_observed() {
+    let sandbox = own_clock(&["by=+60s"]);
+    sandbox.inject();
+    fs::remove_file(sandbox.folder.path().join("offset")).unwrap();
+    let seen = parse_observation(&sandbox.run(&sandbox.scripts.observe).1);
+    assert!(
+        matches!(seen, ScriptObservation::NotObserved(_)),
+        "{seen:?}"
+    );
+    sandbox.heal();
 }
 
 /// A boot resets the monotonic clock, so the noted times must not be used to set the wall clock.
 #[test]
 fn a_clock_is_not_set_by_notes_of_an_earlier_boot() {
-    let ground = own_clock(&["by=+60s"]);
-    fs::write(ground.folder.path().join("active"), "chrony\n").unwrap();
-    ground.inject();
-    let notes = ground.folder.path().join("notes/1/clocks");
+    let sandbox = own_clock(&["by=+60s"]);
+    fs::write(sandbox.folder.path().join("active"), "chrony\n").unwrap();
+    sandbox.inject();
+    let notes = sandbox.folder.path().join("notes/1/clocks");
     fs::write(&notes, "1000 999999999 another-boot\n").unwrap();
-    let before = far_ms(&ground);
-    let seen = look(&ground.run(&ground.scripts.observe).1);
+    let before = offset_ms(&sandbox);
+    let seen = parse_observation(&sandbox.run(&sandbox.scripts.observe).1);
     assert!(
-        matches!(seen, Look::Unseen(ref why) if why.contains("booted since")),
+        matches!(seen, ScriptObservation::NotObserved(ref why) if why.contains("booted since")),
         "{seen:?}"
     );
-    assert!(ground.heal().contains("booted since"));
-    assert_eq!(asked_services(&ground), "stop chrony\nstart chrony\n");
-    let offset = fs::read_to_string(ground.folder.path().join("offset"));
+    assert!(sandbox.heal().contains("booted since"));
+    assert_eq!(service_log(&sandbox), "stop chrony\nstart chrony\n");
+    let offset = fs::read_to_string(sandbox.folder.path().join("offset"));
     assert_eq!(offset.unwrap().trim(), before.to_string());
 }
 
 #[test]
-fn a_clock_that_did_not_jump_is_not_said_to_have() {
-    let ground = own_clock(&["by=+600ms"]);
-    let refuses = ground.scripts.inject.replace("set_wall $((", "true $((");
-    let (done, said) = ground.run(&refuses);
-    assert!(done, "{said}");
-    let seen = look(&ground.run(&ground.scripts.observe).1);
-    assert!(matches!(seen, Look::Unseen(_)), "{seen:?}");
-    ground.heal();
+fn a_failed_jump_is_not_observed() {
+    let sandbox = own_clock(&["by=+600ms"]);
+    let refuses = sandbox.scripts.inject.replace("set_wall $((", "true $((");
+    let (done, text) = sandbox.run(&refuses);
+    assert!(done, "{text}");
+    let seen = parse_observation(&sandbox.run(&sandbox.scripts.observe).1);
+    assert!(
+        matches!(seen, ScriptObservation::NotObserved(_)),
+        "{seen:?}"
+    );
+    sandbox.heal();
 }
 
 #[test]
 fn a_clock_goes_there_and_back_until_it_is_healed() {
-    let ground = own_clock(&["how=strobe", "by=-5s", "period=300ms"]);
-    let said = ground.inject();
+    let sandbox = own_clock(&["how=strobe", "by=-5s", "period=300ms"]);
+    let said = sandbox.inject();
     assert!(said.contains("again and again"), "{said}");
-    let seen = look(&ground.run(&ground.scripts.observe).1);
-    let Look::Seen(text) = seen else {
+    let seen = parse_observation(&sandbox.run(&sandbox.scripts.observe).1);
+    let ScriptObservation::Observed(text) = seen else {
         panic!("{seen:?}");
     };
     assert!(text.contains("in turn"), "{text}");
-    ground.heal();
+    sandbox.heal();
     let mut fars = Vec::new();
     for _ in 0..8 {
-        fars.push(far_ms(&ground));
+        fars.push(offset_ms(&sandbox));
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
     assert!(fars.iter().all(|far| far.abs() <= 1_000), "{fars:?}");
@@ -391,7 +392,7 @@ fn a_clock_goes_there_and_back_until_it_is_healed() {
 /// A child process that never reads its clock; the test inspects its memory.
 #[cfg(target_arch = "x86_64")]
 struct Process {
-    ground: Ground,
+    ground: ScriptSandbox,
     child: std::process::Child,
 }
 
@@ -400,26 +401,26 @@ impl Process {
     /// Simulates a node that shares its clock with the host.
     fn new(options: &[&str]) -> Self {
         let child = Command::new("sleep").arg("300").spawn().expect("sleep");
-        let mut ground = Ground::new(&faults::clock::FAULT, options);
-        let agent = ground.folder.path().join("agent");
+        let mut sandbox = ScriptSandbox::new(&faults::clock::FAULT, options);
+        let agent = sandbox.folder.path().join("agent");
         fs::write(&agent, harness_lab::agent_image()).expect("the agent");
         fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).expect("the agent");
-        let condition = &faults::clock::FAULT;
-        let asked = condition.parse_options(options).expect("options");
-        let place = Place {
+        let fault = &faults::clock::FAULT;
+        let parsed = fault.parse_options(options).expect("options");
+        let env = ScriptEnv {
             process: Some(child.id()),
-            ..Place::default()
+            ..ScriptEnv::default()
         };
-        ground.scripts = condition
-            .scripted()
-            .expect("scripts")
-            .scripts(&asked, 1, &place);
+        sandbox.scripts = fault.scripted().expect("scripts").scripts(&parsed, 1, &env);
         // The parent of the scripts is the test, not an agent.
-        let inject = &ground.scripts.inject;
+        let inject = &sandbox.scripts.inject;
         let ours = inject.replace("/proc/$PPID/exe", &agent.display().to_string());
         assert_ne!(&ours, inject);
-        ground.scripts.inject = ours.replace("if owns_clock; then", "if false; then");
-        Self { ground, child }
+        sandbox.scripts.inject = ours.replace("if owns_clock; then", "if false; then");
+        Self {
+            ground: sandbox,
+            child,
+        }
     }
 }
 
@@ -442,9 +443,9 @@ fn a_process_s_clock_is_shifted_and_put_back_each_way() {
     ] {
         let process = Process::new(options);
         process.ground.inject();
-        let told = look(&process.ground.run(&process.ground.scripts.observe).1);
-        let Look::Seen(text) = told else {
-            panic!("{told:?}");
+        let observation = parse_observation(&process.ground.run(&process.ground.scripts.observe).1);
+        let ScriptObservation::Observed(text) = observation else {
+            panic!("{observation:?}");
         };
         assert!(text.contains(seen), "{text}");
         let said = process.ground.heal();
@@ -459,8 +460,11 @@ fn a_process_that_ended_has_taken_its_clock_with_it() {
     process.ground.inject();
     process.child.kill().unwrap();
     process.child.wait().unwrap();
-    let seen = look(&process.ground.run(&process.ground.scripts.observe).1);
-    assert!(matches!(seen, Look::Unseen(_)), "{seen:?}");
-    let said = process.ground.heal();
-    assert!(said.contains("gone, and its clock with it"), "{said}");
+    let seen = parse_observation(&process.ground.run(&process.ground.scripts.observe).1);
+    assert!(
+        matches!(seen, ScriptObservation::NotObserved(_)),
+        "{seen:?}"
+    );
+    let text = process.ground.heal();
+    assert!(text.contains("gone, and its clock with it"), "{text}");
 }

@@ -25,10 +25,10 @@ use harness_lab::{
     Daemon, Exec, Lab, Node, TransportError, lab,
     probe::{Fire, Keep, ProbeError, ProbeHit, ProbeMethod, ProbeOrder, ProbeSignal, Site},
     provider::{LabSpec, LxcSpec, ProgressFn},
-    state::State,
+    state::StateFolder,
 };
 use harness_nemesis::{
-    points::{Functions, Point, PointError, Programs},
+    points::{ArmedPoint, Functions, PointError, Programs},
     symbols::Function,
 };
 use regex::Regex;
@@ -50,7 +50,7 @@ const JOIN_LIMIT: Duration = Duration::from_secs(20);
 const ROUNDS: usize = 20;
 
 struct Fixture {
-    state: State,
+    state: StateFolder,
     _folder: TempDir,
     bridge: &'static str,
     subnet: &'static str,
@@ -65,8 +65,11 @@ impl Fixture {
             "the live tests need root: run ./lab/test"
         );
         let folder = TempDir::new_in("/var/tmp").unwrap();
-        let images = State::look_from_environment().unwrap().images().to_owned();
-        let state = State::at(folder.path()).unwrap().with_images(images);
+        let images = StateFolder::locate_from_environment()
+            .unwrap()
+            .images()
+            .to_owned();
+        let state = StateFolder::at(folder.path()).unwrap().with_images(images);
         let spec = LabSpec::Lxc(LxcSpec {
             nodes: 3,
             bridge: bridge.into(),
@@ -177,13 +180,13 @@ impl Fixture {
     }
 
     /// Descriptors of perf and BPF that any process of the node holds.
-    async fn held(&self, index: usize) -> usize {
+    async fn probe_fd_count(&self, index: usize) -> usize {
         let list = "ls -l /proc/[0-9]*/fd 2>/dev/null | grep -c -E 'bpf|perf_event' || true";
         self.script(index, list).await.trim().parse().unwrap()
     }
 
     /// Arms a kill at the join request, with a probe that outlives sshd.
-    async fn arm_kept(&self, index: usize, key: &str, for_ms: u64) -> Point {
+    async fn arm_kept(&self, index: usize, key: &str, for_ms: u64) -> ArmedPoint {
         let fire = Fire {
             nth: 1,
             signal: Some(ProbeSignal::Kill),
@@ -295,7 +298,11 @@ async fn twenty_of_twenty_joiners_die_at_the_function_and_their_neighbours_do_no
         late[late.len() - 1]
     );
     assert_eq!(lab.pids().await, neighbours);
-    assert_eq!(lab.held(1).await, 0, "descriptors of probes are left");
+    assert_eq!(
+        lab.probe_fd_count(1).await,
+        0,
+        "descriptors of probes are left"
+    );
 
     // The other nodes enter this function constantly and are unaffected. This node does once it starts.
     let point = lab.programs.arm(
@@ -329,7 +336,7 @@ async fn twenty_of_twenty_joiners_die_at_the_function_and_their_neighbours_do_no
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_process_stops_at_the_function_and_goes_on_when_told() {
+async fn a_process_stops_at_the_function_and_can_resume() {
     let lab = Fixture::up("hltpstop", "10.172.0.0/24").await;
     let neighbours = lab.pids().await;
     let point = lab.programs.arm(
@@ -343,10 +350,10 @@ async fn a_process_stops_at_the_function_and_goes_on_when_told() {
     let pid = lab.start(1).await;
     let hit = fired(point.probe.wait_fired()).await;
     let state = format!("sed 's/.*) //' /proc/{pid}/stat | cut -c1");
-    let begun = Instant::now();
+    let started = Instant::now();
     while lab.script(1, &state).await.trim() != "T" {
         assert!(
-            begun.elapsed() < Duration::from_secs(5),
+            started.elapsed() < Duration::from_secs(5),
             "state T was never seen"
         );
     }
@@ -431,14 +438,14 @@ async fn hits_are_counted_and_only_the_one_that_was_named_fires() {
         order.len(),
         trace.probe.armed().attach_ns / 1_000_000
     );
-    let place = |name: &str| {
+    let position = |name: &str| {
         order
             .iter()
             .position(|known| known.ends_with(name))
             .unwrap_or_else(|| panic!("{name} in {order:?}"))
     };
-    assert!(place("/app.New") < place("/client.(*Client).Add"));
-    assert!(place("/client.(*Client).Add") < place("/client.(*Client).Assign"));
+    assert!(position("/app.New") < position("/client.(*Client).Add"));
+    assert!(position("/client.(*Client).Add") < position("/client.(*Client).Assign"));
     for hit in &hits {
         assert_eq!(
             (hit.pid, hit.hit, hit.fired, hit.signal_errno),
@@ -478,10 +485,10 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
     assert!(lab.end_of(1).await.contains("\"signal\":9"));
     // Dropping a probe disarms it.
     drop(point);
-    let begun = Instant::now();
-    while lab.held(1).await > 0 {
+    let started = Instant::now();
+    while lab.probe_fd_count(1).await > 0 {
         assert!(
-            begun.elapsed() < Duration::from_secs(5),
+            started.elapsed() < Duration::from_secs(5),
             "descriptors of probes are left"
         );
     }
@@ -494,7 +501,7 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
         .await
         .unwrap();
     assert_eq!(lab.entry_in(0, first, &point.function).await[0], 0xcc);
-    assert!(lab.held(1).await > 0);
+    assert!(lab.probe_fd_count(1).await > 0);
     let ended = point.probe.disarm().await.unwrap();
     assert_eq!(
         (ended.hits.as_slice(), ended.elsewhere),
@@ -508,7 +515,7 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
         lab.entry_in(0, first, &point.function).await,
         point.function.entry
     );
-    assert_eq!(lab.held(1).await, 0);
+    assert_eq!(lab.probe_fd_count(1).await, 0);
 
     // Probes end with their agent, and a waiting task gets an error.
     let point = lab
@@ -545,16 +552,16 @@ async fn every_function_of_a_program_can_be_traced_and_what_is_wrong_is_refused(
             .take(count)
             .cloned()
             .collect();
-        let begun = Instant::now();
+        let started = Instant::now();
         let trace = lab.programs.trace(node, &program, functions, 1).await;
         let trace = trace.unwrap_or_else(|error| panic!("{count}: {error:?}"));
-        let armed = begun.elapsed();
-        let begun = Instant::now();
+        let armed = started.elapsed();
+        let started = Instant::now();
         trace.probe.disarm().await.unwrap();
         eprintln!(
             "{count} functions: attached in {} ms, armed after {armed:?}, gone after {:?}, by {:?}, {} not probeable",
             trace.probe.armed().attach_ns / 1_000_000,
-            begun.elapsed(),
+            started.elapsed(),
             trace.probe.armed().method,
             trace.probe.armed().unprobed.len()
         );
@@ -597,7 +604,7 @@ async fn every_function_of_a_program_can_be_traced_and_what_is_wrong_is_refused(
 /// The agent outlives its sshd. A probe stays armed, fires while disconnected, and reports the hit
 /// later.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
+async fn a_probe_outlives_its_sshd_and_still_fires() {
     let lab = Fixture::up("hltpssh", "10.177.0.0/24").await;
 
     // The probe fires while disconnected. The next connection learns the process and the time.
@@ -617,7 +624,7 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     let hit = fired(again.probe.wait_fired()).await;
     assert_eq!((hit.pid, hit.hit, hit.signal_errno), (pid, 1, Some(0)));
     assert_eq!(again.probe.disarm().await.unwrap().hits, [1]);
-    assert_eq!(lab.held(1).await, 0);
+    assert_eq!(lab.probe_fd_count(1).await, 0);
 
     // The probe is taken over twice before it fires.
     let _first = lab.arm_kept(1, "run-2", 20_000).await;
@@ -631,23 +638,23 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     let hit = fired(third.probe.wait_fired()).await;
     assert_eq!((hit.pid, hit.hit), (pid, 1));
     assert!(third.probe.disarm().await.is_ok());
-    assert_eq!(lab.held(1).await, 0);
+    assert_eq!(lab.probe_fd_count(1).await, 0);
 
     // An expired probe is removed and kills nothing.
     let _short = lab.arm_kept(1, "run-3", 500).await;
     lab.kill_sshd(1).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(lab.held(1).await, 0);
+    assert_eq!(lab.probe_fd_count(1).await, 0);
     let pid = lab.start(1).await;
     lab.wait_for_member(1, pid).await;
-    let anew = lab.arm_kept(1, "run-3", 500).await;
-    assert!(!anew.probe.armed().kept);
-    assert!(anew.probe.disarm().await.is_ok());
+    let fresh = lab.arm_kept(1, "run-3", 500).await;
+    assert!(!fresh.probe.armed().kept);
+    assert!(fresh.probe.disarm().await.is_ok());
 
     // Purging the guard, as `lab heal` does, also disarms kept probes.
     let _fourth = lab.arm_kept(1, "run-4", 20_000).await;
     lab.kill_sshd(1).await;
-    assert!(lab.held(1).await > 0);
+    assert!(lab.probe_fd_count(1).await > 0);
     let node = lab.node(1);
     let stand_down = GuardRequest {
         purge: true,
@@ -655,6 +662,6 @@ async fn a_watch_outlives_its_sshd_and_strikes_without_it() {
     };
     let agent = node.transport.agent().unwrap();
     agent.guard(&stand_down).await.unwrap();
-    assert_eq!(lab.held(1).await, 0);
+    assert_eq!(lab.probe_fd_count(1).await, 0);
     lab.down().await;
 }

@@ -20,7 +20,7 @@ use harness_lab::{
     lab,
     probe::ProbeSignal,
     provider::{LabSpec, LxcSpec, ProgressFn},
-    state::State,
+    state::StateFolder,
 };
 use harness_nemesis::points::Programs;
 use tempfile::TempDir;
@@ -34,7 +34,7 @@ const JOIN_LIMIT: Duration = Duration::from_secs(40);
 const ROUNDS: usize = 20;
 
 struct Fixture {
-    state: State,
+    state: StateFolder,
     _folder: TempDir,
     lab: Lab,
 }
@@ -46,8 +46,11 @@ impl Fixture {
             "the live tests need root: run ./lab/test"
         );
         let folder = TempDir::new_in("/var/tmp").unwrap();
-        let images = State::look_from_environment().unwrap().images().to_owned();
-        let state = State::at(folder.path()).unwrap().with_images(images);
+        let images = StateFolder::locate_from_environment()
+            .unwrap()
+            .images()
+            .to_owned();
+        let state = StateFolder::at(folder.path()).unwrap().with_images(images);
         let spec = LabSpec::Lxc(LxcSpec {
             nodes: 3,
             bridge: BRIDGE.into(),
@@ -72,14 +75,14 @@ impl Fixture {
     async fn try_script(&self, index: usize, script: &str) -> (bool, String) {
         let exec = Exec::shell(script).timeout(JOIN_LIMIT);
         let output = self.node(index).transport.exec(exec).await.unwrap();
-        let said = output.stdout_text() + &output.stderr_text();
-        (output.status.success(), said)
+        let text = output.stdout_text() + &output.stderr_text();
+        (output.status.success(), text)
     }
 
     async fn script(&self, index: usize, script: &str) -> String {
-        let (well, said) = self.try_script(index, script).await;
-        assert!(well, "{script}: {said}");
-        said
+        let (succeeded, text) = self.try_script(index, script).await;
+        assert!(succeeded, "{script}: {text}");
+        text
     }
 
     /// A daemon on an empty folder.
@@ -113,9 +116,9 @@ impl Fixture {
     }
 
     async fn join(&self, index: usize, name: &str) -> (bool, String) {
-        let told = self.script(0, &format!("lxc cluster add {name} -q")).await;
+        let stdout = self.script(0, &format!("lxc cluster add {name} -q")).await;
         // The client may print a greeting around the token. Base64 of a JSON object starts with "ey".
-        let token = told.lines().find(|line| line.starts_with("ey")).unwrap();
+        let token = stdout.lines().find(|line| line.starts_with("ey")).unwrap();
         let address = self.node(index).address;
         let text = format!(
             "cluster:\\n  enabled: true\\n  server_name: {name}\\n  server_address: {address}:8443\\n  cluster_token: {token}\\n"
@@ -124,10 +127,10 @@ impl Fixture {
     }
 
     async fn sql(&self, statement: &str) -> String {
-        let told = self
+        let stdout = self
             .script(0, &format!("lxd sql global \"{statement}\""))
             .await;
-        let rows = told
+        let rows = stdout
             .lines()
             .filter(|line| line.starts_with("| ") && !line.contains("| what"));
         rows.map(|row| row.replace([' ', '|'], ""))
@@ -171,8 +174,8 @@ async fn twenty_of_twenty_lxd_joiners_die_at_cluster_join_and_leave_the_same() {
         lab.node(0).address
     );
     lab.script(0, &Fixture::preseed(&first)).await;
-    let (well, said) = lab.join(1, "n2").await;
-    assert!(well, "{said}");
+    let (succeeded, text) = lab.join(1, "n2").await;
+    assert!(succeeded, "{text}");
     for round in 0..ROUNDS {
         let pid = lab.start(2).await;
         let point = programs.arm(
@@ -226,7 +229,7 @@ async fn twenty_of_twenty_lxd_joiners_die_at_cluster_join_and_leave_the_same() {
     }
     // Without a probe the same join goes through.
     lab.start(2).await;
-    let (well, said) = lab.join(2, "n3").await;
-    assert!(well, "{said}");
+    let (succeeded, text) = lab.join(2, "n3").await;
+    assert!(succeeded, "{text}");
     lab.down().await;
 }

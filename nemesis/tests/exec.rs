@@ -5,15 +5,15 @@ mod support;
 
 use std::{sync::Arc, time::Duration};
 
-use harness_core::fault::{Step, fold};
+use harness_core::fault::{LedgerStep, fold};
 use harness_nemesis::{
     exec::{
-        Cause, Clock, Executor, FINAL_HEAL_LIMIT, Ledger, Outcome, PrepareError, Stage,
+        Cause, Executor, FINAL_HEAL_LIMIT, JournalClock, Ledger, PlanOutcome, PrepareError, Stage,
         heal_everything, heal_ledger,
     },
     plan::{ParseError, Schedule, parse},
 };
-use support::{Mood, Sim, SimClock, plan, planned};
+use support::{NodeBehaviour, Sim, SimClock, plan, planned};
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -25,7 +25,7 @@ async fn prepared(sim: &Sim, plan: &Schedule) -> Arc<Executor> {
 }
 
 /// Starts the executor; the sender cancels it.
-fn begin(executor: &Arc<Executor>) -> (watch::Sender<bool>, tokio::task::JoinHandle<Outcome>) {
+fn begin(executor: &Arc<Executor>) -> (watch::Sender<bool>, tokio::task::JoinHandle<PlanOutcome>) {
     let (cancel, cancelled) = watch::channel(false);
     let executor = Arc::clone(executor);
     (
@@ -46,10 +46,10 @@ async fn a_partition_is_journalled_then_injected_then_seen_then_healed() {
     let live = executor.live();
     let (_cancel, running) = begin(&executor);
     seconds(15).await;
-    let in_force = live.snapshot();
-    assert_eq!(in_force.len(), 1);
-    assert_eq!(in_force[0].label, "partition leader: n2 | n1 n3 n4 n5");
-    assert_eq!(in_force[0].stage, Stage::Holding);
+    let active = live.snapshot();
+    assert_eq!(active.len(), 1);
+    assert_eq!(active[0].label, "partition leader: n2 | n1 n3 n4 n5");
+    assert_eq!(active[0].stage, Stage::Observed);
     assert_eq!((sim.drops(1), sim.drops(0)), (vec![0, 2, 3, 4], vec![1]));
     let outcome = running.await.unwrap();
     assert!(outcome.done[0].observed && outcome.done[0].healed && outcome.problems.is_empty());
@@ -68,13 +68,13 @@ async fn a_partition_is_journalled_then_injected_then_seen_then_healed() {
     assert!(sim.when("ledger 1 heal-asked") < sim.when("n2 drops 0"));
     assert!((0..5).all(|at| sim.drops(at).is_empty()) && live.snapshot().is_empty());
     let record = fold(&sim.world().lines).remove(0);
-    assert!(record.took_hold() && !record.is_open());
+    assert!(record.took_effect() && !record.needs_heal());
     assert_eq!(
         (record.nodes.as_slice(), record.heals.len()),
         (&["n2".to_owned()][..], 5)
     );
     // Each of the five dropped something, and the four pairs connect again.
-    let said = |text: &str| {
+    let evidence = |text: &str| {
         record
             .evidence
             .iter()
@@ -82,7 +82,11 @@ async fn a_partition_is_journalled_then_injected_then_seen_then_healed() {
             .count()
     };
     assert_eq!(
-        (said(" dropped ("), said("is gone"), said("connects to")),
+        (
+            evidence(" dropped ("),
+            evidence("is gone"),
+            evidence("connects to")
+        ),
         (5, 5, 2)
     );
     assert_eq!(sim.world().events.len(), 4);
@@ -115,7 +119,7 @@ async fn cancelling_does_not_wait_for_a_fault_to_be_seen() {
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "kill:n1+n2", 10, 20)])).await;
     let (cancel, running) = begin(&executor);
     seconds(9).await;
-    sim.mood(0, Mood::Hangs);
+    sim.set_behaviour(0, NodeBehaviour::Hangs);
     seconds(2).await;
     cancel.send(true).unwrap();
     seconds(1).await;
@@ -151,8 +155,8 @@ async fn after_the_final_heal_nothing_is_injected() {
 #[tokio::test(start_paused = true)]
 async fn a_partition_that_does_not_hold_is_not_observed() {
     let sim = Sim::new(5);
-    sim.mood(0, Mood::IgnoresRules);
-    sim.mood(1, Mood::IgnoresRules);
+    sim.set_behaviour(0, NodeBehaviour::IgnoresRules);
+    sim.set_behaviour(1, NodeBehaviour::IgnoresRules);
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "partition:n1|n2", 1, 11)])).await;
     let outcome = begin(&executor).1.await.unwrap();
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
@@ -163,7 +167,7 @@ async fn a_partition_that_does_not_hold_is_not_observed() {
         sim.reason(1)
     );
     let record = fold(&sim.world().lines).remove(0);
-    assert!(!record.took_hold());
+    assert!(!record.took_effect());
 }
 
 /// Another lane reboots a partitioned node. It is unreachable, and then lacks its rules until they
@@ -172,10 +176,10 @@ async fn a_partition_that_does_not_hold_is_not_observed() {
 async fn a_partition_of_a_node_that_boots_is_observed() {
     let sim = Sim::new(5);
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "partition:n2", 1, 20)])).await;
-    sim.mood(1, Mood::Unreachable);
+    sim.set_behaviour(1, NodeBehaviour::Unreachable);
     let (_cancel, running) = begin(&executor);
     seconds(4).await;
-    sim.mood(1, Mood::Well);
+    sim.set_behaviour(1, NodeBehaviour::Healthy);
     let outcome = running.await.unwrap();
     assert!(outcome.done[0].observed && outcome.done[0].healed);
 }
@@ -199,15 +203,16 @@ async fn a_partition_is_seen_and_healed_where_ssh_is_closed_between_nodes() {
         "{tried:?}"
     );
     let record = fold(&sim.world().lines).remove(0);
-    let said: Vec<String> = record.evidence.iter().map(|e| e.text.clone()).collect();
+    let evidence: Vec<String> = record.evidence.iter().map(|e| e.text.clone()).collect();
     assert!(
-        said.contains(&"connects to n2, n3, n4 again".to_owned()),
-        "{said:?}"
+        evidence.contains(&"connects to n2, n3, n4 again".to_owned()),
+        "{evidence:?}"
     );
     assert!(
-        said.iter()
+        evidence
+            .iter()
             .any(|text| text.starts_with("did not connect to n5 before")),
-        "{said:?}"
+        "{evidence:?}"
     );
     let recorded = record.connections.expect("the pairs that it separates");
     let ports: Vec<Option<u16>> = recorded.iter().map(|pair| pair.port).collect();
@@ -249,7 +254,7 @@ async fn a_ledger_heals_a_partition_where_ssh_is_closed_between_nodes() {
     assert!(report.lab_is_dirty(), "n1 and n2 connected before");
     sim.world().apart.clear();
     for line in &mut lines {
-        if let Step::Intend(intent) = &mut line.step {
+        if let LedgerStep::Intend(intent) = &mut line.step {
             intent.connections = None;
         }
     }
@@ -282,7 +287,7 @@ async fn a_partition_whose_rules_went_before_its_heal_is_not_observed() {
         "{}",
         sim.reason(1)
     );
-    assert!(!fold(&sim.world().lines)[0].took_hold());
+    assert!(!fold(&sim.world().lines)[0].took_effect());
 }
 
 /// The answers of the other nodes still count.
@@ -293,10 +298,10 @@ async fn a_partition_whose_rules_went_is_not_observed_though_another_node_hangs(
     let (_cancel, running) = begin(&executor);
     seconds(15).await;
     sim.world().nodes[1].table = None;
-    sim.mood(3, Mood::Hangs);
+    sim.set_behaviour(3, NodeBehaviour::Hangs);
     let outcome = running.await.unwrap();
     assert!(!outcome.done[0].observed && !outcome.done[0].healed);
-    assert!(!fold(&sim.world().lines)[0].took_hold());
+    assert!(!fold(&sim.world().lines)[0].took_effect());
 }
 
 #[tokio::test(start_paused = true)]
@@ -324,7 +329,7 @@ async fn a_node_that_is_lost_at_healing_is_reported_until_it_is_healed() {
     let executor = prepared(&sim, &plan(faults)).await;
     let (_cancel, running) = begin(&executor);
     seconds(15).await;
-    sim.mood(2, Mood::Unreachable);
+    sim.set_behaviour(2, NodeBehaviour::Unreachable);
     let outcome = running.await.unwrap();
     assert!(outcome.done[0].observed && !outcome.done[0].healed);
     assert!(
@@ -338,16 +343,16 @@ async fn a_node_that_is_lost_at_healing_is_reported_until_it_is_healed() {
         "{}",
         sim.reason(1)
     );
-    assert_eq!(executor.live().snapshot()[0].stage, Stage::Stuck);
+    assert_eq!(executor.live().snapshot()[0].stage, Stage::HealFailed);
 
     let report = executor.final_heal(FINAL_HEAL_LIMIT).await;
     assert!(report.lab_is_dirty() && !report.faults[0].healed);
-    assert!(report.troubles().all(|trouble| trouble.node == "n3"));
+    assert!(report.failures().all(|trouble| trouble.node == "n3"));
 
-    sim.mood(2, Mood::Well);
+    sim.set_behaviour(2, NodeBehaviour::Healthy);
     let report = executor.final_heal(FINAL_HEAL_LIMIT).await;
     assert!(report.is_clean() && report.faults[0].healed && sim.drops(2).is_empty());
-    assert!(!fold(&sim.world().lines)[0].is_open());
+    assert!(!fold(&sim.world().lines)[0].needs_heal());
 }
 
 #[tokio::test(start_paused = true)]
@@ -362,7 +367,7 @@ async fn the_final_heal_ends_in_time_when_a_node_hangs() {
     seconds(15).await;
     // Drop the run, as a second Ctrl-C does.
     running.abort();
-    sim.mood(3, Mood::Hangs);
+    sim.set_behaviour(3, NodeBehaviour::Hangs);
     let began = Instant::now();
     let report = executor.final_heal(Duration::from_secs(20)).await;
     assert!(
@@ -372,7 +377,7 @@ async fn the_final_heal_ends_in_time_when_a_node_hangs() {
     );
     assert!(report.lab_is_dirty());
     assert!(
-        report.troubles().all(|trouble| trouble.node == "n4"),
+        report.failures().all(|trouble| trouble.node == "n4"),
         "{report:#?}"
     );
     assert_eq!(report.faults.iter().filter(|fault| fault.healed).count(), 0);
@@ -439,19 +444,23 @@ async fn a_node_that_two_faults_hold_down_comes_back_with_the_last() {
     assert!(!(down(0) || down(1) || down(2)));
     let world = sim.world();
     let records = fold(&world.lines);
-    let said = |fault: usize, text: &str| {
+    let evidence = |fault: usize, text: &str| {
         records[fault]
             .evidence
             .iter()
             .any(|e| e.text.contains(text))
     };
-    assert!(said(0, "killed") && said(0, "is left down, by fault 2"));
-    assert!(said(1, "is down already, by fault 1") && said(1, "stopped") && said(1, "started"));
+    assert!(evidence(0, "killed") && evidence(0, "is left down, by fault 2"));
+    assert!(
+        evidence(1, "is down already, by fault 1")
+            && evidence(1, "stopped")
+            && evidence(1, "started")
+    );
     assert_eq!(records[0].heals[0].script, "start-it");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_paused_is_killed_but_not_stopped() {
+async fn a_paused_process_can_be_killed_but_not_stopped() {
     let sim = Sim::new(5);
     let faults = vec![
         planned(1, 0, "pause:n1+n2", 10, 40),
@@ -475,13 +484,13 @@ async fn what_is_paused_is_killed_but_not_stopped() {
             .iter()
             .any(|p| p.contains("is paused by fault 1"))
     }));
-    assert!(records.iter().all(|record| !record.is_open()));
+    assert!(records.iter().all(|record| !record.needs_heal()));
     assert!(!world.nodes[0].frozen && world.nodes[1].pid.is_some());
     assert_eq!(records[0].heals[0].script, "resume-it");
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_to_strike_is_no_observation() {
+async fn a_fault_without_a_victim_is_not_observed() {
     let sim = Sim::new(5);
     sim.world().nodes[0].pid = None;
     sim.world().voters = Some(vec![3]);
@@ -546,7 +555,7 @@ async fn where_nothing_ran_nothing_is_started() {
 
 /// A node that was removed and wiped while down would restart with a new identity.
 #[tokio::test(start_paused = true)]
-async fn what_was_wiped_meanwhile_is_left_alone() {
+async fn a_node_wiped_during_a_fault_is_not_started() {
     for (wiped, started) in [(false, true), (true, false)] {
         let sim = Sim::new(5);
         // A wipe before the injection does not count.
@@ -606,7 +615,7 @@ async fn a_ledger_that_breaks_later_does_not_stop_the_healing() {
 #[tokio::test(start_paused = true)]
 async fn a_system_that_does_not_come_back_is_not_a_dirty_lab() {
     let sim = Sim::new(5);
-    sim.mood(0, Mood::WontStart);
+    sim.set_behaviour(0, NodeBehaviour::WontStart);
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "kill:n1", 1, 20)])).await;
     let outcome = begin(&executor).1.await.unwrap();
     assert!(outcome.done[0].observed && !outcome.done[0].healed);
@@ -614,15 +623,15 @@ async fn a_system_that_does_not_come_back_is_not_a_dirty_lab() {
     assert!(!report.is_clean() && !report.lab_is_dirty());
     assert!(
         report
-            .troubles()
+            .failures()
             .all(|trouble| trouble.cause == Cause::System)
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_stops_after_it_was_given_up_on_is_started_at_the_end() {
+async fn a_late_stop_is_started_by_the_final_heal() {
     let sim = Sim::new(5);
-    sim.mood(0, Mood::SlowToStop);
+    sim.set_behaviour(0, NodeBehaviour::SlowToStop);
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "stop:n1", 1, 20)])).await;
     let outcome = begin(&executor).1.await.unwrap();
     assert!(!outcome.done[0].observed && outcome.done[0].healed);
@@ -633,7 +642,7 @@ async fn what_stops_after_it_was_given_up_on_is_started_at_the_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_done_is_refused_before_the_run() {
+async fn impossible_plans_are_refused_before_the_run() {
     let cut = plan(vec![planned(1, 0, "partition:one", 1, 5)]);
     let refusal = async |sim: &Sim, plan: &Schedule| {
         Executor::prepare(sim.setup(), plan)
@@ -670,7 +679,7 @@ async fn what_cannot_be_done_is_refused_before_the_run() {
 
     let sim = Sim::new(5);
     let mut setup = sim.setup();
-    setup.can.start = None;
+    setup.capabilities.start = None;
     let kill = plan(vec![planned(1, 0, "kill:one", 1, 5)]);
     let refused = Executor::prepare(setup, &kill).await.err();
     assert!(
@@ -682,7 +691,7 @@ async fn what_cannot_be_done_is_refused_before_the_run() {
     let refused = Executor::prepare(setup, &cut).await.err();
     assert!(matches!(refused, Some(PrepareError::SharedAddress { .. })));
 
-    sim.mood(1, Mood::Hangs);
+    sim.set_behaviour(1, NodeBehaviour::Hangs);
     assert!(
         refusal(&sim, &cut)
             .await
@@ -721,7 +730,7 @@ async fn killed_run(sim: &Sim) {
     running.abort();
 }
 
-fn healers(sim: &Sim) -> (Arc<dyn Ledger>, Arc<dyn Clock>) {
+fn healers(sim: &Sim) -> (Arc<dyn Ledger>, Arc<dyn JournalClock>) {
     (Arc::new(sim.clone()), Arc::new(SimClock::default()))
 }
 
@@ -746,9 +755,9 @@ async fn a_ledger_is_healed_after_the_controller_was_killed() {
                 .iter()
                 .all(|n| n.table.is_none() && n.pid.is_some() && !n.frozen)
         );
-        assert!(fold(&world.lines).iter().all(|record| !record.is_open()));
+        assert!(fold(&world.lines).iter().all(|record| !record.needs_heal()));
         let last = world.lines.last().expect("a line");
-        assert!(matches!(last.step, Step::Healed { .. }) && last.time_ns == 0);
+        assert!(matches!(last.step, LedgerStep::Healed { .. }) && last.time_ns == 0);
     }
     let lines = sim.world().lines.clone();
     let again = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
@@ -756,7 +765,7 @@ async fn a_ledger_is_healed_after_the_controller_was_killed() {
     // The whole ledger once more, as if no heal had been written: scripts are idempotent.
     let intents: Vec<_> = lines
         .iter()
-        .filter(|l| matches!(l.step, Step::Intend(_)))
+        .filter(|l| matches!(l.step, LedgerStep::Intend(_)))
         .cloned()
         .collect();
     assert!(
@@ -767,11 +776,11 @@ async fn a_ledger_is_healed_after_the_controller_was_killed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replaying_a_ledger_touches_no_stranger_and_reports_who_is_lost() {
+async fn replay_skips_foreign_nodes_and_reports_unreachable_ones() {
     let sim = Sim::new(5);
     killed_run(&sim).await;
     sim.world().nodes[2].marker = None;
-    sim.mood(3, Mood::Unreachable);
+    sim.set_behaviour(3, NodeBehaviour::Unreachable);
     sim.world().trace.clear();
     let (ledger, clock) = healers(&sim);
     let lines = sim.world().lines.clone();
@@ -780,7 +789,7 @@ async fn replaying_a_ledger_touches_no_stranger_and_reports_who_is_lost() {
     let text = format!(
         "{:?}",
         report
-            .troubles()
+            .failures()
             .map(ToString::to_string)
             .collect::<Vec<_>>()
     );
@@ -812,6 +821,6 @@ async fn all_tables_can_be_removed_without_a_ledger() {
             .iter()
             .any(|text| text == "connects to n2, n3, n4, n5 again")
     );
-    sim.mood(0, Mood::Unreachable);
+    sim.set_behaviour(0, NodeBehaviour::Unreachable);
     assert!(heal_everything(&sim.nodes(), &[]).await.lab_is_dirty());
 }

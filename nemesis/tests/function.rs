@@ -1,8 +1,8 @@
 //! Faults at crash points, on simulated nodes with a simulated probe, in simulated time.
 
+mod sim_phases;
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
-mod told;
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,24 +11,24 @@ use harness_core::{
     meta::{FunctionEntry, Moment, OperationPhase, Trigger},
 };
 use harness_nemesis::{
-    exec::{Executor, FINAL_HEAL_LIMIT, Outcome, PhaseEvent, PrepareError, Stage},
+    exec::{Executor, FINAL_HEAL_LIMIT, PhaseEvent, PlanOutcome, PrepareError, Stage},
     plan::Planned,
 };
-use support::{Mood, RUN, Sim, plan, planned};
+use sim_phases::SimPhases;
+use support::{NodeBehaviour, RUN, Sim, plan, planned};
 use tokio::{
     sync::{broadcast, watch},
     time::{sleep, timeout},
 };
-use told::Told;
 
 /// A running executor whose phases the test supplies.
 struct Scene {
     sim: Sim,
-    told: broadcast::Sender<PhaseEvent>,
-    phases: Arc<Told>,
+    sender: broadcast::Sender<PhaseEvent>,
+    phases: Arc<SimPhases>,
     cancel: watch::Sender<bool>,
     executor: Arc<Executor>,
-    running: tokio::task::JoinHandle<Outcome>,
+    running: tokio::task::JoinHandle<PlanOutcome>,
 }
 
 /// A fault that lasts ten seconds from its injection. It first waits for the operation `after`.
@@ -52,9 +52,9 @@ async fn a_moment() {
 }
 
 async fn scene_on(sim: Sim, faults: Vec<Planned>) -> Scene {
-    let told = broadcast::Sender::new(16);
+    let sender = broadcast::Sender::new(16);
     let mut setup = sim.setup();
-    let phases = Arc::new(Told::new(told.clone()));
+    let phases = Arc::new(SimPhases::new(sender.clone()));
     setup.phases = Some(Arc::clone(&phases) as _);
     let executor = Executor::prepare(setup, &plan(faults)).await;
     let executor = Arc::new(executor.unwrap_or_else(|error| panic!("refused: {error}")));
@@ -65,7 +65,7 @@ async fn scene_on(sim: Sim, faults: Vec<Planned>) -> Scene {
     a_moment().await;
     Scene {
         sim,
-        told,
+        sender,
         phases,
         cancel,
         executor,
@@ -78,7 +78,7 @@ async fn scene(faults: Vec<Planned>) -> Scene {
 }
 
 impl Scene {
-    async fn tell(&self, moment: Moment, subject: &str) {
+    async fn send_phase(&self, moment: Moment, subject: &str) {
         let event = PhaseEvent {
             index: 812,
             time_ns: 5,
@@ -86,7 +86,7 @@ impl Scene {
             f: "join".into(),
             subject: Some(subject.to_owned()),
         };
-        self.told.send(event).expect("the lane listens");
+        self.sender.send(event).expect("the lane listens");
         a_moment().await;
     }
 
@@ -104,7 +104,7 @@ fn evidence(record: &FaultRecord, text: &str) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_nth_entry_strikes_and_the_heal_was_on_disk_before_it_was_armed() {
+async fn the_nth_entry_fires_and_the_heal_is_on_disk_before_arming() {
     let scene = scene(vec![waiting(1, "kill:n4", 2, None)]).await;
     assert_eq!(scene.executor.live().snapshot()[0].stage, Stage::Armed);
     scene.sim.run_function(2, 102);
@@ -200,12 +200,12 @@ async fn a_partition_is_cut_while_the_process_is_frozen() {
 async fn it_is_watched_on_the_subject_while_the_operation_lasts_and_then_on_the_next() {
     let scene = scene(vec![waiting(1, "kill:subject", 1, Some("join"))]).await;
     assert!(!scene.sim.happened("armed"));
-    scene.tell(Moment::Invoked, "n4").await;
+    scene.send_phase(Moment::Invoked, "n4").await;
     assert!(scene.sim.happened("n4 armed"));
     // The completion of another node's join does not disarm the probe.
-    scene.tell(Moment::Completed, "n5").await;
+    scene.send_phase(Moment::Completed, "n5").await;
     assert!(!scene.sim.happened("n4 disarmed"));
-    scene.tell(Moment::Completed, "n4").await;
+    scene.send_phase(Moment::Completed, "n4").await;
     assert_eq!(
         scene.sim.steps(),
         ["1 intend", "1 not-observed", "1 heal-asked", "1 healed"]
@@ -219,10 +219,10 @@ async fn it_is_watched_on_the_subject_while_the_operation_lasts_and_then_on_the_
         !scene.sim.happened("n4 started"),
         "nothing was to be undone"
     );
-    scene.tell(Moment::Invoked, "n5").await;
+    scene.send_phase(Moment::Invoked, "n5").await;
     scene.sim.run_function(3, 103);
     scene.sim.run_function(4, 104);
-    scene.tell(Moment::Completed, "n5").await;
+    scene.send_phase(Moment::Completed, "n5").await;
     assert_eq!((scene.pid(3), scene.pid(4)), (Some(103), None));
     let record = scene.record(1);
     assert_eq!(
@@ -248,7 +248,7 @@ async fn the_operation_begins_when_the_function_is_watched_or_cannot_be() {
         let mut released = Box::pin(scene.phases.held.lock().unwrap().remove(0).released());
         let early = timeout(Duration::from_secs(1), &mut released).await;
         assert!(early.is_err(), "no phase was sent yet");
-        scene.tell(Moment::Invoked, member).await;
+        scene.send_phase(Moment::Invoked, member).await;
         released.await;
         assert_eq!(scene.sim.happened("n4 armed"), member == "n4");
         scene.cancel.send_replace(true);
@@ -258,12 +258,12 @@ async fn the_operation_begins_when_the_function_is_watched_or_cannot_be() {
 
 /// The kill ends the operation, and its completion may be reported before the hit.
 #[tokio::test(start_paused = true)]
-async fn a_hit_that_is_told_after_the_end_of_the_operation_counts() {
+async fn a_hit_reported_after_the_completion_counts() {
     let scene = scene(vec![waiting(1, "kill:subject", 1, Some("join"))]).await;
-    scene.tell(Moment::Invoked, "n4").await;
+    scene.send_phase(Moment::Invoked, "n4").await;
     // No pause in between, so both events are pending when the lane is polled.
     scene
-        .told
+        .sender
         .send(PhaseEvent {
             index: 813,
             time_ns: 6,
@@ -278,7 +278,7 @@ async fn a_hit_that_is_told_after_the_end_of_the_operation_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_never_entered_is_not_observed_and_is_taken_away() {
+async fn a_probe_that_never_fires_is_removed_and_not_observed() {
     let scene = scene(vec![
         waiting(1, "kill:n4", 3, None),
         waiting(2, "kill:n4", 3, None),
@@ -306,24 +306,24 @@ async fn what_is_never_entered_is_not_observed_and_is_taken_away() {
 
 /// A second Ctrl-C drops the run while a probe is armed, with or without a hit.
 #[tokio::test(start_paused = true)]
-async fn the_final_heal_takes_away_what_is_armed_and_starts_what_it_struck() {
-    for struck in [false, true] {
+async fn the_final_heal_disarms_probes_and_starts_killed_processes() {
+    for fired in [false, true] {
         let scene = scene(vec![waiting(1, "kill:n4", 1, None)]).await;
         scene.running.abort();
-        if struck {
+        if fired {
             scene.sim.run_function(3, 103);
         }
         let report = scene.executor.final_heal(FINAL_HEAL_LIMIT).await;
         assert!(report.is_clean(), "{report:?}");
         assert!(scene.sim.world().armed.is_empty());
-        assert_eq!(scene.sim.happened("n4 started"), struck);
+        assert_eq!(scene.sim.happened("n4 started"), fired);
         scene.sim.run_function(3, 103);
         assert!(scene.pid(3).is_some());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_process_than_the_systems_is_no_fault_of_it() {
+async fn a_hit_in_another_process_does_not_count() {
     let scene = scene(vec![waiting(1, "kill:n4", 1, None)]).await;
     scene.sim.run_function(3, 999);
     let outcome = scene.running.await.unwrap();
@@ -337,14 +337,14 @@ async fn another_process_than_the_systems_is_no_fault_of_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_lost_when_it_is_struck_is_reported() {
+async fn a_node_lost_at_the_hit_is_reported() {
     let scene = scene(vec![waiting(1, "kill:n4", 1, None)]).await;
-    scene.sim.mood(3, Mood::Unreachable);
+    scene.sim.set_behaviour(3, NodeBehaviour::Unreachable);
     scene.sim.run_function(3, 103);
     let outcome = scene.running.await.unwrap();
     assert!(!outcome.done[0].observed && !outcome.done[0].healed);
     assert!(scene.sim.reason(1).contains("cannot be reached"));
-    scene.sim.mood(3, Mood::Well);
+    scene.sim.set_behaviour(3, NodeBehaviour::Healthy);
     assert!(scene.executor.final_heal(FINAL_HEAL_LIMIT).await.is_clean());
     assert!(scene.sim.world().nodes[3].pid.is_some());
 }
@@ -372,7 +372,7 @@ async fn a_watch_that_is_lost_with_the_agent_is_armed_again() {
 
 /// The signal may have been sent before the agent was lost, and must not be sent twice.
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_may_have_struck_is_not_armed_again() {
+async fn a_probe_that_may_have_fired_is_not_armed_again() {
     let scene = scene(vec![waiting(1, "kill:n4", 1, None)]).await;
     scene.sim.world().nodes[3].pid = None;
     scene.sim.lose_agent(3);
@@ -389,7 +389,7 @@ async fn a_watch_that_may_have_struck_is_not_armed_again() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_watched_is_refused_before_the_run() {
+async fn unusable_crash_points_are_refused_before_the_run() {
     let mut unknown = waiting(7, "kill:n4", 1, None);
     let Some(Trigger::Function(entry)) = &mut unknown.trigger else {
         panic!("a function")
@@ -402,7 +402,7 @@ async fn what_cannot_be_watched_is_refused_before_the_run() {
     assert!(source.contains(RUN), "{source}");
 
     let mut setup = Sim::new(5).setup();
-    setup.can.program = None;
+    setup.capabilities.program = None;
     let faults = plan(vec![waiting(1, "kill:n4", 1, None)]);
     let error = Executor::prepare(setup, &faults).await.err().unwrap();
     assert!(

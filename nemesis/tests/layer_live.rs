@@ -12,16 +12,18 @@ use harness_lab::agent_image;
 use harness_nemesis::{
     fault::{
         Fault,
-        script::{Lack, Look, NOTES, Place, Scripts, lack, look},
+        script::{
+            Lack, NOTES, ScriptEnv, ScriptObservation, Scripts, parse_lack, parse_observation,
+        },
     },
     faults,
 };
 
-struct Ground {
+struct LayerSandbox {
     folder: tempfile::TempDir,
 }
 
-impl Ground {
+impl LayerSandbox {
     /// A data folder without a layer.
     fn bare() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
@@ -30,14 +32,14 @@ impl Ground {
     }
 
     fn new() -> Self {
-        let ground = Self::bare();
-        let agent = ground.agent();
+        let sandbox = Self::bare();
+        let agent = sandbox.agent();
         fs::create_dir(agent.parent().expect("a folder")).expect("a folder");
         fs::write(&agent, agent_image()).expect("the agent is written");
         fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).expect("it can be run");
-        let made = ground.shell("\"$0.layer/agent\" layer-mount \"$0\"");
+        let made = sandbox.shell("\"$0.layer/agent\" layer-mount \"$0\"");
         assert!(made.status.success(), "{made:?}");
-        ground
+        sandbox
     }
 
     fn data(&self) -> PathBuf {
@@ -48,19 +50,19 @@ impl Ground {
         self.folder.path().join("data.layer/agent")
     }
 
-    fn place(&self) -> Place {
-        Place {
+    fn script_env(&self) -> ScriptEnv {
+        ScriptEnv {
             data_folder: Some(self.data()),
-            ..Place::default()
+            ..ScriptEnv::default()
         }
     }
 
-    fn scripts(&self, condition: &Fault, options: &[&str]) -> Scripts {
-        let asked = condition.parse_options(options).expect("options");
-        condition
+    fn scripts(&self, fault: &Fault, options: &[&str]) -> Scripts {
+        let parsed = fault.parse_options(options).expect("options");
+        fault
             .scripted()
             .expect("scripts")
-            .scripts(&asked, 1, &self.place())
+            .scripts(&parsed, 1, &self.script_env())
     }
 
     /// A script with the folder as `$0`.
@@ -80,13 +82,13 @@ impl Ground {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    fn lack(&self, condition: &Fault) -> Option<Lack> {
-        lack(
+    fn lack(&self, fault: &Fault) -> Option<Lack> {
+        parse_lack(
             &self.run(
-                &condition
+                &fault
                     .scripted()
                     .expect("scripts")
-                    .check_script(&self.place()),
+                    .check_script(&self.script_env()),
             ),
         )
     }
@@ -96,7 +98,7 @@ impl Ground {
     }
 }
 
-impl Drop for Ground {
+impl Drop for LayerSandbox {
     fn drop(&mut self) {
         // A failed test may have left dead mounts.
         for _ in 0..4 {
@@ -106,20 +108,23 @@ impl Drop for Ground {
 }
 
 #[test]
-fn what_has_no_layer_is_told_with_the_mend() {
-    let ground = Ground::bare();
-    for condition in [&faults::io_error::FAULT, &faults::lose_writes::FAULT] {
-        let lack = ground.lack(condition).expect("there is no layer");
+fn a_missing_layer_is_reported_with_a_remedy() {
+    let sandbox = LayerSandbox::bare();
+    for fault in [&faults::io_error::FAULT, &faults::lose_writes::FAULT] {
+        let lack = sandbox.lack(fault).expect("there is no layer");
         assert_eq!(lack.reason, "there is no layer over the data folder");
-        assert!(lack.mend.is_some_and(|mend| mend.contains("--data-layer")));
+        assert!(
+            lack.remedy
+                .is_some_and(|remedy| remedy.contains("--data-layer"))
+        );
     }
-    assert_eq!(Ground::new().lack(&faults::io_error::FAULT), None);
+    assert_eq!(LayerSandbox::new().lack(&faults::io_error::FAULT), None);
 }
 
 #[test]
 fn each_kind_of_work_fails_as_asked_and_passes_again() {
-    let ground = Ground::new();
-    let file = ground.data().join("file");
+    let sandbox = LayerSandbox::new();
+    let file = sandbox.data().join("file");
     fs::write(&file, b"text").expect("it is written");
     for (options, expected) in [
         (
@@ -140,82 +145,84 @@ fn each_kind_of_work_fails_as_asked_and_passes_again() {
             "ENOSPC (No space left on device): a write;",
         ),
     ] {
-        let scripts = ground.scripts(&faults::io_error::FAULT, options);
-        ground.run(&scripts.inject);
-        match look(&ground.run(&scripts.observe)) {
-            Look::Seen(text) => assert!(text.contains(expected), "{options:?}: {text}"),
-            Look::Unseen(why) => panic!("{options:?}: {why}"),
+        let scripts = sandbox.scripts(&faults::io_error::FAULT, options);
+        sandbox.run(&scripts.inject);
+        match parse_observation(&sandbox.run(&scripts.observe)) {
+            ScriptObservation::Observed(text) => {
+                assert!(text.contains(expected), "{options:?}: {text}")
+            }
+            ScriptObservation::NotObserved(why) => panic!("{options:?}: {why}"),
         }
         let failed = fs::read(&file).is_err();
         let reads = options.is_empty() || options.contains(&"ops=read");
         assert_eq!(failed, reads, "{options:?}");
-        let said = ground.run(&scripts.heal);
+        let said = sandbox.run(&scripts.heal);
         assert!(said.contains("everything passes"), "{said}");
         // The kernel tries to read again.
         assert_eq!(!said.contains(" 0 reads"), reads, "{said}");
-        assert_eq!(ground.run(&scripts.heal), "nothing was done here\n");
+        assert_eq!(sandbox.run(&scripts.heal), "nothing was done here\n");
         fs::write(&file, b"text").expect("it is written");
-        assert_eq!(fs::read_dir(ground.data()).expect("a folder").count(), 1);
-        assert!(!ground.has_notes());
+        assert_eq!(fs::read_dir(sandbox.data()).expect("a folder").count(), 1);
+        assert!(!sandbox.has_notes());
     }
 }
 
 #[test]
-fn what_was_lost_is_told_file_by_file() {
-    let ground = Ground::new();
-    let scripts = ground.scripts(&faults::lose_writes::FAULT, &[]);
-    let said = ground.run(&scripts.inject);
-    assert_eq!(said, "nothing was un-synced: no byte is lost\n");
+fn lost_writes_are_reported_per_file() {
+    let sandbox = LayerSandbox::new();
+    let scripts = sandbox.scripts(&faults::lose_writes::FAULT, &[]);
+    let text = sandbox.run(&scripts.inject);
+    assert_eq!(text, "nothing was un-synced: no byte is lost\n");
     assert_eq!(
-        look(&ground.run(&scripts.observe)),
-        Look::Seen("nothing was un-synced: no byte is lost".to_owned())
+        parse_observation(&sandbox.run(&scripts.observe)),
+        ScriptObservation::Observed("nothing was un-synced: no byte is lost".to_owned())
     );
-    ground.run(&scripts.heal);
+    sandbox.run(&scripts.heal);
 
-    fs::write(ground.data().join("kept"), b"0123456789").expect("it is written");
-    ground.run("sync \"$0/kept\"");
-    ground.run("printf xyz | dd of=\"$0/kept\" conv=notrunc bs=1 seek=8 2>/dev/null");
-    fs::write(ground.data().join("new"), b"never synced").expect("it is written");
-    let said = ground.run(&scripts.inject);
+    fs::write(sandbox.data().join("kept"), b"0123456789").expect("it is written");
+    sandbox.run("sync \"$0/kept\"");
+    sandbox.run("printf xyz | dd of=\"$0/kept\" conv=notrunc bs=1 seek=8 2>/dev/null");
+    fs::write(sandbox.data().join("new"), b"never synced").expect("it is written");
+    let text = sandbox.run(&scripts.inject);
     assert_eq!(
-        said,
+        text,
         "15 bytes of 2 files that were not synced are lost\n\
          kept: 2 bytes are as they were, 1 bytes cut off, 10 bytes long\n\
          new: 12 bytes cut off, 0 bytes long\n"
     );
     assert_eq!(
-        fs::read(ground.data().join("kept")).expect("it is there"),
+        fs::read(sandbox.data().join("kept")).expect("it is there"),
         b"0123456789"
     );
-    let said = ground.run(&scripts.heal);
-    assert!(said.contains("stays lost"), "{said}");
-    assert!(!ground.has_notes());
+    let text = sandbox.run(&scripts.heal);
+    assert!(text.contains("stays lost"), "{text}");
+    assert!(!sandbox.has_notes());
 
     // The injection is refused while a file is open for writing.
-    let open = fs::File::create(ground.data().join("open")).expect("it is made");
+    let open = fs::File::create(sandbox.data().join("open")).expect("it is made");
     let script = scripts.inject.replace(
         NOTES,
-        &ground.folder.path().join("notes").display().to_string(),
+        &sandbox.folder.path().join("notes").display().to_string(),
     );
-    let refused = ground.shell(&script);
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
+    let refused = sandbox.shell(&script);
+    let text = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(
-        !refused.status.success() && said.contains("open is still open"),
-        "{said}"
+        !refused.status.success() && text.contains("open is still open"),
+        "{text}"
     );
     drop(open);
-    ground.run(&scripts.heal);
+    sandbox.run(&scripts.heal);
 }
 
 #[test]
 fn a_layer_that_ended_is_replaced_by_the_heal() {
-    let ground = Ground::new();
-    fs::write(ground.data().join("file"), b"text").expect("it is written");
-    let scripts = ground.scripts(&faults::io_error::FAULT, &["ops=write"]);
-    ground.run(&scripts.inject);
+    let sandbox = LayerSandbox::new();
+    fs::write(sandbox.data().join("file"), b"text").expect("it is written");
+    let scripts = sandbox.scripts(&faults::io_error::FAULT, &["ops=write"]);
+    sandbox.run(&scripts.inject);
     let all = fs::read_dir("/proc").expect("processes");
     let layer = all.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u32>().ok());
-    let folder = ground.data().display().to_string();
+    let folder = sandbox.data().display().to_string();
     let layer = layer.filter(|pid| {
         let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let words: Vec<&[u8]> = words.split(|byte| *byte == 0).collect();
@@ -223,27 +230,27 @@ fn a_layer_that_ended_is_replaced_by_the_heal() {
     });
     let layer: Vec<u32> = layer.collect();
     assert_eq!(layer.len(), 1);
-    ground.run(&format!(
+    sandbox.run(&format!(
         "kill -9 {}; while [ -e /proc/{}/exe ]; do sleep 0.05; done",
         layer[0], layer[0]
     ));
-    let lack = ground
+    let lack = sandbox
         .lack(&faults::io_error::FAULT)
         .expect("it does not answer");
     assert!(lack.reason.contains("does not answer"), "{lack:?}");
-    let said = ground.run(&scripts.heal);
+    let text = sandbox.run(&scripts.heal);
     assert!(
-        said.contains("the layer had ended") && said.contains("everything passes"),
-        "{said}"
+        text.contains("the layer had ended") && text.contains("everything passes"),
+        "{text}"
     );
     assert_eq!(
-        fs::read(ground.data().join("file")).expect("it is there"),
+        fs::read(sandbox.data().join("file")).expect("it is there"),
         b"text"
     );
-    assert_eq!(ground.lack(&faults::io_error::FAULT), None);
+    assert_eq!(sandbox.lack(&faults::io_error::FAULT), None);
     // The system and its layer were removed meanwhile.
-    ground.run(&scripts.inject);
-    ground.run("umount \"$0\" && rm -r \"$0.layer\"");
-    let said = ground.run(&scripts.heal);
-    assert!(said.contains("the layer is gone"), "{said}");
+    sandbox.run(&scripts.inject);
+    sandbox.run("umount \"$0\" && rm -r \"$0.layer\"");
+    let text = sandbox.run(&scripts.heal);
+    assert!(text.contains("the layer is gone"), "{text}");
 }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use harness_core::fault::{decode, fold};
-use harness_nemesis::exec::{Clock, Ledger, heal_ledger};
+use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
 use serde::Deserialize;
 use support::{Sim, SimClock};
 
@@ -33,7 +33,7 @@ async fn every_script_of_a_released_ledger_is_run_where_it_belongs() {
         let lines = decode(&fs::read(folder.join(&ledger)).expect("a ledger")).expect("a ledger");
         let sim = Sim::new(5);
         sim.world().takes_any_script = true;
-        let (writer, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
+        let (writer, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
             (Arc::new(sim.clone()), Arc::new(SimClock::default()));
         let report = heal_ledger(&lines, &sim.nodes(), &writer, &clock, None).await;
         assert!(report.is_clean(), "{name}: {report:#?}");
@@ -44,7 +44,7 @@ async fn every_script_of_a_released_ledger_is_run_where_it_belongs() {
             .collect();
         assert_eq!(healed, open, "{name}");
         let records = fold(&lines);
-        let heals = records.iter().filter(|record| record.is_open());
+        let heals = records.iter().filter(|record| record.needs_heal());
         let scripts: BTreeSet<(String, String)> = heals
             .flat_map(|record| &record.heals)
             .map(|heal| (heal.node.clone(), heal.script.clone()))

@@ -9,7 +9,7 @@ use harness_nemesis::{
     target::{
         Target, Targets,
         cut::Cut,
-        resolve::{Facts, ResolveError, Resolved, majority, minority, minority_third},
+        resolve::{ResolveError, Resolved, TargetFacts, majority, minority, minority_third},
     },
 };
 use proptest::prelude::*;
@@ -26,7 +26,7 @@ fn five(
     voters: Option<&[usize]>,
 ) -> Result<Resolved, ResolveError> {
     let nodes = names(5);
-    let facts = Facts {
+    let facts = TargetFacts {
         nodes: &nodes,
         leader,
         voters,
@@ -186,10 +186,10 @@ fn process_faults_mean_what_help_says() {
 }
 
 #[test]
-fn what_means_nobody_is_said() {
+fn unresolvable_targets_are_errors() {
     assert!(matches!(
         five(&faults::kill::FAULT, "minority", None, Some(&[1])),
-        Err(ResolveError::Nobody { .. })
+        Err(ResolveError::NoNode { .. })
     ));
     assert!(matches!(
         five(&faults::kill::FAULT, "n7", None, None),
@@ -200,7 +200,7 @@ fn what_means_nobody_is_said() {
         Err(ResolveError::NotDrawn)
     );
     let nodes = names(3);
-    let facts = Facts {
+    let facts = TargetFacts {
         nodes: &nodes,
         leader: None,
         voters: None,
@@ -221,7 +221,7 @@ fn what_means_nobody_is_said() {
         .unwrap_err();
     assert!(matches!(not_offered, ResolveError::NotOffered { .. }));
     let one = names(1);
-    let facts = Facts {
+    let facts = TargetFacts {
         nodes: &one,
         leader: Some(0),
         voters: None,
@@ -285,7 +285,7 @@ fn members_come_first() {
             "partition majority: n1 n4 | n2 n3 n5",
         ),
     ] {
-        let facts = Facts {
+        let facts = TargetFacts {
             nodes: &nodes,
             leader: None,
             voters,
@@ -296,7 +296,7 @@ fn members_come_first() {
         let resolved = kind.resolve(&target, &[2, 0, 4, 1, 3], &facts).unwrap();
         assert_eq!(resolved.label, label);
     }
-    let nobody = Facts {
+    let no_members = TargetFacts {
         nodes: &nodes,
         leader: None,
         voters: None,
@@ -305,7 +305,7 @@ fn members_come_first() {
     };
     let target = parse_target(&faults::kill::FAULT, "one").expect("a target");
     let resolved = faults::kill::FAULT
-        .resolve(&target, &[2, 0, 4, 1, 3], &nobody)
+        .resolve(&target, &[2, 0, 4, 1, 3], &no_members)
         .unwrap();
     assert_eq!(
         resolved.label,
@@ -327,7 +327,7 @@ fn labs() -> impl Strategy<Value = (Vec<u32>, Vec<usize>, Option<usize>)> {
 
 fn cut_of(target: &Target, order: &[u32], voters: &[usize], leader: Option<usize>) -> Option<Cut> {
     let nodes = names(order.len());
-    let facts = Facts {
+    let facts = TargetFacts {
         nodes: &nodes,
         leader,
         voters: Some(voters),
@@ -337,7 +337,7 @@ fn cut_of(target: &Target, order: &[u32], voters: &[usize], leader: Option<usize
     match faults::partition::FAULT.resolve(target, order, &facts) {
         Ok(Resolved { cut, .. }) if !cut.is_empty() => Some(cut),
         Ok(other) => panic!("a partition that cuts nothing: {other:?}"),
-        Err(ResolveError::Nobody { .. }) => None,
+        Err(ResolveError::NoNode { .. }) => None,
         Err(error) => panic!("{target}: {error}"),
     }
 }

@@ -4,7 +4,7 @@
 
 use std::{fs, path::PathBuf};
 
-use harness_nemesis::symbols::{Origin, Symbols};
+use harness_nemesis::symbols::{SymbolOrigin, Symbols};
 use regex::Regex;
 
 fn images() -> PathBuf {
@@ -62,7 +62,7 @@ fn the_functions_of_a_join_are_found_in_the_lxds_of_both_suites() {
                 let function = symbols
                     .find(&name)
                     .unwrap_or_else(|error| panic!("{program:?}: {error}"));
-                assert_eq!(function.origin, Origin::Pclntab);
+                assert_eq!(function.origin, SymbolOrigin::Pclntab);
                 assert!(function.size_bytes > 8, "{function:?}");
             }
             assert!(symbols.matching(&closures).count() >= 5, "{program:?}");
@@ -70,7 +70,7 @@ fn the_functions_of_a_join_are_found_in_the_lxds_of_both_suites() {
                 symbols
                     .functions()
                     .iter()
-                    .any(|function| function.origin == Origin::Dynsym)
+                    .any(|function| function.origin == SymbolOrigin::Dynsym)
             );
         }
     }
@@ -82,7 +82,7 @@ fn libraries_are_read_by_what_they_export() {
         for library in programs(suite, "usr/lib/x86_64-linux-gnu/libdqlite.so.0") {
             let symbols = Symbols::read(&fs::read(&library).unwrap(), None).unwrap();
             let function = symbols.find("dqlite_node_start").unwrap();
-            assert_eq!(function.origin, Origin::Dynsym, "{library:?}");
+            assert_eq!(function.origin, SymbolOrigin::Dynsym, "{library:?}");
         }
     }
 }
@@ -91,7 +91,7 @@ fn libraries_are_read_by_what_they_export() {
 mod built {
     use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-    use harness_nemesis::symbols::{Function, Origin, Symbols};
+    use harness_nemesis::symbols::{Function, SymbolOrigin, Symbols};
 
     fn run(folder: &Path, program: &str, arguments: &[&str]) {
         let output = Command::new(program)
@@ -145,7 +145,7 @@ mod built {
             let go_only = |symbols: &Symbols| -> BTreeMap<(u64, String), u64> {
                 let functions = symbols.functions().iter();
                 functions
-                    .filter(|function| function.origin == Origin::Pclntab)
+                    .filter(|function| function.origin == SymbolOrigin::Pclntab)
                     .map(|function| {
                         (
                             (function.address, function.name.clone()),
@@ -245,7 +245,7 @@ mod built {
         let read = |name: &str| fs::read(at.join(name)).unwrap();
         let whole = Symbols::read(&read("whole"), None).unwrap();
         let truth = whole.find("secret_step").unwrap();
-        assert_eq!(truth.origin, Origin::Symtab);
+        assert_eq!(truth.origin, SymbolOrigin::Symtab);
         let stripped = Symbols::read(&read("stripped"), None).unwrap();
         assert!(stripped.find("secret_step").is_err());
         let path = stripped.debug_file_path().unwrap();
@@ -255,7 +255,10 @@ mod built {
         );
         let mini = Symbols::read(&read("with-mini"), None).unwrap();
         let debug = Symbols::read(&read("stripped"), Some(&read("debug"))).unwrap();
-        for (symbols, origin) in [(mini, Origin::MiniDebugInfo), (debug, Origin::DebugFile)] {
+        for (symbols, origin) in [
+            (mini, SymbolOrigin::MiniDebugInfo),
+            (debug, SymbolOrigin::DebugFile),
+        ] {
             assert_eq!(symbols.problems(), [""; 0]);
             let found = symbols.find("secret_step").unwrap();
             let expected = Function {

@@ -1,8 +1,8 @@
 //! Faults that wait for a phase of an operation, on simulated nodes in simulated time.
 
+mod sim_phases;
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
-mod told;
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,22 +11,22 @@ use harness_core::{
     meta::{Moment, OperationPhase, Trigger},
 };
 use harness_nemesis::{
-    exec::{Executor, Outcome, PhaseEvent, PrepareError},
+    exec::{Executor, PhaseEvent, PlanOutcome, PrepareError},
     plan::{Planned, Schedule},
 };
+use sim_phases::SimPhases;
 use support::{Sim, plan, planned};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, sleep},
 };
-use told::Told;
 
 /// A running executor whose phases the test supplies.
 struct Scene {
     sim: Sim,
-    told: broadcast::Sender<PhaseEvent>,
+    sender: broadcast::Sender<PhaseEvent>,
     cancel: watch::Sender<bool>,
-    running: tokio::task::JoinHandle<Outcome>,
+    running: tokio::task::JoinHandle<PlanOutcome>,
 }
 
 fn waiting(id: u32, what: &str, from_s: u64, to_s: u64, moment: Moment, delay_ms: u64) -> Planned {
@@ -42,9 +42,9 @@ fn waiting(id: u32, what: &str, from_s: u64, to_s: u64, moment: Moment, delay_ms
 
 async fn scene(plan: &Schedule) -> Scene {
     let sim = Sim::new(5);
-    let told = broadcast::Sender::new(16);
+    let sender = broadcast::Sender::new(16);
     let mut setup = sim.setup();
-    setup.phases = Some(Arc::new(Told::new(told.clone())));
+    setup.phases = Some(Arc::new(SimPhases::new(sender.clone())));
     let executor = Executor::prepare(setup, plan).await;
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (cancel, cancelled) = watch::channel(false);
@@ -52,7 +52,7 @@ async fn scene(plan: &Schedule) -> Scene {
     let running = tokio::spawn(async move { executor.run(cancelled).await });
     Scene {
         sim,
-        told,
+        sender,
         cancel,
         running,
     }
@@ -69,7 +69,7 @@ fn event(f: &str, moment: Moment, subject: Option<&str>) -> PhaseEvent {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_strikes_the_subject_so_long_after_the_operation_began() {
+async fn the_subject_gets_the_fault_after_the_delay() {
     let scene = scene(&plan(vec![waiting(
         1,
         "kill:subject",
@@ -85,7 +85,7 @@ async fn it_strikes_the_subject_so_long_after_the_operation_began() {
         event("join", Moment::Invoked, Some("n4")),
         event("join", Moment::Invoked, Some("n5")),
     ] {
-        scene.told.send(other).unwrap();
+        scene.sender.send(other).unwrap();
     }
     sleep(Duration::from_millis(299)).await;
     assert!(scene.sim.steps().is_empty(), "too early");
@@ -113,22 +113,22 @@ async fn it_strikes_the_subject_so_long_after_the_operation_began() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_waits_from_its_time_on_and_each_for_an_operation_of_its_own() {
+async fn each_fault_waits_for_an_operation_after_its_scheduled_time() {
     let scene = scene(&plan(vec![
         waiting(1, "kill:subject", 0, 2, Moment::Completed, 0),
         waiting(2, "pause:subject", 20, 22, Moment::Completed, 0),
     ]))
     .await;
     let done = || event("join", Moment::Completed, Some("n1"));
-    scene.told.send(done()).unwrap();
+    scene.sender.send(done()).unwrap();
     sleep(Duration::from_secs(10)).await;
     assert_eq!(scene.sim.label(1), "kill subject: n1");
     // Its lane does not listen yet.
-    scene.told.send(done()).unwrap_err();
+    scene.sender.send(done()).unwrap_err();
     sleep(Duration::from_secs(20)).await;
     assert!(!scene.sim.steps().contains(&"2 intend".to_owned()));
     scene
-        .told
+        .sender
         .send(event("join", Moment::Completed, Some("n2")))
         .unwrap();
     let outcome = scene.running.await.unwrap();
@@ -137,7 +137,7 @@ async fn it_waits_from_its_time_on_and_each_for_an_operation_of_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_never_fires_is_in_the_ledger_once() {
+async fn an_unfired_trigger_is_recorded_once() {
     let scene = scene(&plan(vec![
         waiting(1, "kill:subject", 0, 2, Moment::Invoked, 0),
         waiting(2, "kill:subject", 4, 6, Moment::Invoked, 0),
@@ -160,7 +160,7 @@ async fn what_never_fires_is_in_the_ledger_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operation_about_no_node_strikes_nobody() {
+async fn an_operation_without_a_subject_injects_nothing() {
     let scene = scene(&plan(vec![waiting(
         1,
         "kill:subject",
@@ -171,7 +171,7 @@ async fn an_operation_about_no_node_strikes_nobody() {
     )]))
     .await;
     scene
-        .told
+        .sender
         .send(event("join", Moment::Invoked, None))
         .unwrap();
     let outcome = scene.running.await.unwrap();
@@ -184,7 +184,7 @@ async fn an_operation_about_no_node_strikes_nobody() {
 }
 
 #[tokio::test]
-async fn without_anybody_to_tell_it_is_refused() {
+async fn a_phase_trigger_without_phases_is_refused() {
     let sim = Sim::new(5);
     let plan = plan(vec![waiting(3, "kill:subject", 0, 2, Moment::Invoked, 0)]);
     let refused = Executor::prepare(sim.setup(), &plan).await;

@@ -1,8 +1,8 @@
 //! Faults that wait for logs, files, queries, views and other faults, on simulated nodes in simulated time.
 
+mod sim_phases;
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
-mod told;
 
 use std::{
     path::PathBuf,
@@ -20,26 +20,26 @@ use harness_core::{
 use harness_lab::{
     Node,
     capability::{
-        CapabilityError, Cost, DataFolder, LogFiles, Place, PlaceReading, Query, Sources,
+        CapabilityError, DataFolder, LogFiles, Query, ReadCost, SourceStore, Sources, StoreReading,
     },
     watch::WatchTarget,
 };
 use harness_nemesis::{
-    exec::{Executor, Outcome, PhaseEvent, PrepareError, Setup},
+    exec::{Executor, PhaseEvent, PlanOutcome, PrepareError, Setup},
     plan::parse_trigger,
     plan::{Planned, Schedule},
 };
 use serde_json::{Value, json};
+use sim_phases::SimPhases;
 use support::{Sim, plan, planned};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, sleep},
 };
-use told::Told;
 
 /// The answers of the simulated system, set by the test.
 #[derive(Default)]
-struct Says {
+struct CannedAnswers {
     /// The result of any SQL query.
     sql: Option<Value>,
     /// Node, status and body of GET responses.
@@ -47,41 +47,41 @@ struct Says {
     /// The members in the database.
     members: Vec<Member>,
     /// Nodes that were asked for SQL.
-    asked: Vec<usize>,
+    queried: Vec<usize>,
 }
 
 #[derive(Clone, Default)]
-struct Said(Arc<Mutex<Says>>);
+struct CannedSystem(Arc<Mutex<CannedAnswers>>);
 
-impl Said {
-    fn change(&self, change: impl FnOnce(&mut Says)) {
+impl CannedSystem {
+    fn change(&self, change: impl FnOnce(&mut CannedAnswers)) {
         change(&mut self.0.lock().expect("no test panics in it"));
     }
 }
 
-impl LogFiles for Said {
+impl LogFiles for CannedSystem {
     fn log_files(&self, node: &Node) -> Vec<PathBuf> {
         vec![format!("/var/log/{}.log", node.name).into()]
     }
 }
 
-impl DataFolder for Said {
+impl DataFolder for CannedSystem {
     fn data_folder(&self, _node: &Node) -> PathBuf {
         "/data".into()
     }
 }
 
 #[async_trait]
-impl Query for Said {
+impl Query for CannedSystem {
     async fn sql(
         &self,
         nodes: &[Node],
         _statement: &str,
         _deadline: Duration,
     ) -> Result<Option<Value>, CapabilityError> {
-        let mut says = self.0.lock().expect("no test panics in it");
-        says.asked = nodes.iter().map(|node| node.ordinal).collect();
-        Ok(says.sql.clone())
+        let mut answers = self.0.lock().expect("no test panics in it");
+        answers.queried = nodes.iter().map(|node| node.ordinal).collect();
+        Ok(answers.sql.clone())
     }
 
     async fn get(
@@ -90,8 +90,8 @@ impl Query for Said {
         _path: &str,
         _deadline: Duration,
     ) -> Result<(u16, Vec<u8>), CapabilityError> {
-        let says = self.0.lock().expect("no test panics in it");
-        let found = says
+        let answers = self.0.lock().expect("no test panics in it");
+        let found = answers
             .get
             .iter()
             .find(|(name, ..)| node.name.as_str() == name);
@@ -103,23 +103,28 @@ impl Query for Said {
 }
 
 #[async_trait]
-impl Sources for Said {
-    fn places(&self) -> &[Place] {
-        &[Place {
+impl Sources for CannedSystem {
+    fn stores(&self) -> &[SourceStore] {
+        &[SourceStore {
             source: Source::Database,
             label: None,
-            cost: Cost::Low,
+            cost: ReadCost::Low,
         }]
     }
 
-    async fn read(&self, node: &Node, place: &Place, _deadline: Duration) -> Vec<PlaceReading> {
-        let says = self.0.lock().expect("no test panics in it");
+    async fn read(
+        &self,
+        node: &Node,
+        place: &SourceStore,
+        _deadline: Duration,
+    ) -> Vec<StoreReading> {
+        let answers = self.0.lock().expect("no test panics in it");
         // Only n2 knows anything.
         let members = match node.ordinal {
-            1 => says.members.clone(),
+            1 => answers.members.clone(),
             _ => Vec::new(),
         };
-        vec![PlaceReading {
+        vec![StoreReading {
             label: place.label,
             reading: Reading::Members(members),
             raft: None,
@@ -129,27 +134,27 @@ impl Sources for Said {
 
 struct Scene {
     sim: Sim,
-    said: Said,
-    told: broadcast::Sender<PhaseEvent>,
+    system: CannedSystem,
+    sender: broadcast::Sender<PhaseEvent>,
     cancel: watch::Sender<bool>,
-    running: tokio::task::JoinHandle<Outcome>,
+    running: tokio::task::JoinHandle<PlanOutcome>,
 }
 
-fn setup(sim: &Sim, said: &Said) -> Setup {
+fn setup(sim: &Sim, system: &CannedSystem) -> Setup {
     let mut setup = sim.setup();
-    let said = Arc::new(said.clone());
-    setup.can.log_files = Some(said.clone());
-    setup.can.data = Some(said.clone());
-    setup.can.query = Some(said.clone());
-    setup.can.sources = Some(said);
+    let system = Arc::new(system.clone());
+    setup.capabilities.log_files = Some(system.clone());
+    setup.capabilities.data = Some(system.clone());
+    setup.capabilities.query = Some(system.clone());
+    setup.capabilities.sources = Some(system);
     setup
 }
 
 async fn scene(plan: &Schedule) -> Scene {
-    let (sim, said) = (Sim::new(5), Said::default());
-    let told = broadcast::Sender::new(16);
-    let mut setup = setup(&sim, &said);
-    setup.phases = Some(Arc::new(Told::new(told.clone())));
+    let (sim, system) = (Sim::new(5), CannedSystem::default());
+    let sender = broadcast::Sender::new(16);
+    let mut setup = setup(&sim, &system);
+    setup.phases = Some(Arc::new(SimPhases::new(sender.clone())));
     let executor = Executor::prepare(setup, plan).await;
     let executor = executor.unwrap_or_else(|error| panic!("refused: {error}"));
     let (cancel, cancelled) = watch::channel(false);
@@ -158,8 +163,8 @@ async fn scene(plan: &Schedule) -> Scene {
     sleep(Duration::from_millis(5)).await;
     Scene {
         sim,
-        said,
-        told,
+        system,
+        sender,
         cancel,
         running,
     }
@@ -197,7 +202,7 @@ fn with(lane: u32, step: FaultMoment, delay_ms: u64) -> FaultStep {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_line_of_a_log_strikes_the_node_that_wrote_it() {
+async fn a_log_line_selects_the_node_that_wrote_it() {
     let plan = plan(vec![waiting(1, 0, "kill:subject", "log=lost [a-z]+#2")]);
     let scene = scene(&plan).await;
     let asked = scene.sim.watches();
@@ -209,11 +214,13 @@ async fn a_line_of_a_log_strikes_the_node_that_wrote_it() {
     assert_eq!(request.what, WatchTarget::Log { paths, pattern });
     sleep(Duration::from_secs(3)).await;
     assert!(scene.is_quiet(), "too early");
-    scene.sim.sees(3, "/var/log/n4.log", "n4 lost leadership");
+    scene
+        .sim
+        .fire_watches(3, "/var/log/n4.log", "n4 lost leadership");
     let sim = scene.sim.clone();
     let record = scene.record(1).await;
     assert_eq!(record.nodes, ["n4"]);
-    assert!(record.took_hold() && !record.is_open());
+    assert!(record.took_effect() && !record.needs_heal());
     let triggered = record
         .triggered
         .as_ref()
@@ -239,7 +246,7 @@ async fn a_watch_that_is_lost_begins_again() {
     scene.sim.loses_watches();
     sleep(Duration::from_secs(1)).await;
     assert!(scene.is_quiet());
-    scene.sim.sees(1, "/data/snapshot-1", "");
+    scene.sim.fire_watches(1, "/data/snapshot-1", "");
     let record = scene.record(1).await;
     assert_eq!(record.nodes, ["n1"]);
     let what = record.triggered.expect("it waited").what;
@@ -247,7 +254,7 @@ async fn a_watch_that_is_lost_begins_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_query_strikes_once_it_holds() {
+async fn a_query_fires_once_it_holds() {
     let plan = plan(vec![waiting(
         1,
         0,
@@ -256,15 +263,15 @@ async fn a_query_strikes_once_it_holds() {
     )]);
     let scene = scene(&plan).await;
     for value in [None, Some(json!(0)), Some(Value::Null), Some(json!(""))] {
-        scene.said.change(|says| says.sql = value);
+        scene.system.change(|answers| answers.sql = value);
         sleep(Duration::from_secs(1)).await;
         assert!(scene.is_quiet(), "it does not hold");
     }
-    scene.said.change(|says| says.sql = Some(json!(3)));
+    scene.system.change(|answers| answers.sql = Some(json!(3)));
     sleep(Duration::from_millis(200)).await;
     scene
-        .said
-        .change(|says| assert_eq!(says.asked, [0, 1, 2, 3, 4]));
+        .system
+        .change(|answers| assert_eq!(answers.queried, [0, 1, 2, 3, 4]));
     let record = scene.record(1).await;
     let triggered = record.triggered.expect("it waited");
     assert_eq!(triggered.what, "\"SELECT count(*) FROM t\" gave 3");
@@ -275,7 +282,7 @@ async fn a_query_strikes_once_it_holds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_strikes_the_node_that_gave_it() {
+async fn an_http_response_selects_the_node_that_sent_it() {
     let plan = plan(vec![waiting(
         1,
         0,
@@ -285,13 +292,13 @@ async fn an_answer_strikes_the_node_that_gave_it() {
     let scene = scene(&plan).await;
     let answer = |status, body: &str| vec![("n5".to_owned(), status, body.to_owned())];
     for wrong in [answer(200, "none"), answer(503, "n1")] {
-        scene.said.change(|says| says.get = wrong);
+        scene.system.change(|answers| answers.get = wrong);
         sleep(Duration::from_secs(1)).await;
         assert!(scene.is_quiet());
     }
     scene
-        .said
-        .change(|says| says.get = answer(200, "it is n1 now"));
+        .system
+        .change(|answers| answers.get = answer(200, "it is n1 now"));
     let record = scene.record(1).await;
     assert_eq!(record.nodes, ["n5"]);
     let what = record.triggered.expect("it waited").what;
@@ -299,7 +306,7 @@ async fn an_answer_strikes_the_node_that_gave_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_view_strikes_when_a_source_shows_the_member() {
+async fn a_view_fires_when_a_source_shows_the_member() {
     let plan = plan(vec![waiting(
         1,
         0,
@@ -313,13 +320,13 @@ async fn a_view_strikes_when_a_source_shows_the_member() {
         ..Member::default()
     };
     scene
-        .said
-        .change(|says| says.members = vec![member(MemberState::Active)]);
+        .system
+        .change(|answers| answers.members = vec![member(MemberState::Active)]);
     sleep(Duration::from_secs(1)).await;
     assert!(scene.is_quiet(), "it is not pending");
     scene
-        .said
-        .change(|says| says.members = vec![member(MemberState::Pending)]);
+        .system
+        .change(|answers| answers.members = vec![member(MemberState::Pending)]);
     let record = scene.record(1).await;
     assert_eq!(record.nodes, ["n4"]);
     let what = record.triggered.expect("it waited").what;
@@ -327,7 +334,7 @@ async fn a_view_strikes_when_a_source_shows_the_member() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_absent_is_told_by_lists_that_have_somebody() {
+async fn absence_needs_a_non_empty_list() {
     let plan = plan(vec![waiting(1, 0, "kill:n1", "view=database:n4:absent")]);
     let scene = scene(&plan).await;
     sleep(Duration::from_secs(1)).await;
@@ -336,8 +343,8 @@ async fn what_is_absent_is_told_by_lists_that_have_somebody() {
         address: Some("10.77.0.12:9000".to_owned()),
         ..Member::default()
     };
-    scene.said.change(|says| says.members = vec![other]);
-    assert!(scene.record(1).await.took_hold());
+    scene.system.change(|answers| answers.members = vec![other]);
+    assert!(scene.record(1).await.took_effect());
 }
 
 #[tokio::test(start_paused = true)]
@@ -352,16 +359,16 @@ async fn after_an_operation_it_is_watched_on_its_node_while_it_goes_on() {
         f: "join".into(),
         subject: Some(subject.to_owned()),
     };
-    scene.told.send(phase(Moment::Invoked, "n4")).unwrap();
+    scene.sender.send(phase(Moment::Invoked, "n4")).unwrap();
     sleep(Duration::from_secs(1)).await;
     let at: Vec<usize> = scene.sim.watches().iter().map(|(at, _)| *at).collect();
     assert_eq!(at, [3]);
-    scene.told.send(phase(Moment::Completed, "n4")).unwrap();
+    scene.sender.send(phase(Moment::Completed, "n4")).unwrap();
     sleep(Duration::from_secs(1)).await;
     assert!(scene.sim.watches().is_empty(), "that join is over");
-    scene.told.send(phase(Moment::Invoked, "n5")).unwrap();
+    scene.sender.send(phase(Moment::Invoked, "n5")).unwrap();
     sleep(Duration::from_secs(1)).await;
-    scene.sim.sees(4, "a", "x");
+    scene.sim.fire_watches(4, "a", "x");
     let record = scene.record(1).await;
     assert_eq!(record.nodes, ["n5"]);
     let what = record.triggered.expect("it waited").what;
@@ -369,7 +376,7 @@ async fn after_an_operation_it_is_watched_on_its_node_while_it_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_never_seen_is_in_the_ledger() {
+async fn an_unfired_watch_is_recorded() {
     for trigger in [
         "log=x",
         "file=removed:x",
@@ -383,7 +390,7 @@ async fn what_is_never_seen_is_in_the_ledger() {
         scene.cancel.send_replace(true);
         let sim = scene.sim.clone();
         let record = scene.record(1).await;
-        assert!(!record.took_hold(), "{trigger}");
+        assert!(!record.took_effect(), "{trigger}");
         assert!(
             sim.reason(1).contains("never fired"),
             "{trigger}: {}",
@@ -402,7 +409,7 @@ async fn what_is_never_seen_is_in_the_ledger() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_watched_is_refused() {
+async fn unsupported_watches_are_refused() {
     let sim = Sim::new(5);
     for trigger in [
         "log=x",
@@ -412,20 +419,24 @@ async fn what_cannot_be_watched_is_refused() {
     ] {
         let plan = plan(vec![waiting(1, 0, "kill:n1", trigger)]);
         let mut setup = sim.setup();
-        setup.can.data = None;
+        setup.capabilities.data = None;
         let refused = Executor::prepare(setup, &plan).await.map(drop);
         let refused = refused.expect_err(trigger);
         assert!(matches!(refused, PrepareError::Missing { .. }), "{refused}");
         assert!(refused.is_refusal());
     }
-    let said = Said::default();
+    let system = CannedSystem::default();
     let raft = plan(vec![waiting(3, 0, "kill:n1", "view=raft:n1:voter")]);
-    let refused = Executor::prepare(setup(&sim, &said), &raft).await.map(drop);
+    let refused = Executor::prepare(setup(&sim, &system), &raft)
+        .await
+        .map(drop);
     let refused = refused.expect_err("no raft here").to_string();
     assert!(refused.contains("there are database"), "{refused}");
     sim.refuses_watches("raise fs.inotify.max_user_watches");
     let log = plan(vec![waiting(3, 0, "kill:n1", "log=x")]);
-    let refused = Executor::prepare(setup(&sim, &said), &log).await.map(drop);
+    let refused = Executor::prepare(setup(&sim, &system), &log)
+        .await
+        .map(drop);
     let refused = refused.expect_err("no watch here");
     assert!(refused.is_refusal() && refused.to_string().contains("cannot wait for"));
 }
@@ -459,7 +470,7 @@ async fn a_fault_begins_and_ends_with_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_member_is_struck_than_the_one_that_is() {
+async fn other_selects_a_member_without_a_fault() {
     let first = planned(1, 0, "stop:n3", 1, 20);
     let second = Planned {
         trigger: Some(Trigger::Fault(with(0, FaultMoment::Asked, 100))),
@@ -476,6 +487,6 @@ async fn another_member_is_struck_than_the_one_that_is() {
     let other = planned(2, 1, "stop:other", 2, 10);
     let scene = scene(&plan(vec![all, other])).await;
     let sim = scene.sim.clone();
-    assert!(!scene.record(2).await.took_hold());
+    assert!(!scene.record(2).await.took_effect());
     assert!(sim.reason(2).contains("every member already"));
 }

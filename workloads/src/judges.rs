@@ -26,8 +26,8 @@ pub fn membership_checkers() -> Vec<Box<dyn Checker>> {
 /// # Errors
 /// If a checker rejects the stored options.
 pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
-    let asked = asked(meta);
-    asked
+    let selected = checker_options(meta);
+    selected
         .iter()
         .map(|(name, options)| checker(name, options))
         .collect()
@@ -35,7 +35,7 @@ pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
 
 /// The names of a run's checkers with the options that each gets, in the same order.
 #[must_use]
-pub fn asked(meta: &Meta) -> Checkers {
+pub fn checker_options(meta: &Meta) -> Checkers {
     let system = systems::named(&meta.system).ok();
     let explain = |symptom| (system?.explain)(meta, symptom);
     let explained =
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_is_not_there_explains_only_failing_writes_on_that_raft() {
+    fn segfault_is_explained_only_for_io_errors_on_raft_0_15() {
         let explained = |version: &str, fault: &str| {
             let node = harness_core::meta::NodeMeta {
                 versions: [("libraft2".to_owned(), version.to_owned())].into(),
@@ -112,7 +112,7 @@ mod tests {
                 nodes: vec![node],
                 ..Meta::default()
             };
-            let crashes = asked(&meta)
+            let crashes = checker_options(&meta)
                 .into_iter()
                 .find(|(name, _)| *name == "crashes");
             crashes.unwrap().1 != Value::Null

@@ -96,7 +96,7 @@ impl OptionError {
 
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum OptionOrigin {
     Flag,
     Variable,
     /// The configuration file.
@@ -108,23 +108,24 @@ pub enum Origin {
 /// Options by name, each with its value and origin.
 #[derive(Clone, Debug, Default)]
 pub struct Values {
-    entries: BTreeMap<&'static str, (Value, Origin)>,
+    entries: BTreeMap<&'static str, (Value, OptionOrigin)>,
     documents: BTreeMap<&'static str, Document>,
 }
 
 impl Values {
     /// Sets a value unless there is one: add the strongest origin first.
-    pub fn add(&mut self, name: &'static str, value: impl Into<Value>, origin: Origin) {
+    pub fn add(&mut self, name: &'static str, value: impl Into<Value>, origin: OptionOrigin) {
         self.entries.entry(name).or_insert((value.into(), origin));
     }
 
     /// Sets a value as a flag does.
     pub fn set(&mut self, name: &'static str, value: impl Into<Value>) {
-        self.entries.insert(name, (value.into(), Origin::Flag));
+        self.entries
+            .insert(name, (value.into(), OptionOrigin::Flag));
     }
 
     pub fn set_default(&mut self, name: &'static str, value: impl Into<Value>) {
-        self.add(name, value, Origin::Implied("default".to_owned()));
+        self.add(name, value, OptionOrigin::Implied("default".to_owned()));
     }
 
     pub fn set_defaults(&mut self, options: &[OptionSpec]) {
@@ -145,11 +146,11 @@ impl Values {
     }
 
     #[must_use]
-    pub fn origin(&self, name: &str) -> Option<&Origin> {
+    pub fn origin(&self, name: &str) -> Option<&OptionOrigin> {
         self.entries.get(name).map(|(_, origin)| origin)
     }
 
-    pub fn origins(&self) -> impl Iterator<Item = (&'static str, &Origin)> {
+    pub fn origins(&self) -> impl Iterator<Item = (&'static str, &OptionOrigin)> {
         self.entries
             .iter()
             .map(|(name, (_, origin))| (*name, origin))
@@ -215,7 +216,7 @@ impl Values {
     pub fn arguments(&self) -> Vec<String> {
         self.entries
             .iter()
-            .filter(|(_, (_, origin))| !matches!(origin, Origin::Implied(_)))
+            .filter(|(_, (_, origin))| !matches!(origin, OptionOrigin::Implied(_)))
             .flat_map(|(name, (value, _))| [format!("--{name}"), unquoted(value)])
             .collect()
     }
@@ -226,10 +227,10 @@ impl Values {
         let mut settings = BTreeMap::new();
         for (name, (value, origin)) in self.entries.clone() {
             let from = match origin {
-                Origin::Flag => format!("--{name}"),
-                Origin::Variable => variable(name),
-                Origin::File(file, at) => format!("{}:{}", file.display(), at.line),
-                Origin::Implied(by) => by,
+                OptionOrigin::Flag => format!("--{name}"),
+                OptionOrigin::Variable => variable(name),
+                OptionOrigin::File(file, at) => format!("{}:{}", file.display(), at.line),
+                OptionOrigin::Implied(by) => by,
             };
             settings.insert(name.to_owned(), Setting { value, from });
         }

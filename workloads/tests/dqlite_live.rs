@@ -19,15 +19,15 @@ use harness_core::view::{LOG, Member, Reading, Source, UnreadKind};
 use harness_lab::{
     Lab, Node, UpOptions,
     capability::{
-        ChangeError, Kill, Leader, Membership, Place, PlaceReading, Sources, Start, Stop,
+        ChangeError, Kill, Leader, Membership, SourceStore, Sources, Start, Stop, StoreReading,
     },
     inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},
-    state::State,
+    state::StateFolder,
 };
 use harness_workloads::systems::{
     System, catalog,
-    dqlite::{Dqlite, Options, SETTLE, VOTER_TARGET, paths},
+    dqlite::{Dqlite, DqliteOptions, SETTLE, VOTER_TARGET, paths},
     raft_disk,
 };
 use tempfile::TempDir;
@@ -38,7 +38,7 @@ const CHANGE: Duration = Duration::from_secs(60);
 const READ: Duration = Duration::from_secs(10);
 
 struct Fixture {
-    state: State,
+    state: StateFolder,
     lab: Lab,
     dqlite: Dqlite,
     _folder: TempDir,
@@ -47,8 +47,11 @@ struct Fixture {
 impl Fixture {
     async fn up() -> Self {
         let folder = TempDir::new_in("/var/tmp").unwrap();
-        let images = State::look_from_environment().unwrap().images().to_owned();
-        let state = State::at(folder.path()).unwrap().with_images(images);
+        let images = StateFolder::locate_from_environment()
+            .unwrap()
+            .images()
+            .to_owned();
+        let state = StateFolder::at(folder.path()).unwrap().with_images(images);
         let spec = match std::env::var_os("HARNESS_LAB") {
             Some(file) => inventory::read(&PathBuf::from(file), catalog()).unwrap(),
             None => LabSpec::Lxc(LxcSpec {
@@ -64,7 +67,7 @@ impl Fixture {
             .unwrap();
         drop(lock);
         assert!(lab.nodes.len() >= 5, "five nodes are needed");
-        let dqlite = Dqlite::new(&lab.nodes, Options::default());
+        let dqlite = Dqlite::new(&lab.nodes, DqliteOptions::default());
         Self {
             state,
             lab,
@@ -125,13 +128,15 @@ impl Fixture {
         panic!("no leader");
     }
 
-    async fn read(&self, node: &str, place: &Place) -> Vec<PlaceReading> {
-        self.dqlite.read(self.node(node), place, READ).await
+    async fn read(&self, node: &str, location: &SourceStore) -> Vec<StoreReading> {
+        self.dqlite.read(self.node(node), location, READ).await
     }
 
-    fn place(&self, label: &str) -> &Place {
-        let mut places = self.dqlite.places().iter();
-        places.find(|place| place.label == Some(label)).unwrap()
+    fn location(&self, label: &str) -> &SourceStore {
+        let mut locations = self.dqlite.stores().iter();
+        locations
+            .find(|location| location.label == Some(label))
+            .unwrap()
     }
 
     fn addresses(&self, names: &[&str]) -> BTreeSet<String> {
@@ -148,29 +153,29 @@ impl Fixture {
         let mut last = String::new();
         while begun.elapsed() < SETTLE {
             last.clear();
-            let mut said = BTreeSet::new();
+            let mut found = BTreeSet::new();
             for node in names {
-                for place in self.dqlite.places() {
-                    let readings = self.read(node, place).await;
+                for location in self.dqlite.stores() {
+                    let readings = self.read(node, location).await;
                     let members = members(&readings[0]);
                     if addresses(&members) != wanted {
-                        last = format!("{node} {place:?}: {:?}", readings[0]);
+                        last = format!("{node} {location:?}: {:?}", readings[0]);
                     }
-                    if place.source == Source::Raft {
-                        said.insert(by_id(&members));
+                    if location.source == Source::Raft {
+                        found.insert(by_id(&members));
                     }
                 }
             }
-            let voters = said.first().map_or(0, |all| {
+            let voters = found.first().map_or(0, |all| {
                 all.iter()
                     .filter(|(.., role)| role.contains("Voter"))
                     .count()
             });
-            if last.is_empty() && said.len() == 1 && voters == VOTER_TARGET.min(names.len()) {
+            if last.is_empty() && found.len() == 1 && voters == VOTER_TARGET.min(names.len()) {
                 eprintln!("{names:?} agree, with roles, after {:?}", begun.elapsed());
                 return;
             }
-            last.push_str(&format!(" {said:?}"));
+            last.push_str(&format!(" {found:?}"));
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
         panic!("{names:?} do not agree: {last}");
@@ -193,7 +198,7 @@ impl Drop for Fixture {
     }
 }
 
-async fn take_down(state: &State) {
+async fn take_down(state: &StateFolder) {
     let lock = state.lock("test").unwrap();
     lab::down(state, &lock).await.unwrap();
 }
@@ -202,7 +207,7 @@ fn quiet() -> ProgressFn {
     Arc::new(|_| {})
 }
 
-fn members(reading: &PlaceReading) -> Vec<Member> {
+fn members(reading: &StoreReading) -> Vec<Member> {
     match &reading.reading {
         Reading::Members(members) => members.clone(),
         Reading::Unread { kind, message } => panic!("unread: {kind:?} {message}"),
@@ -232,8 +237,8 @@ fn by_id(members: &[Member]) -> BTreeSet<(Option<u64>, Option<String>, String)> 
 fn kind(result: Result<(), ChangeError>) -> String {
     match result {
         Ok(()) => "ok".to_owned(),
-        Err(ChangeError::Refused(said)) => format!("refused {}", said.kind),
-        Err(ChangeError::Unclear(said)) => format!("unclear {}", said.kind),
+        Err(ChangeError::Refused(found)) => format!("refused {}", found.kind),
+        Err(ChangeError::Indeterminate(found)) => format!("unclear {}", found.kind),
     }
 }
 
@@ -242,7 +247,7 @@ fn names(all: &[&str]) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_come_and_go_and_every_place_says_so() {
+async fn joins_and_removes_show_in_every_source() {
     let on = Fixture::up().await;
     let dqlite = &on.dqlite;
     for node in &on.lab.nodes {
@@ -254,9 +259,9 @@ async fn members_come_and_go_and_every_place_says_so() {
         // A node that waits to join is never started: it would bootstrap its own cluster.
         assert_eq!(dqlite.start(on.node(name)).await.unwrap().pid, None);
         assert!(!dqlite.is_running(on.node(name)).await.unwrap());
-        for place in dqlite.places() {
-            let readings = on.read(name, place).await;
-            match (&readings[0].reading, place.label) {
+        for location in dqlite.stores() {
+            let readings = on.read(name, location).await;
+            match (&readings[0].reading, location.label) {
                 (Reading::Unread { kind, .. }, Some("socket")) => {
                     assert_eq!(*kind, UnreadKind::Stopped);
                 }
@@ -291,11 +296,11 @@ async fn members_come_and_go_and_every_place_says_so() {
     assert!(!dqlite.is_running(on.node(&old_leader)).await.unwrap());
     assert_eq!(dqlite.start(on.node(&old_leader)).await.unwrap().pid, None);
     assert_eq!(
-        dqlite.takes_part(on.node(&old_leader), READ).await,
+        dqlite.can_access_data(on.node(&old_leader), READ).await,
         Ok(false)
     );
     // Its folder is read all the same.
-    let left = on.read(&old_leader, on.place(raft_disk::LABEL)).await;
+    let left = on.read(&old_leader, on.location(raft_disk::LABEL)).await;
     assert!(!members(&left[0]).is_empty());
     on.assert_agree(&rest).await;
 
@@ -308,7 +313,7 @@ async fn members_come_and_go_and_every_place_says_so() {
         .find(|name| *name != leader)
         .unwrap();
     dqlite.kill(on.node(&dead)).await.unwrap();
-    let socket = on.read(&dead, on.place("socket")).await;
+    let socket = on.read(&dead, on.location("socket")).await;
     assert!(matches!(
         socket[0].reading,
         Reading::Unread {
@@ -317,14 +322,17 @@ async fn members_come_and_go_and_every_place_says_so() {
         }
     ));
     on.remove(&leader, &dead, true).await.unwrap();
-    let disk = on.read(&dead, on.place(raft_disk::LABEL)).await;
+    let disk = on.read(&dead, on.location(raft_disk::LABEL)).await;
     assert_eq!(addresses(&members(&disk[0])), on.addresses(&rest));
-    assert_eq!(dqlite.takes_part(on.node(&dead), READ).await, Ok(false));
+    assert_eq!(
+        dqlite.can_access_data(on.node(&dead), READ).await,
+        Ok(false)
+    );
     let rest: Vec<&str> = rest.into_iter().filter(|name| *name != dead).collect();
     on.assert_agree(&rest).await;
     // The node does not know that it was removed. It starts, but serves no requests.
     assert!(dqlite.start(on.node(&dead)).await.unwrap().pid.is_some());
-    let part = dqlite.takes_part(on.node(&dead), READ).await;
+    let part = dqlite.can_access_data(on.node(&dead), READ).await;
     assert_eq!(part, Ok(false));
     assert_eq!(on.list(rest[0]).await, names(&rest));
     assert_eq!(kind(on.join(rest[0], &dead).await), "refused not-wiped");
@@ -353,7 +361,7 @@ async fn members_come_and_go_and_every_place_says_so() {
 
 async fn own_id(on: &Fixture, name: &str) -> u64 {
     let own = paths::db_address(on.node(name));
-    let readings = on.read(name, on.place("socket")).await;
+    let readings = on.read(name, on.location("socket")).await;
     let members = members(&readings[0]);
     let me = members
         .iter()
@@ -366,16 +374,19 @@ async fn assert_positions(on: &Fixture, all: &[&str]) {
     let mut at_index = std::collections::BTreeMap::new();
     let (mut leaders, mut older) = (0, 0);
     for name in all {
-        for reading in on.read(name, on.place(raft_disk::LABEL)).await {
+        for reading in on.read(name, on.location(raft_disk::LABEL)).await {
             let raft = reading.raft.unwrap();
             assert!(raft.term.is_some());
             older += usize::from(reading.label == Some(LOG));
             if let (Some(index), Some(true)) = (raft.index, raft.committed) {
-                let said = by_id(&members(&reading));
-                assert_eq!(*at_index.entry(index).or_insert_with(|| said.clone()), said);
+                let found = by_id(&members(&reading));
+                assert_eq!(
+                    *at_index.entry(index).or_insert_with(|| found.clone()),
+                    found
+                );
             }
         }
-        let socket = on.read(name, on.place("socket")).await;
+        let socket = on.read(name, on.location("socket")).await;
         let raft = socket[0].raft.unwrap();
         assert!(raft.term.is_some(), "{raft:?}");
         leaders += usize::from(raft.leader.is_some());

@@ -18,17 +18,17 @@ use std::{
 use harness_core::view::{Member, MemberState, Reading, Role, Source, UnreadKind};
 use harness_lab::{
     Exec, Lab, Node, UpOptions,
-    capability::{ChangeError, Invitation, Membership, Place, Sources},
+    capability::{ChangeError, Invitation, Membership, SourceStore, Sources},
     image::{Recipe, Suite},
     inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},
-    state::State,
+    state::StateFolder,
 };
 use harness_workloads::{
     client::{Completion, Invocation},
     systems::{
         System, catalog,
-        lxd::{Lxd, Options},
+        lxd::{Lxd, LxdOptions},
     },
     workload::set,
 };
@@ -45,7 +45,7 @@ const NODES: usize = 4;
 const STEADY: Duration = Duration::from_secs(8);
 
 struct Fixture {
-    state: State,
+    state: StateFolder,
     lab: Lab,
     own: Option<TempDir>,
 }
@@ -66,7 +66,7 @@ impl Drop for Fixture {
     }
 }
 
-async fn take_down(state: &State) {
+async fn take_down(state: &StateFolder) {
     let lock = state.lock("test").unwrap();
     lab::down(state, &lock).await.unwrap();
 }
@@ -76,7 +76,7 @@ async fn fixture() -> Fixture {
         rustix::process::geteuid().is_root(),
         "the live tests need root: run ./lab/test"
     );
-    let from_environment = State::look_from_environment().unwrap();
+    let from_environment = StateFolder::locate_from_environment().unwrap();
     let (state, spec, own) = match std::env::var_os("HARNESS_LAB") {
         Some(file) => (
             from_environment,
@@ -86,7 +86,7 @@ async fn fixture() -> Fixture {
         None => {
             let folder = TempDir::new_in("/var/tmp").unwrap();
             let images = from_environment.images().to_owned();
-            let state = State::at(folder.path()).unwrap().with_images(images);
+            let state = StateFolder::at(folder.path()).unwrap().with_images(images);
             let systems = ["dqlite", "lxd"].map(str::to_owned);
             let spec = LabSpec::Lxc(LxcSpec {
                 nodes: NODES,
@@ -109,17 +109,17 @@ async fn fixture() -> Fixture {
     Fixture { state, lab, own }
 }
 
-async fn all(lxd: &Lxd, node: &Node) -> Vec<(Place, Reading)> {
+async fn all(lxd: &Lxd, node: &Node) -> Vec<(SourceStore, Reading)> {
     let mut readings = Vec::new();
-    for place in lxd.places() {
-        let mut read = lxd.read(node, place, READ).await;
+    for location in lxd.stores() {
+        let mut read = lxd.read(node, location, READ).await;
         // Older configurations in a log may come after it.
         let log = Some(harness_core::view::LOG);
         assert!(
             !read.is_empty() && read[1..].iter().all(|older| older.label == log),
-            "{place:?}"
+            "{location:?}"
         );
-        readings.push((*place, read.remove(0).reading));
+        readings.push((*location, read.remove(0).reading));
     }
     readings
 }
@@ -129,7 +129,7 @@ fn names(nodes: &[&Node]) -> BTreeSet<String> {
 }
 
 /// Returns a member's name, looked up by address if the source has no names.
-fn who(lxd: &Lxd, nodes: &[Node], member: &Member) -> String {
+fn member_name(lxd: &Lxd, nodes: &[Node], member: &Member) -> String {
     if let Some(name) = &member.name {
         return name.clone();
     }
@@ -142,16 +142,16 @@ fn who(lxd: &Lxd, nodes: &[Node], member: &Member) -> String {
 async fn disagreement(lxd: &Lxd, nodes: &[Node], members: &[&Node]) -> Option<String> {
     let wanted = names(members);
     for node in members {
-        for (place, reading) in all(lxd, node).await {
+        for (location, reading) in all(lxd, node).await {
             let Reading::Members(found) = reading else {
-                return Some(format!("{place:?} of {}: {reading:?}", node.name));
+                return Some(format!("{location:?} of {}: {reading:?}", node.name));
             };
-            let got: BTreeSet<String> = found.iter().map(|m| who(lxd, nodes, m)).collect();
+            let got: BTreeSet<String> = found.iter().map(|m| member_name(lxd, nodes, m)).collect();
             let full = found
                 .iter()
                 .all(|m| m.state.is_none_or(|state| state == MemberState::Active));
             if got != wanted || found.len() != wanted.len() || !full {
-                return Some(format!("{place:?} of {}: {found:?}", node.name));
+                return Some(format!("{location:?} of {}: {found:?}", node.name));
             }
         }
     }
@@ -203,11 +203,13 @@ async fn join(lxd: &Lxd, via: &Node, member: &Node) {
     );
 }
 
-fn word(result: Result<(), ChangeError>) -> String {
+fn outcome_text(result: Result<(), ChangeError>) -> String {
     match result {
         Ok(()) => "ok".to_owned(),
         Err(ChangeError::Refused(error)) => format!("refused {}", error.kind),
-        Err(ChangeError::Unclear(error)) => format!("unclear {}: {}", error.kind, error.message),
+        Err(ChangeError::Indeterminate(error)) => {
+            format!("unclear {}: {}", error.kind, error.message)
+        }
     }
 }
 
@@ -222,8 +224,8 @@ async fn refusals(lxd: &Lxd, nodes: &[Node]) {
     let token = lxd.invite(n1, n4, CHANGE).await.unwrap();
     // Already a member.
     let other = lxd.invite(n1, n2, CHANGE).await.unwrap();
-    let said = word(lxd.join(n1, n2, &other, CHANGE).await);
-    assert_eq!(said, "refused already-clustered");
+    let outcome = outcome_text(lxd.join(n1, n2, &other, CHANGE).await);
+    assert_eq!(outcome, "refused already-clustered");
     for (spoilt, expected) in [
         (None, "refused not-sent"),
         (Some("abcd".to_owned()), "refused bad-token"),
@@ -231,14 +233,17 @@ async fn refusals(lxd: &Lxd, nodes: &[Node]) {
         (Some(spoil(&token, "secret")), "refused no-such-token"),
     ] {
         let spoilt = Invitation { token: spoilt };
-        assert_eq!(word(lxd.join(n1, n4, &spoilt, CHANGE).await), expected);
+        assert_eq!(
+            outcome_text(lxd.join(n1, n4, &spoilt, CHANGE).await),
+            expected
+        );
     }
     for force in [false, true] {
-        let said = word(lxd.remove(n1, n4, force, CHANGE).await);
-        assert_eq!(said, "refused not-found", "force {force}");
+        let outcome = outcome_text(lxd.remove(n1, n4, force, CHANGE).await);
+        assert_eq!(outcome, "refused not-found", "force {force}");
     }
     // n4 is not in a cluster.
-    assert!(word(lxd.remove(n4, n1, false, CHANGE).await).starts_with("refused not-"));
+    assert!(outcome_text(lxd.remove(n4, n1, false, CHANGE).await).starts_with("refused not-"));
     assert!(matches!(
         lxd.invite(n4, n1, CHANGE).await,
         Err(ChangeError::Refused(_))
@@ -248,8 +253,8 @@ async fn refusals(lxd: &Lxd, nodes: &[Node]) {
         Err(ChangeError::Refused(_))
     ));
     agree(lxd, nodes, &[n1, n2, n3], "all that was refused").await;
-    for (place, reading) in all(lxd, n4).await {
-        assert_eq!(reading, Reading::Members(Vec::new()), "{place:?} of n4");
+    for (location, reading) in all(lxd, n4).await {
+        assert_eq!(reading, Reading::Members(Vec::new()), "{location:?} of n4");
     }
 }
 
@@ -268,8 +273,8 @@ async fn name_taken(lxd: &Lxd, nodes: &[Node]) {
     let [n1, n2, n3, n4] = nodes else { panic!() };
     lxd.stand_by(n4).await.unwrap();
     let token = lxd.invite(n1, n2, CHANGE).await.unwrap();
-    let said = word(lxd.join(n1, n4, &token, CHANGE).await);
-    assert!(said.starts_with("unclear answered-error"), "{said}");
+    let outcome = outcome_text(lxd.join(n1, n4, &token, CHANGE).await);
+    assert!(outcome.starts_with("unclear answered-error"), "{outcome}");
     let why = disagreement(lxd, nodes, &[n1, n2, n3]).await;
     let why = why.expect("the joiner's certificate stays in the truststore");
     assert!(why.contains("Truststore"), "{why}");
@@ -334,13 +339,14 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
 
 /// On a stopped node, sources in files are readable and the others report `stopped`.
 async fn stopped_reads(lxd: &Lxd, nodes: &[Node], node: &Node, members: &[&Node]) {
-    for (place, reading) in all(lxd, node).await {
-        match (place.source, place.label, reading) {
+    for (location, reading) in all(lxd, node).await {
+        match (location.source, location.label, reading) {
             (Source::Truststore, Some("local"), Reading::Members(found))
             | (Source::Cache, Some("raft_nodes"), Reading::Members(found))
             | (Source::Raft, Some("disk"), Reading::Members(found)) => {
-                let got: BTreeSet<String> = found.iter().map(|m| who(lxd, nodes, m)).collect();
-                assert_eq!(got, names(members), "{place:?}");
+                let got: BTreeSet<String> =
+                    found.iter().map(|m| member_name(lxd, nodes, m)).collect();
+                assert_eq!(got, names(members), "{location:?}");
             }
             (
                 _,
@@ -351,11 +357,11 @@ async fn stopped_reads(lxd: &Lxd, nodes: &[Node], node: &Node, members: &[&Node]
                 },
             ) => {
                 assert_ne!(
-                    (place.source, place.label),
+                    (location.source, location.label),
                     (Source::Truststore, Some("local"))
                 );
             }
-            (_, _, reading) => panic!("{place:?}: {reading:?}"),
+            (_, _, reading) => panic!("{location:?}: {reading:?}"),
         }
     }
 }
@@ -387,7 +393,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
         assert!(begun.elapsed() < CHANGE, "no leader");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(!lxd.takes_part(&led, READ).await.unwrap());
+    assert!(!lxd.can_access_data(&led, READ).await.unwrap());
     start.start(&led).await.unwrap();
     agree(lxd, nodes, &members, "the leader was stopped and started").await;
 
@@ -400,11 +406,11 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
     assert!(exits.iter().any(|exit| exit.signal == Some(9)), "{exits:?}");
 
     pause.pause(n2).await.unwrap();
-    for place in lxd.places() {
+    for location in lxd.stores() {
         let begun = Instant::now();
-        let read = lxd.read(n2, place, Duration::from_millis(700)).await;
+        let read = lxd.read(n2, location, Duration::from_millis(700)).await;
         assert!(begun.elapsed() < Duration::from_secs(2));
-        if place.label == Some("disk") {
+        if location.label == Some("disk") {
             let members = &read[0].reading;
             assert!(
                 matches!(members, Reading::Members(_)),
@@ -419,7 +425,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
                 ..
             }
         );
-        assert!(timed_out, "{place:?} of a frozen daemon: {read:?}");
+        assert!(timed_out, "{location:?} of a frozen daemon: {read:?}");
     }
     pause.resume(n2).await.unwrap();
     steady(lxd, nodes).await;
@@ -450,20 +456,20 @@ async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
     agree(lxd, nodes, &[n1, n2, n3, n4], "the third join of n4").await;
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();
     agree(lxd, nodes, &[n1, n2, n3], "the forced removal of a live n4").await;
-    assert!(lxd.takes_part(n4, READ).await.unwrap());
+    assert!(lxd.can_access_data(n4, READ).await.unwrap());
     lxd.handles().kill.unwrap().kill(n4).await.unwrap();
     lxd.handles().start.unwrap().start(n4).await.unwrap();
     let begun = Instant::now();
-    assert!(!lxd.takes_part(n4, READ * 3).await.unwrap());
+    assert!(!lxd.can_access_data(n4, READ * 3).await.unwrap());
     eprintln!("out after its restart: {:?}", begun.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
+async fn joins_removes_and_faults_show_in_every_source() {
     let fixture = fixture().await;
     let nodes = &fixture.lab.nodes[..NODES];
     let [n1, n2, n3, n4] = nodes else { panic!() };
-    let lxd = Lxd::new(&fixture.lab.nodes, Options::default()).unwrap();
+    let lxd = Lxd::new(&fixture.lab.nodes, LxdOptions::default()).unwrap();
     eprintln!("{:?}", lxd.versions(n1).await.unwrap());
     for node in &fixture.lab.nodes {
         lxd.wipe(node).await.unwrap();
@@ -473,7 +479,7 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     eprintln!("formed 3: {:?}", begun.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "forming").await;
     lxd.stand_by(n4).await.unwrap();
-    assert!(!lxd.takes_part(n4, READ).await.unwrap());
+    assert!(!lxd.can_access_data(n4, READ).await.unwrap());
     refusals(&lxd, nodes).await;
     name_taken(&lxd, nodes).await;
     let interval = harness_workloads::systems::lxd::DESCRIPTOR.sample_interval(3);
@@ -485,7 +491,7 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     agree(&lxd, nodes, &[n1, n2, n3, n4], "the join of n4").await;
     let listed = lxd.list(n3, CHANGE).await.unwrap();
     assert_eq!(BTreeSet::from_iter(listed), names(&[n1, n2, n3, n4]));
-    assert!(lxd.takes_part(n4, READ).await.unwrap());
+    assert!(lxd.can_access_data(n4, READ).await.unwrap());
     let addresses = lxd.list_database(n4).await.unwrap();
     assert_eq!(addresses.len(), 3, "{addresses:?}");
 
@@ -494,11 +500,11 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     lxd.remove(n1, n4, false, CHANGE).await.unwrap();
     eprintln!("removed: {:?}", begun.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "the removal of n4").await;
-    assert!(!lxd.takes_part(n4, READ).await.unwrap());
+    assert!(!lxd.can_access_data(n4, READ).await.unwrap());
     lxd.stand_by(n4).await.unwrap();
     join(&lxd, n2, n4).await;
     agree(&lxd, nodes, &[n1, n2, n3, n4], "the second join of n4").await;
-    let seen = lxd.read(n1, &lxd.places()[3], READ).await;
+    let seen = lxd.read(n1, &lxd.stores()[3], READ).await;
     let Reading::Members(servers) = &seen[0].reading else {
         panic!("{seen:?}")
     };
@@ -516,7 +522,7 @@ async fn real_lxd_forms_joins_removes_and_every_place_tells_it() {
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();
     eprintln!("removed by force: {:?}", begun.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "the forced removal of n4").await;
-    assert!(!lxd.takes_part(n4, READ).await.unwrap());
+    assert!(!lxd.can_access_data(n4, READ).await.unwrap());
     removed_alive(&lxd, nodes).await;
     lxd_recovery::taken_out_of_raft(&lxd, nodes).await;
     lxd_recovery::quorum_lost(&lxd, nodes).await;

@@ -10,14 +10,14 @@ use harness_core::{
     event::{Event, EventType, Process},
     generator::{
         Op,
-        simulate::{Response, Simulated, simulate},
+        simulate::{Simulated, SimulatedResponse, simulate},
     },
     membership::FailBy,
     seed::Seed,
 };
 use harness_workloads::workload::{
     Load, Workload,
-    membership::{Change, Parameters, changes::TRIES},
+    membership::{AllowedChange, MembershipParameters, changes::TRIES},
 };
 use proptest::prelude::*;
 use serde_json::Value;
@@ -30,7 +30,7 @@ fn names(count: usize) -> Arc<[Arc<str>]> {
 
 /// One run of the load: how each change ends and how long it takes is drawn from `outcomes`.
 fn run(
-    parameters: &Parameters,
+    parameters: &MembershipParameters,
     nodes: usize,
     seed: u64,
     outcomes: &[(EventType, u64)],
@@ -61,7 +61,7 @@ fn run(
                 EventType::Ok => op.value.clone(),
                 _ => Value::Null,
             };
-            Response {
+            SimulatedResponse {
                 // With 1 ms, changes without an interval would exceed the limit of steps above.
                 latency_ns: 20_000_000 + seconds * SECOND_NS,
                 event_type,
@@ -75,29 +75,33 @@ fn run(
 }
 
 /// A join or remove in progress.
-struct Open {
+struct PendingChange {
     member: String,
     join: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Known {
+enum Status {
     In,
     Out,
     InDoubt,
 }
 
-fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), TestCaseError> {
+fn check(
+    parameters: &MembershipParameters,
+    nodes: usize,
+    events: &[Event],
+) -> Result<(), TestCaseError> {
     let all = names(nodes);
-    let cast = parameters.cast(&all).expect("these nodes fit");
-    let mut known: BTreeMap<String, Known> = BTreeMap::new();
+    let cast = parameters.assign_nodes(&all).expect("these nodes fit");
+    let mut known: BTreeMap<String, Status> = BTreeMap::new();
     for name in &cast.initial {
-        known.insert(name.to_string(), Known::In);
+        known.insert(name.to_string(), Status::In);
     }
     for name in &cast.standing_by {
-        known.insert(name.to_string(), Known::Out);
+        known.insert(name.to_string(), Status::Out);
     }
-    let mut open: BTreeMap<Process, Open> = BTreeMap::new();
+    let mut open: BTreeMap<Process, PendingChange> = BTreeMap::new();
     let mut in_a_row: BTreeMap<String, u32> = BTreeMap::new();
     let mut removed: BTreeSet<String> = BTreeSet::new();
     let mut failed: BTreeSet<String> = BTreeSet::new();
@@ -112,7 +116,7 @@ fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), 
             prop_assert_ne!(&*member, &*cast.canary, "the canary is not touched");
             let busy = open.values().any(|other| other.member == member);
             prop_assert!(!busy, "two operations on {member} at once");
-            if !parameters.allows(Change::Concurrent) {
+            if !parameters.allows(AllowedChange::Concurrent) {
                 let one_batch =
                     event.value["batch"].is_u64() && open.values().all(|other| other.join);
                 prop_assert!(
@@ -120,53 +124,56 @@ fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), 
                     "{member} while another change goes on"
                 );
             }
-            let standing = known[&member];
+            let status = known[&member];
             let force = event.value["force"] == true;
             let tries = in_a_row.get(&member).copied().unwrap_or(0);
             prop_assert!(tries < TRIES, "{member} was tried too often");
             if join {
-                prop_assert_eq!(standing, Known::Out, "{} joins", member);
+                prop_assert_eq!(status, Status::Out, "{} joins", member);
                 if removed.contains(&member) {
-                    prop_assert!(parameters.allows(Change::Rejoin), "{member} rejoins");
+                    prop_assert!(parameters.allows(AllowedChange::Rejoin), "{member} rejoins");
                 }
                 if failed.contains(&member) {
-                    prop_assert!(parameters.allows(Change::RetryFailed), "{member} again");
+                    prop_assert!(
+                        parameters.allows(AllowedChange::RetryFailed),
+                        "{member} again"
+                    );
                 }
                 if let Some(batch) = event.value["batch"].as_u64() {
                     batches.entry(batch).or_default().push(event.time_ns);
                     let size = event.value["together"].as_u64().expect("a size");
                     prop_assert!(size as usize <= parameters.parallel_join);
                 }
-            } else if standing == Known::In {
+            } else if status == Status::In {
                 let certain = known
                     .iter()
-                    .filter(|(name, standing)| {
+                    .filter(|(name, status)| {
                         let busy = open.values().any(|other| &other.member == *name);
-                        **standing == Known::In && !busy
+                        **status == Status::In && !busy
                     })
                     .count();
                 prop_assert!(certain > cast.floor, "{certain} members, {member} goes");
-                let may_force = parameters.allows(Change::Force)
-                    || (tries > 0 && parameters.allows(Change::RemoveDead));
+                let may_force = parameters.allows(AllowedChange::Force)
+                    || (tries > 0 && parameters.allows(AllowedChange::RemoveDead));
                 prop_assert!(!force || may_force, "{member} by force");
             } else {
-                prop_assert_eq!(standing, Known::InDoubt, "{} is removed", member);
-                prop_assert!(force && parameters.allows(Change::RetryFailed));
+                prop_assert_eq!(status, Status::InDoubt, "{} is removed", member);
+                prop_assert!(force && parameters.allows(AllowedChange::RetryFailed));
             }
-            open.insert(event.process, Open { member, join });
+            open.insert(event.process, PendingChange { member, join });
             continue;
         }
-        let Some(Open { member, join }) = open.remove(&event.process) else {
+        let Some(PendingChange { member, join }) = open.remove(&event.process) else {
             continue;
         };
         let before = known[&member];
         if event.event_type == EventType::Ok {
             in_a_row.remove(&member);
-            known.insert(member.clone(), if join { Known::In } else { Known::Out });
+            known.insert(member.clone(), if join { Status::In } else { Status::Out });
             if join {
                 removed.remove(&member);
                 failed.remove(&member);
-            } else if before == Known::In {
+            } else if before == Status::In {
                 removed.insert(member);
             }
             continue;
@@ -174,10 +181,10 @@ fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), 
         *in_a_row.entry(member.clone()).or_default() += 1;
         if event.event_type == EventType::Info {
             // A node that becomes in doubt gets a new budget of tries.
-            if before != Known::InDoubt {
+            if before != Status::InDoubt {
                 in_a_row.remove(&member);
             }
-            known.insert(member, Known::InDoubt);
+            known.insert(member, Status::InDoubt);
         } else if join {
             failed.insert(member);
         }
@@ -191,25 +198,25 @@ fn check(parameters: &Parameters, nodes: usize, events: &[Event]) -> Result<(), 
     Ok(())
 }
 
-fn parameters() -> impl Strategy<Value = (Parameters, usize)> {
+fn parameters() -> impl Strategy<Value = (MembershipParameters, usize)> {
     let changes = proptest::sample::subsequence(
-        Change::ALL
+        AllowedChange::ALL
             .iter()
             .map(|(change, _)| *change)
             .collect::<Vec<_>>(),
-        0..=Change::ALL.len(),
+        0..=AllowedChange::ALL.len(),
     );
     (4_usize..=12, changes, 0_u64..5).prop_flat_map(|(nodes, changes, interval)| {
         (1..nodes - 1, Just(nodes), Just(changes), Just(interval)).prop_flat_map(
             |(initial, nodes, changes, interval)| {
                 (1..=initial, 1..=nodes - 1 - initial).prop_map(move |(floor, parallel_join)| {
-                    let parameters = Parameters {
+                    let parameters = MembershipParameters {
                         initial: Some(initial),
                         floor: Some(floor),
                         parallel_join,
                         changes: changes.iter().copied().collect(),
                         change_interval: Duration::from_secs(interval),
-                        ..Parameters::default()
+                        ..MembershipParameters::default()
                     };
                     (parameters, nodes)
                 })
@@ -250,7 +257,12 @@ fn count(events: &[Event], f: &str) -> usize {
 
 #[test]
 fn without_trouble_it_goes_on_to_join_and_remove_beside_lists_and_data() {
-    let simulated = run(&Parameters::default(), 5, 7, &[(EventType::Ok, 1)]);
+    let simulated = run(
+        &MembershipParameters::default(),
+        5,
+        7,
+        &[(EventType::Ok, 1)],
+    );
     for (f, at_least) in [
         ("join", 10),
         ("remove", 10),
@@ -265,9 +277,9 @@ fn without_trouble_it_goes_on_to_join_and_remove_beside_lists_and_data() {
 
 #[test]
 fn a_batch_is_full_before_it_begins() {
-    let parameters = Parameters {
+    let parameters = MembershipParameters {
         parallel_join: 8,
-        ..Parameters::default()
+        ..MembershipParameters::default()
     };
     let simulated = run(&parameters, 12, 7, &[(EventType::Ok, 1)]);
     let sizes: Vec<u64> = simulated
@@ -282,11 +294,11 @@ fn a_batch_is_full_before_it_begins() {
 }
 
 #[test]
-fn what_is_in_doubt_is_removed_by_force_and_joins_again() {
+fn a_node_in_doubt_is_removed_by_force_and_rejoins() {
     // The first join is indeterminate, all else succeeds.
     let mut outcomes = vec![(EventType::Ok, 0); 400];
     outcomes[1] = (EventType::Info, 0);
-    let simulated = run(&Parameters::default(), 5, 7, &outcomes);
+    let simulated = run(&MembershipParameters::default(), 5, 7, &outcomes);
     let of_n4: Vec<String> = simulated
         .events
         .iter()
@@ -298,10 +310,10 @@ fn what_is_in_doubt_is_removed_by_force_and_joins_again() {
 }
 
 #[test]
-fn what_is_refused_again_and_again_is_left_alone() {
+fn refused_changes_are_retried_only_a_few_times() {
     let mut outcomes = vec![(EventType::Fail, 0); 400];
     outcomes[1] = (EventType::Info, 0);
-    let simulated = run(&Parameters::default(), 5, 7, &outcomes);
+    let simulated = run(&MembershipParameters::default(), 5, 7, &outcomes);
     // One join, then refused forced removals. The floor protects the other members.
     assert_eq!(count(&simulated.events, "join"), 1);
     assert_eq!(count(&simulated.events, "remove"), TRIES as usize);
@@ -313,9 +325,9 @@ fn only_the_first_join_is_made_to_fail() {
         (FailBy::PortTaken, "fail_by", "port-taken"),
         (FailBy::NameClash, "under", "n1"),
     ] {
-        let parameters = Parameters {
+        let parameters = MembershipParameters {
             fail_by: Some(by),
-            ..Parameters::default()
+            ..MembershipParameters::default()
         };
         let events = run(&parameters, 5, 1, &[(EventType::Ok, 1)]).events;
         let joins = events

@@ -30,8 +30,8 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 pub struct Faults;
 
 /// Whether the fault was observed, and healed by the harness.
-fn counts(fault: &FaultRecord) -> bool {
-    fault.took_hold() && fault.healed_ns.is_some()
+fn earns_coverage(fault: &FaultRecord) -> bool {
+    fault.took_effect() && fault.healed_ns.is_some()
 }
 
 fn reason(fault: &FaultRecord) -> &str {
@@ -62,19 +62,19 @@ impl Checker for Faults {
             }
         }
         let faults = input.faults;
-        let counted = faults.iter().filter(|fault| counts(fault)).count();
+        let counted = faults.iter().filter(|fault| earns_coverage(fault)).count();
         let mut missing: Vec<(&str, String)> = wanted
             .iter()
             .filter(|kind| {
                 !faults
                     .iter()
-                    .any(|fault| fault.kind == **kind && counts(fault))
+                    .any(|fault| fault.kind == **kind && earns_coverage(fault))
             })
             .map(|kind| (*kind, why_missing(kind, faults)))
             .collect();
         for fault in faults.iter().filter(|fault| fault.never_fired()) {
-            let said = missing.iter().any(|(kind, _)| *kind == fault.kind);
-            if !said {
+            let reported = missing.iter().any(|(kind, _)| *kind == fault.kind);
+            if !reported {
                 let why = fault.problems.last().cloned().unwrap_or_default();
                 missing.push((&fault.kind, words::excerpt(why.as_bytes())));
             }
@@ -105,7 +105,7 @@ impl Checker for Faults {
                 format!("no {kind} counts: {why}"),
             ));
         }
-        for fault in faults.iter().filter(|fault| !counts(fault)) {
+        for fault in faults.iter().filter(|fault| !earns_coverage(fault)) {
             let kind = if fault.self_healed {
                 "self-healed"
             } else if fault.observed_ns.is_none() {
@@ -130,7 +130,7 @@ impl Checker for Faults {
         }
         for fault in faults
             .iter()
-            .filter(|fault| counts(fault) && !fault.problems.is_empty())
+            .filter(|fault| earns_coverage(fault) && !fault.problems.is_empty())
         {
             let problem = fault.problems.last().map_or("", String::as_str);
             let text = format!(
@@ -153,7 +153,7 @@ impl Checker for Faults {
             ),
             ("healed_count", json!(of(|fault| fault.healed_ns.is_some()))),
             ("self_healed_count", json!(of(|fault| fault.self_healed))),
-            ("open_count", json!(of(FaultRecord::is_open))),
+            ("open_count", json!(of(FaultRecord::needs_heal))),
         ]
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))

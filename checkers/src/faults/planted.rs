@@ -1,7 +1,7 @@
 //! Simulated ledgers for the selftest.
 
 use harness_core::{
-    fault::{FaultRecord, Intent, LedgerLine, NEVER_FIRED, Step, fold},
+    fault::{FaultRecord, Intent, LedgerLine, LedgerStep, NEVER_FIRED, fold},
     history::History,
     meta::Meta,
     seed::Seed,
@@ -14,7 +14,7 @@ use crate::selftest::family::{Bug, Family, Judge, SimulatedRun};
 const KINDS: [&str; 6] = ["partition", "kill", "pause", "stop", "slow", "clock-skew"];
 /// Interval between faults.
 const EVERY_NS: u64 = 5_000_000_000;
-const TAKES_NS: u64 = 2_000_000_000;
+const DURATION_NS: u64 = 2_000_000_000;
 
 /// A fault that was injected, observed and healed.
 fn fault(id: u32, kind: &str) -> FaultRecord {
@@ -28,8 +28,8 @@ fn fault(id: u32, kind: &str) -> FaultRecord {
         intended_ns,
         asked_ns: Some(intended_ns + 1),
         observed_ns: Some(intended_ns + 2),
-        heal_asked_ns: Some(intended_ns + TAKES_NS),
-        healed_ns: Some(intended_ns + TAKES_NS + 1),
+        heal_asked_ns: Some(intended_ns + DURATION_NS),
+        healed_ns: Some(intended_ns + DURATION_NS + 1),
         ..FaultRecord::default()
     }
 }
@@ -46,22 +46,22 @@ fn failed(rng: &mut ChaCha8Rng, id: u32, kind: &str) -> FaultRecord {
 /// Turns it into a fault whose effect ended before the heal, as when a service corrects a skewed clock.
 fn lapse(fault: &mut FaultRecord) {
     let steps = [
-        Step::Intend(Intent {
+        LedgerStep::Intend(Intent {
             kind: fault.kind.clone(),
             label: fault.label.clone(),
             nodes: fault.nodes.clone(),
             planned: fault.planned,
             ..Intent::default()
         }),
-        Step::Asked,
-        Step::Observed {
+        LedgerStep::Asked,
+        LedgerStep::Observed {
             evidence: Vec::new(),
         },
-        Step::NotObserved {
+        LedgerStep::NotObserved {
             reason: "its effect ended before the heal".to_owned(),
         },
-        Step::HealAsked,
-        Step::Healed {
+        LedgerStep::HealAsked,
+        LedgerStep::Healed {
             evidence: Vec::new(),
         },
     ];
@@ -101,9 +101,9 @@ pub(super) fn family() -> Family {
             for kind in &kinds {
                 let good = rng.random_range(1..3);
                 let bad = rng.random_range(0..2);
-                for place in 0..good + bad {
+                for index in 0..good + bad {
                     let id = faults.len() as u32 + 1;
-                    let one = if place < good {
+                    let one = if index < good {
                         fault(id, kind)
                     } else {
                         failed(&mut rng, id, kind)

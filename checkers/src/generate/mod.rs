@@ -23,10 +23,10 @@ use rand::Rng;
 use serde_json::{Value, json};
 use thiserror::Error;
 
-use store::{Effect, Moment, Store};
+use store::{ApplyContext, GeneratorStore, WriteEffect};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Workload {
+pub enum GeneratedWorkload {
     /// Read and write, `[key, value]`.
     Register,
     /// Read, write and compare-and-set, `[key, value]`.
@@ -43,7 +43,7 @@ pub enum Workload {
     RwRegister,
 }
 
-impl Workload {
+impl GeneratedWorkload {
     /// Names for the command line.
     pub const ALL: [(Self, &'static str); 7] = [
         (Self::Register, "register"),
@@ -104,24 +104,26 @@ impl Plant {
             .map(|(plant, _)| *plant)
     }
 
-    fn fits(self, workload: Workload) -> bool {
+    fn fits(self, workload: GeneratedWorkload) -> bool {
         match self {
             Self::StaleRead | Self::LostWrite => {
                 matches!(
                     workload,
-                    Workload::Register | Workload::CasRegister | Workload::KeyValue
+                    GeneratedWorkload::Register
+                        | GeneratedWorkload::CasRegister
+                        | GeneratedWorkload::KeyValue
                 )
             }
-            Self::LostElement | Self::DuplicateElement => workload == Workload::Set,
-            Self::BrokenTotal => workload == Workload::Bank,
-            Self::LostAppend | Self::OldSnapshot => workload == Workload::ListAppend,
+            Self::LostElement | Self::DuplicateElement => workload == GeneratedWorkload::Set,
+            Self::BrokenTotal => workload == GeneratedWorkload::Bank,
+            Self::LostAppend | Self::OldSnapshot => workload == GeneratedWorkload::ListAppend,
         }
     }
 }
 
 #[derive(Clone, Debug)]
 pub struct Parameters {
-    pub workload: Workload,
+    pub workload: GeneratedWorkload,
     pub operations: u64,
     /// Concurrent processes.
     pub processes: u64,
@@ -150,7 +152,7 @@ pub struct Parameters {
 impl Parameters {
     /// 10 processes, 10 keys, seed 1, half reads, unique values, 1 % info, 1 % fail.
     #[must_use]
-    pub fn new(workload: Workload, operations: u64) -> Self {
+    pub fn new(workload: GeneratedWorkload, operations: u64) -> Self {
         Self {
             workload,
             operations,
@@ -194,7 +196,7 @@ const LIMIT: u64 = 10_000_000;
 /// Operations between two prunings of old lists.
 const PRUNE_EVERY: u64 = 1_024;
 
-struct Open {
+struct GeneratedOp {
     f: &'static str,
     input: Value,
     output: Value,
@@ -202,13 +204,13 @@ struct Open {
     error: Option<OpError>,
     applied: bool,
     invoked: u64,
-    effect: Effect,
+    effect: WriteEffect,
 }
 
 struct Actor {
     process: u64,
     node: Option<Arc<str>>,
-    open: Option<Open>,
+    open: Option<GeneratedOp>,
 }
 
 /// Makes a history, event by event. Returns whether the anomaly, if one was asked for, was planted.
@@ -218,7 +220,7 @@ pub fn generate(
 ) -> Result<bool, GenerateError> {
     check(parameters)?;
     let mut rng = parameters.seed.stream("generate").draw(0);
-    let mut store = Store::new(parameters);
+    let mut store = GeneratorStore::new(parameters);
     let names: Vec<Arc<str>> = (1..=parameters.nodes)
         .map(|node| Arc::from(format!("n{node}")))
         .collect();
@@ -232,7 +234,7 @@ pub fn generate(
     let mut f_names: Vec<(&'static str, Arc<str>)> = Vec::new();
     let mut next_process = parameters.processes;
     let (mut index, mut time_ns, mut invoked) = (0_u64, 0_u64, 0_u64);
-    let mut finals = if parameters.workload == Workload::Set {
+    let mut finals = if parameters.workload == GeneratedWorkload::Set {
         parameters.processes
     } else {
         0
@@ -303,7 +305,7 @@ pub fn generate(
                 None,
                 time_ns,
             );
-            actor.open = Some(Open {
+            actor.open = Some(GeneratedOp {
                 f,
                 input,
                 output: Value::Null,
@@ -311,7 +313,7 @@ pub fn generate(
                 error: None,
                 applied: false,
                 invoked: index - 1,
-                effect: Effect::default(),
+                effect: WriteEffect::default(),
             });
             continue;
         };
@@ -393,13 +395,13 @@ fn check(parameters: &Parameters) -> Result<(), GenerateError> {
 fn apply(
     parameters: &Parameters,
     rng: &mut impl Rng,
-    store: &mut Store,
-    open: &mut Open,
+    store: &mut GeneratorStore,
+    open: &mut GeneratedOp,
     last_reads: bool,
 ) {
-    let moment = Moment {
+    let moment = ApplyContext {
         invoked: open.invoked,
-        may_lie: true,
+        may_plant: true,
     };
     let draw: f64 = rng.random();
     let spared = last_reads || store.is_reserved(&open.input);
@@ -422,8 +424,8 @@ fn apply(
         let took_effect: bool = rng.random();
         if took_effect {
             // The result is never observed, so it cannot carry the anomaly.
-            let unseen = Moment {
-                may_lie: false,
+            let unseen = ApplyContext {
+                may_plant: false,
                 ..moment
             };
             drop(store.apply(parameters, rng, (open.f, &open.input), unseen));
@@ -460,7 +462,7 @@ pub fn collect(parameters: &Parameters) -> Result<Vec<Event>, GenerateError> {
 #[must_use]
 pub fn workload_options(parameters: &Parameters) -> Value {
     match parameters.workload {
-        Workload::Bank => {
+        GeneratedWorkload::Bank => {
             let accounts: Vec<u64> = (0..parameters.keys).collect();
             json!({"total": parameters.keys * store::OPENING_BALANCE, "accounts": accounts, "allow_negative": false})
         }

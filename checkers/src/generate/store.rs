@@ -6,7 +6,7 @@ use harness_core::{event::EventType, format::MISMATCH};
 use rand::Rng;
 use serde_json::{Map, Value, json};
 
-use super::{Parameters, Plant, Workload};
+use super::{GeneratedWorkload, Parameters, Plant};
 
 pub(super) const OPENING_BALANCE: u64 = 10;
 /// The largest amount of a transfer.
@@ -14,24 +14,24 @@ const TRANSFER_MAX: u64 = 5;
 
 /// The effect of an operation, recorded when it completes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Effect {
+pub(super) struct WriteEffect {
     key: Option<u64>,
     /// The value written.
-    made: Option<Value>,
+    written: Option<Value>,
     /// The value overwritten, if its write was acknowledged before this operation was invoked.
     replaced: Option<Value>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub(super) struct ApplyContext {
     /// Index of its invocation.
     pub invoked: u64,
     /// Whether the operation may carry the planted anomaly: only if it will complete `ok`.
-    pub may_lie: bool,
+    pub may_plant: bool,
 }
 
 #[derive(Default)]
-struct Cell {
+struct RegisterCell {
     value: Value,
     /// Index of the event that acknowledged the value; 0 for the initial value.
     settled: Option<u64>,
@@ -42,7 +42,7 @@ struct Cell {
 
 /// Progress of planting a lost write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lost {
+enum LostWritePhase {
     NotYet,
     /// The write is in flight; no other operation may use the key.
     Writing(u64),
@@ -53,8 +53,8 @@ enum Lost {
     Done,
 }
 
-pub(super) struct Store {
-    cells: Vec<Cell>,
+pub(super) struct GeneratorStore {
+    cells: Vec<RegisterCell>,
     next_value: u64,
     set: Vec<u64>,
     balances: Vec<u64>,
@@ -67,17 +67,17 @@ pub(super) struct Store {
     planted: bool,
     half_way: bool,
     a_hundredth: bool,
-    lost: Lost,
+    lost: LostWritePhase,
 }
 
-impl Store {
+impl GeneratorStore {
     pub fn new(parameters: &Parameters) -> Self {
         let keys = parameters.keys;
         Self {
             cells: (0..keys)
-                .map(|_| Cell {
+                .map(|_| RegisterCell {
                     settled: Some(0),
-                    ..Cell::default()
+                    ..RegisterCell::default()
                 })
                 .collect(),
             next_value: 1,
@@ -90,7 +90,7 @@ impl Store {
             planted: false,
             half_way: false,
             a_hundredth: false,
-            lost: Lost::NotYet,
+            lost: LostWritePhase::NotYet,
         }
     }
 
@@ -108,14 +108,14 @@ impl Store {
         self.half_way = number >= parameters.operations / 2;
         self.a_hundredth = number >= parameters.operations / 100;
         match parameters.workload {
-            Workload::Register | Workload::CasRegister | Workload::KeyValue => {
-                self.invoke_cell(parameters, rng)
-            }
-            Workload::Set => {
+            GeneratedWorkload::Register
+            | GeneratedWorkload::CasRegister
+            | GeneratedWorkload::KeyValue => self.invoke_cell(parameters, rng),
+            GeneratedWorkload::Set => {
                 self.next_value += 1;
                 Some(("add", json!(self.next_value - 2)))
             }
-            Workload::Bank => Some(if rng.random::<f64>() < parameters.reads {
+            GeneratedWorkload::Bank => Some(if rng.random::<f64>() < parameters.reads {
                 ("read", Value::Null)
             } else {
                 let from = rng.random_range(0..parameters.keys);
@@ -125,8 +125,8 @@ impl Store {
                     json!({"from": from, "to": to, "amount": rng.random_range(1..=TRANSFER_MAX)}),
                 )
             }),
-            Workload::ListAppend => Some(self.invoke_transaction(parameters, rng)),
-            Workload::RwRegister => Some(self.invoke_registers(parameters, rng)),
+            GeneratedWorkload::ListAppend => Some(self.invoke_transaction(parameters, rng)),
+            GeneratedWorkload::RwRegister => Some(self.invoke_registers(parameters, rng)),
         }
     }
 
@@ -135,21 +135,22 @@ impl Store {
         parameters: &Parameters,
         rng: &mut impl Rng,
     ) -> Option<(&'static str, Value)> {
-        let text = parameters.workload == Workload::KeyValue;
+        let text = parameters.workload == GeneratedWorkload::KeyValue;
         let read = if text { "get" } else { "read" };
-        if let Lost::ReadNext(key) = self.lost {
-            self.lost = Lost::Reading(key);
+        if let LostWritePhase::ReadNext(key) = self.lost {
+            self.lost = LostWritePhase::Reading(key);
             self.cells[key as usize].open += 1;
             return Some((read, json!([key, null])));
         }
         let key = rng.random_range(0..parameters.keys);
-        if matches!(self.lost, Lost::Writing(held) | Lost::Reading(held) if held == key) {
+        if matches!(self.lost, LostWritePhase::Writing(held) | LostWritePhase::Reading(held) if held == key)
+        {
             return None;
         }
         let cell = &mut self.cells[key as usize];
         let lose = parameters.plant == Some(Plant::LostWrite)
             && self.half_way
-            && self.lost == Lost::NotYet
+            && self.lost == LostWritePhase::NotYet
             && cell.open == 0
             && cell.settled.is_some();
         cell.open += 1;
@@ -164,15 +165,15 @@ impl Store {
             rng.random_range(0..parameters.values)
         };
         if lose {
-            self.lost = Lost::Writing(key);
+            self.lost = LostWritePhase::Writing(key);
         }
         let half = draw < f64::midpoint(1.0, parameters.reads);
         Some(match parameters.workload {
-            Workload::KeyValue if half && !lose && parameters.values == 0 => {
+            GeneratedWorkload::KeyValue if half && !lose && parameters.values == 0 => {
                 ("put", json!([key, format!("{value};")]))
             }
-            Workload::KeyValue => ("append", json!([key, format!("{value};")])),
-            Workload::CasRegister if half && !lose => {
+            GeneratedWorkload::KeyValue => ("append", json!([key, format!("{value};")])),
+            GeneratedWorkload::CasRegister if half && !lose => {
                 let old = if parameters.values == 0 {
                     cell.value.clone()
                 } else {
@@ -244,10 +245,10 @@ impl Store {
     /// Whether the operation is part of the planted anomaly and must complete `ok`.
     pub fn is_reserved(&self, input: &Value) -> bool {
         match self.lost {
-            Lost::Writing(held) | Lost::Reading(held) | Lost::ReadNext(held) => {
-                input.get(0).and_then(Value::as_u64) == Some(held)
-            }
-            Lost::NotYet | Lost::Done => false,
+            LostWritePhase::Writing(held)
+            | LostWritePhase::Reading(held)
+            | LostWritePhase::ReadNext(held) => input.get(0).and_then(Value::as_u64) == Some(held),
+            LostWritePhase::NotYet | LostWritePhase::Done => false,
         }
     }
 
@@ -265,20 +266,28 @@ impl Store {
         parameters: &Parameters,
         rng: &mut impl Rng,
         (f, input): (&str, &Value),
-        moment: Moment,
-    ) -> Result<(Value, Effect), &'static str> {
-        let plant = parameters.plant.filter(|_| moment.may_lie && !self.planted);
+        moment: ApplyContext,
+    ) -> Result<(Value, WriteEffect), &'static str> {
+        let plant = parameters
+            .plant
+            .filter(|_| moment.may_plant && !self.planted);
         match parameters.workload {
-            Workload::Register | Workload::CasRegister | Workload::KeyValue => {
-                self.apply_cell(plant, f, input, moment)
+            GeneratedWorkload::Register
+            | GeneratedWorkload::CasRegister
+            | GeneratedWorkload::KeyValue => self.apply_cell(plant, f, input, moment),
+            GeneratedWorkload::Set => {
+                Ok((self.apply_set(plant, rng, f, input), WriteEffect::default()))
             }
-            Workload::Set => Ok((self.apply_set(plant, rng, f, input), Effect::default())),
-            Workload::Bank => Ok((self.apply_bank(plant, f, input)?, Effect::default())),
-            Workload::ListAppend => Ok((
+            GeneratedWorkload::Bank => {
+                Ok((self.apply_bank(plant, f, input)?, WriteEffect::default()))
+            }
+            GeneratedWorkload::ListAppend => Ok((
                 self.apply_transaction(plant, parameters, input),
-                Effect::default(),
+                WriteEffect::default(),
             )),
-            Workload::RwRegister => Ok((self.apply_registers(input), Effect::default())),
+            GeneratedWorkload::RwRegister => {
+                Ok((self.apply_registers(input), WriteEffect::default()))
+            }
         }
     }
 
@@ -287,15 +296,15 @@ impl Store {
         plant: Option<Plant>,
         f: &str,
         input: &Value,
-        moment: Moment,
-    ) -> Result<(Value, Effect), &'static str> {
+        moment: ApplyContext,
+    ) -> Result<(Value, WriteEffect), &'static str> {
         let key = input.get(0).and_then(Value::as_u64).unwrap_or(0);
         let argument = input.get(1).cloned().unwrap_or_default();
         let cell = &mut self.cells[key as usize];
         let before = cell.value.clone();
-        let effect = Effect {
+        let effect = WriteEffect {
             key: Some(key),
-            ..Effect::default()
+            ..WriteEffect::default()
         };
         let after = match f {
             "read" | "get" => {
@@ -322,7 +331,7 @@ impl Store {
             "cas" => argument.get(1).cloned().unwrap_or_default(),
             _ => argument,
         };
-        if self.lost == Lost::Writing(key) {
+        if self.lost == LostWritePhase::Writing(key) {
             return Ok((input.clone(), effect));
         }
         let replaced = cell
@@ -334,8 +343,8 @@ impl Store {
         cell.settled = None;
         Ok((
             input.clone(),
-            Effect {
-                made: Some(after),
+            WriteEffect {
+                written: Some(after),
                 replaced,
                 ..effect
             },
@@ -351,8 +360,8 @@ impl Store {
     ) -> Value {
         if f == "add" {
             let value = input.as_u64().unwrap_or(0);
-            let lie = plant == Some(Plant::LostElement) && self.half_way;
-            if lie {
+            let plant_now = plant == Some(Plant::LostElement) && self.half_way;
+            if plant_now {
                 self.planted = true;
             } else {
                 self.set.push(value);
@@ -406,7 +415,7 @@ impl Store {
         parameters: &Parameters,
         input: &Value,
     ) -> Value {
-        let lie = plant == Some(Plant::LostAppend) && self.half_way;
+        let plant_now = plant == Some(Plant::LostAppend) && self.half_way;
         let micro = input.as_array().map(Vec::as_slice).unwrap_or_default();
         if parameters.plant == Some(Plant::OldSnapshot) && self.a_hundredth {
             let snapshot = self.snapshot.get_or_insert_with(|| self.lists.clone());
@@ -434,7 +443,7 @@ impl Store {
                         *active == key && *appends < parameters.appends_per_key / 2
                     });
                     // This is the last read that sees the final element.
-                    if lie && !self.planted && young && list.pop().is_some() {
+                    if plant_now && !self.planted && young && list.pop().is_some() {
                         self.planted = true;
                     }
                     return json!(["r", key, seen]);
@@ -462,12 +471,12 @@ impl Store {
         self.lists = self.lists.split_off(&oldest);
     }
 
-    pub fn complete(&mut self, effect: &Effect, event_type: EventType, now: u64) {
+    pub fn complete(&mut self, effect: &WriteEffect, event_type: EventType, now: u64) {
         let Some(key) = effect.key else { return };
         let cell = &mut self.cells[key as usize];
         cell.open = cell.open.saturating_sub(1);
         if event_type == EventType::Ok {
-            if effect.made.is_some() && effect.made.as_ref() == Some(&cell.value) {
+            if effect.written.is_some() && effect.written.as_ref() == Some(&cell.value) {
                 cell.settled = Some(now);
             }
             if let Some(before) = &effect.replaced {
@@ -475,9 +484,11 @@ impl Store {
             }
         }
         match self.lost {
-            Lost::Writing(held) if held == key => self.lost = Lost::ReadNext(key),
-            Lost::Reading(held) if held == key => {
-                self.lost = Lost::Done;
+            LostWritePhase::Writing(held) if held == key => {
+                self.lost = LostWritePhase::ReadNext(key)
+            }
+            LostWritePhase::Reading(held) if held == key => {
+                self.lost = LostWritePhase::Done;
                 self.planted = true;
             }
             _ => {}

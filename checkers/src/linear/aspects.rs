@@ -26,48 +26,52 @@ use std::collections::HashMap;
 use serde_json::Value;
 
 use super::{
-    objects::{Kind, Object, ObjectOp},
-    problem::{Entry, Problem, Step, Stuck, shortest_by},
-    stacks::{self, Element, NEVER, Violation},
+    objects::{Object, ObjectKind, ObjectOp},
+    problem::{KeyProblem, SearchEntry, SearchStep, Stuck, shortest_by},
+    stacks::{self, Element, NEVER, OrderViolation},
 };
 use crate::words;
 
-const NOBODY: u32 = u32::MAX;
+const NO_ENTRY: u32 = u32::MAX;
 
-pub(super) fn applies(problem: &Problem<Object>) -> bool {
+pub(super) fn applies(problem: &KeyProblem<Object>) -> bool {
     let kind = problem.spec.kind();
-    if !matches!(kind, Kind::Queue | Kind::Stack | Kind::Set) || problem.spec.starts_with_elements()
+    if !matches!(
+        kind,
+        ObjectKind::Queue | ObjectKind::Stack | ObjectKind::Set
+    ) || problem.spec.starts_with_elements()
     {
         return false;
     }
     let mut pending = vec![false; problem.entries.len()];
     for step in &problem.steps {
-        if let Step::Pending(entry) = step {
+        if let SearchStep::Pending(entry) = step {
             pending[*entry as usize] = true;
         }
     }
     // Equal operations have one class: a class of puts with two entries is a value put in twice.
     let mut puts = vec![0_u32; problem.classes.len()];
-    let fits = |(entry, pending): (&Entry, &bool)| match &problem.classes[entry.class as usize] {
-        ObjectOp::Insert(value) => {
-            puts[entry.class as usize] += 1;
-            puts[entry.class as usize] == 1 && !value.is_null()
-        }
-        ObjectOp::Take(Some(_)) => kind != Kind::Set && !pending,
-        ObjectOp::Read(_) => kind == Kind::Set,
-        _ => false,
-    };
+    let fits =
+        |(entry, pending): (&SearchEntry, &bool)| match &problem.classes[entry.class as usize] {
+            ObjectOp::Insert(value) => {
+                puts[entry.class as usize] += 1;
+                puts[entry.class as usize] == 1 && !value.is_null()
+            }
+            ObjectOp::Take(Some(_)) => kind != ObjectKind::Set && !pending,
+            ObjectOp::Read(_) => kind == ObjectKind::Set,
+            _ => false,
+        };
     problem.entries.iter().zip(&pending).all(fits)
 }
 
 /// The shortest prefix without a legal order.
-pub(super) fn shortest(problem: &Problem<Object>) -> Option<Stuck> {
-    let fault = |until: usize, tell: bool| match problem.spec.kind() {
-        Kind::Set => set(problem, until),
-        kind => ends(problem, until, kind, tell),
+pub(super) fn shortest(problem: &KeyProblem<Object>) -> Option<Stuck> {
+    let fault = |until: usize, minimize: bool| match problem.spec.kind() {
+        ObjectKind::Set => set(problem, until),
+        kind => check_queue_or_stack(problem, until, kind, minimize),
     };
     let (bad, _) = shortest_by(problem.steps.len(), |until| fault(until, false))?;
-    let Violation { entries, because } = fault(bad, true)?;
+    let OrderViolation { entries, because } = fault(bad, true)?;
     Some(Stuck {
         step: bad - 1,
         states: Vec::new(),
@@ -76,41 +80,47 @@ pub(super) fn shortest(problem: &Problem<Object>) -> Option<Stuck> {
     })
 }
 
-fn op(problem: &Problem<Object>, entry: u32) -> &ObjectOp {
+fn op(problem: &KeyProblem<Object>, entry: u32) -> &ObjectOp {
     &problem.classes[problem.entries[entry as usize].class as usize]
 }
 
 const ELEMENT: Element = Element {
-    put: NOBODY,
+    put: NO_ENTRY,
     put_call: NEVER,
     put_return: NEVER,
-    take: NOBODY,
+    take: NO_ENTRY,
     take_call: NEVER,
     take_return: NEVER,
 };
 
 /// Checks a queue or a stack. The last argument requests a minimized violation, for a witness.
-fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Option<Violation> {
+fn check_queue_or_stack(
+    problem: &KeyProblem<Object>,
+    until: usize,
+    kind: ObjectKind,
+    minimize: bool,
+) -> Option<OrderViolation> {
     let mut ids: HashMap<&Value, usize> = HashMap::new();
     let mut elements: Vec<Element> = Vec::new();
     let mut calls = vec![0_u32; problem.entries.len()];
     // Empty takes that have ended: call, return, entry.
     let mut empties: Vec<(u32, u32, u32)> = Vec::new();
-    for (place, step) in (1_u32..).zip(&problem.steps[..until]) {
-        let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = *step;
+    for (position, step) in (1_u32..).zip(&problem.steps[..until]) {
+        let (SearchStep::Call(entry) | SearchStep::Return(entry) | SearchStep::Pending(entry)) =
+            *step;
         let value = match op(problem, entry) {
             ObjectOp::Insert(value) | ObjectOp::Take(Some(value)) => value,
             _ => continue,
         };
-        let ends = matches!(step, Step::Return(_));
+        let ends = matches!(step, SearchStep::Return(_));
         if !ends {
-            calls[entry as usize] = place;
+            calls[entry as usize] = position;
         }
         let call = calls[entry as usize];
         let put = matches!(op(problem, entry), ObjectOp::Insert(_));
         if value.is_null() {
             if ends {
-                empties.push((call, place, entry));
+                empties.push((call, position, entry));
             }
             continue;
         }
@@ -120,14 +130,14 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
         });
         let element = &mut elements[at];
         match (put, ends) {
-            (true, false) => (element.put, element.put_call) = (entry, place),
-            (true, true) => element.put_return = place,
-            (false, false) if element.take == NOBODY => {
-                (element.take, element.take_call) = (entry, place);
+            (true, false) => (element.put, element.put_call) = (entry, position),
+            (true, true) => element.put_return = position,
+            (false, false) if element.take == NO_ENTRY => {
+                (element.take, element.take_call) = (entry, position);
             }
             (false, false) => {}
-            (false, true) if element.put == NOBODY => {
-                return Some(Violation {
+            (false, true) if element.put == NO_ENTRY => {
+                return Some(OrderViolation {
                     entries: vec![entry],
                     because: format!(
                         "no insert of {} had started before it ended",
@@ -136,25 +146,25 @@ fn ends(problem: &Problem<Object>, until: usize, kind: Kind, tell: bool) -> Opti
                 });
             }
             (false, true) if element.take_return != NEVER => {
-                return Some(Violation {
+                return Some(OrderViolation {
                     entries: vec![element.put, element.take],
                     because: format!("{} had been taken already", words::show(value)),
                 });
             }
             (false, true) => {
-                (element.take, element.take_call, element.take_return) = (entry, call, place);
+                (element.take, element.take_call, element.take_return) = (entry, call, position);
             }
         }
     }
     let order = match kind {
-        Kind::Stack => stacks::buried(&elements, tell),
+        ObjectKind::Stack => stacks::order_violation(&elements, minimize),
         _ => overtaken(problem, &elements),
     };
     order.or_else(|| never_empty(&elements, &empties))
 }
 
 /// Two elements in the wrong order.
-fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Violation> {
+fn overtaken(problem: &KeyProblem<Object>, elements: &[Element]) -> Option<OrderViolation> {
     let mut taken: Vec<&Element> = elements
         .iter()
         .filter(|element| element.take_return != NEVER)
@@ -180,7 +190,7 @@ fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Violatio
             ObjectOp::Insert(value) => words::show(value),
             _ => String::new(),
         };
-        return Some(Violation {
+        return Some(OrderViolation {
             entries: vec![first.put, second.put, second.take],
             because: format!(
                 "{one} had been put in before {other}, and was not taken before it",
@@ -193,7 +203,7 @@ fn overtaken(problem: &Problem<Object>, elements: &[Element]) -> Option<Violatio
 }
 
 /// Finds an empty take during which the collection was never empty.
-fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Violation> {
+fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<OrderViolation> {
     let mut there: Vec<(u32, u32, u32)> = elements
         .iter()
         .filter(|element| element.put_return < element.take_call)
@@ -210,7 +220,7 @@ fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Viol
     empties.iter().find_map(|(call, ret, _)| {
         let behind = merged.partition_point(|stretch| stretch.0 < *call);
         let around = merged.get(behind.checked_sub(1)?)?;
-        (*ret < around.1).then(|| Violation {
+        (*ret < around.1).then(|| OrderViolation {
             entries: vec![around.2],
             because: "the collection was never empty during that time".to_owned(),
         })
@@ -218,57 +228,58 @@ fn never_empty(elements: &[Element], empties: &[(u32, u32, u32)]) -> Option<Viol
 }
 
 /// A set operation with its group in the implied order.
-struct Placed {
+struct GroupedOp {
     group: usize,
     call: u32,
     ret: u32,
     entry: u32,
 }
 
-fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
+fn set(problem: &KeyProblem<Object>, until: usize) -> Option<OrderViolation> {
     let mut ids: HashMap<&Value, usize> = HashMap::new();
-    let mut adds: Vec<Placed> = Vec::new();
-    let mut reads: Vec<(&[Value], Placed)> = Vec::new();
+    let mut adds: Vec<GroupedOp> = Vec::new();
+    let mut reads: Vec<(&[Value], GroupedOp)> = Vec::new();
     let mut calls = vec![0_u32; problem.entries.len()];
     let mut add_of = vec![0_usize; problem.entries.len()];
-    for (place, step) in (1_u32..).zip(&problem.steps[..until]) {
-        let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = *step;
-        let ends = matches!(step, Step::Return(_));
+    for (position, step) in (1_u32..).zip(&problem.steps[..until]) {
+        let (SearchStep::Call(entry) | SearchStep::Return(entry) | SearchStep::Pending(entry)) =
+            *step;
+        let ends = matches!(step, SearchStep::Return(_));
         match op(problem, entry) {
             ObjectOp::Insert(value) if !ends => {
                 ids.insert(value, adds.len());
                 add_of[entry as usize] = adds.len();
-                adds.push(Placed {
+                adds.push(GroupedOp {
                     group: usize::MAX,
-                    call: place,
+                    call: position,
                     ret: NEVER,
                     entry,
                 });
             }
-            ObjectOp::Insert(_) => adds[add_of[entry as usize]].ret = place,
+            ObjectOp::Insert(_) => adds[add_of[entry as usize]].ret = position,
             ObjectOp::Read(seen) if ends => {
-                let placed = Placed {
+                let placed = GroupedOp {
                     group: 0,
                     call: calls[entry as usize],
-                    ret: place,
+                    ret: position,
                     entry,
                 };
                 reads.push((seen.as_array().map_or(&[][..], Vec::as_slice), placed));
             }
-            _ => calls[entry as usize] = place,
+            _ => calls[entry as usize] = position,
         }
     }
     reads.sort_by_key(|(seen, placed)| (seen.len(), placed.ret));
     // Groups of adds have even numbers, groups of reads odd ones.
     let (mut group, mut length, mut known) = (1, 0, 0_usize);
-    let mut smaller = NOBODY;
+    let mut smaller = NO_ENTRY;
     for (seen, placed) in &mut reads {
         if seen.len() > length {
             (group, length) = (group + 2, seen.len());
         }
         for value in *seen {
             let Some(add) = ids.get(value).map(|at| &mut adds[*at]) else {
-                return Some(Violation {
+                return Some(OrderViolation {
                     entries: vec![placed.entry],
                     because: format!(
                         "no add of {} had started before it ended",
@@ -282,7 +293,7 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
             }
         }
         if known != length {
-            return Some(Violation {
+            return Some(OrderViolation {
                 entries: vec![smaller, placed.entry],
                 because: "each of two reads has an element that the other lacks".to_owned(),
             });
@@ -296,23 +307,23 @@ fn set(problem: &Problem<Object>, until: usize) -> Option<Violation> {
     for add in unseen {
         add.group = group + 1;
     }
-    let mut order: Vec<&Placed> = adds
+    let mut order: Vec<&GroupedOp> = adds
         .iter()
         .chain(reads.iter().map(|(_, placed)| placed))
         .filter(|placed| placed.group != usize::MAX)
         .collect();
     order.sort_by_key(|placed| placed.group);
-    against_time(&order)
+    realtime_violation(&order)
 }
 
 /// Finds an operation that returned before an operation of an earlier group was called.
-fn against_time(order: &[&Placed]) -> Option<Violation> {
-    let mut latest: Option<&Placed> = None;
+fn realtime_violation(order: &[&GroupedOp]) -> Option<OrderViolation> {
+    let mut latest: Option<&GroupedOp> = None;
     for group in order.chunk_by(|one, other| one.group == other.group) {
         if let Some(before) = latest
             && let Some(early) = group.iter().find(|placed| placed.ret < before.call)
         {
-            return Some(Violation {
+            return Some(OrderViolation {
                 entries: vec![early.entry, before.entry],
                 because: "reads show these operations in the other order, but one had ended before the other started"
                     .to_owned(),

@@ -38,7 +38,7 @@
 //! brute force and the search. Failed compare-and-sets that observed a mismatch need the search.
 
 use super::{
-    problem::{Problem, Step, Stuck, shortest_by},
+    problem::{KeyProblem, SearchStep, Stuck, shortest_by},
     register::{Register, RegisterOp},
 };
 
@@ -52,7 +52,7 @@ pub(super) type Conflict = (u32, u32);
 
 /// The write of one value and its reads.
 #[derive(Clone, Copy)]
-struct Cluster {
+struct ValueCluster {
     made: bool,
     /// The value that a compare-and-set replaced by this one.
     from: u32,
@@ -66,7 +66,7 @@ struct Cluster {
     needed: bool,
 }
 
-const NOTHING: Cluster = Cluster {
+const NOTHING: ValueCluster = ValueCluster {
     made: false,
     from: NONE,
     next: NONE,
@@ -78,8 +78,8 @@ const NOTHING: Cluster = Cluster {
 };
 
 /// The value that an operation read or wrote.
-fn value(problem: &Problem<Register>, step: Step) -> Option<u32> {
-    let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = step;
+fn value(problem: &KeyProblem<Register>, step: SearchStep) -> Option<u32> {
+    let (SearchStep::Call(entry) | SearchStep::Return(entry) | SearchStep::Pending(entry)) = step;
     match problem.classes[problem.entries[entry as usize].class as usize] {
         RegisterOp::Read(value) | RegisterOp::Write(value) | RegisterOp::Cas(_, value) => {
             Some(value)
@@ -90,7 +90,7 @@ fn value(problem: &Problem<Register>, step: Step) -> Option<u32> {
 
 /// Whether all operations are reads, writes and compare-and-sets, and every value is set once at most, the
 /// initial one never.
-pub(super) fn applies(problem: &Problem<Register>) -> bool {
+pub(super) fn applies(problem: &KeyProblem<Register>) -> bool {
     let mut made = vec![false; problem.spec.value_count()];
     made[INITIAL as usize] = true;
     problem
@@ -106,7 +106,7 @@ pub(super) fn applies(problem: &Problem<Register>) -> bool {
 }
 
 /// The conflicting values, if the first `until` steps are not linearizable.
-pub(super) fn conflict(problem: &Problem<Register>, until: usize) -> Option<Conflict> {
+pub(super) fn conflict(problem: &KeyProblem<Register>, until: usize) -> Option<Conflict> {
     let mut clusters = match clusters(problem, until) {
         Ok(clusters) => clusters,
         Err(conflict) => return Some(conflict),
@@ -175,9 +175,9 @@ fn overlap(zones: &[(u32, u32, u32)]) -> Option<Conflict> {
 }
 
 /// Builds the cluster of each value. Fails if a value was read before its write was invoked.
-fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, Conflict> {
+fn clusters(problem: &KeyProblem<Register>, until: usize) -> Result<Vec<ValueCluster>, Conflict> {
     let mut clusters = vec![NOTHING; problem.spec.value_count()];
-    clusters[INITIAL as usize] = Cluster {
+    clusters[INITIAL as usize] = ValueCluster {
         made: true,
         made_return: 0,
         needed: true,
@@ -185,22 +185,23 @@ fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, C
     };
     let mut calls = vec![0_u32; problem.entries.len()];
     // Position 0 is reserved for the initial write.
-    for (place, step) in (1_u32..).zip(&problem.steps[..until]) {
-        let (Step::Call(entry) | Step::Return(entry) | Step::Pending(entry)) = *step;
+    for (position, step) in (1_u32..).zip(&problem.steps[..until]) {
+        let (SearchStep::Call(entry) | SearchStep::Return(entry) | SearchStep::Pending(entry)) =
+            *step;
         let op = problem.classes[problem.entries[entry as usize].class as usize];
-        let ends = matches!(step, Step::Return(_));
+        let ends = matches!(step, SearchStep::Return(_));
         if !ends {
-            calls[entry as usize] = place;
+            calls[entry as usize] = position;
         }
         match op {
             RegisterOp::Write(value) | RegisterOp::Cas(_, value) => {
                 let cluster = &mut clusters[value as usize];
                 if ends {
-                    cluster.made_return = place;
+                    cluster.made_return = position;
                     cluster.needed = true;
                 } else {
                     cluster.made = true;
-                    cluster.made_call = place;
+                    cluster.made_call = position;
                     cluster.from = match op {
                         RegisterOp::Cas(old, _) => old,
                         _ => NONE,
@@ -213,7 +214,7 @@ fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, C
                     return Err((value, value));
                 }
                 cluster.needed = true;
-                cluster.first_read_return = cluster.first_read_return.min(place);
+                cluster.first_read_return = cluster.first_read_return.min(position);
                 cluster.last_read_call = cluster.last_read_call.max(calls[entry as usize]);
             }
             RegisterOp::Read(_) | RegisterOp::Not(_) => {}
@@ -223,7 +224,7 @@ fn clusters(problem: &Problem<Register>, until: usize) -> Result<Vec<Cluster>, C
 }
 
 /// Links each needed value to the one that its compare-and-set replaced, and marks that one as needed.
-fn chain(clusters: &mut [Cluster]) -> Option<Conflict> {
+fn chain(clusters: &mut [ValueCluster]) -> Option<Conflict> {
     for start in 0..clusters.len() {
         let mut at = start;
         while clusters[at].needed && clusters[at].from != NONE {
@@ -247,7 +248,7 @@ fn chain(clusters: &mut [Cluster]) -> Option<Conflict> {
 }
 
 /// The length in steps of the shortest non-linearizable prefix, and its conflict.
-pub(super) fn shortest(problem: &Problem<Register>) -> Option<(usize, Conflict)> {
+pub(super) fn shortest(problem: &KeyProblem<Register>) -> Option<(usize, Conflict)> {
     shortest_by(problem.steps.len(), |until| conflict(problem, until))
 }
 
@@ -263,11 +264,11 @@ pub(super) fn stuck(until: usize) -> Stuck {
 
 /// Restricts the first `until` steps to the blocks of the conflicting values. This is a sound witness:
 /// removing whole blocks keeps a linearizable history linearizable.
-pub(super) fn only(
-    problem: &Problem<Register>,
+pub(super) fn conflict_steps(
+    problem: &KeyProblem<Register>,
     until: usize,
     (one, other): Conflict,
-) -> Vec<(usize, Step)> {
+) -> Vec<(usize, SearchStep)> {
     // Union-find over the values that compare-and-sets link.
     let mut above: Vec<u32> = (0..problem.spec.value_count() as u32).collect();
     fn root(above: &mut [u32], mut at: u32) -> u32 {
@@ -290,6 +291,6 @@ pub(super) fn only(
         .filter(|(_, step)| {
             value(problem, **step).is_some_and(|value| wanted.contains(&root(&mut above, value)))
         })
-        .map(|(place, step)| (place, *step))
+        .map(|(position, step)| (position, *step))
         .collect()
 }

@@ -99,7 +99,7 @@ impl Uses {
 
 /// A partial linearization. `W` words hold one bit for each in-flight operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Config<const W: usize> {
+pub(crate) struct SearchConfig<const W: usize> {
     /// Id of the interned state.
     pub state: u32,
     /// Id in `Uses`.
@@ -108,7 +108,7 @@ pub(crate) struct Config<const W: usize> {
     pub mask: [u64; W],
 }
 
-impl<const W: usize> Config<W> {
+impl<const W: usize> SearchConfig<W> {
     pub fn has(&self, slot: usize) -> bool {
         self.mask[slot / 64] >> (slot % 64) & 1 == 1
     }
@@ -137,7 +137,7 @@ const EMPTY: u32 = u32::MAX;
 /// A set of configurations in the order of their insertion, without those that another one dominates.
 #[derive(Debug)]
 pub(crate) struct ConfigSet<const W: usize> {
-    items: Vec<(Config<W>, u32)>,
+    items: Vec<(SearchConfig<W>, u32)>,
     /// The next item with the same state and mask.
     chain: Vec<u32>,
     dead: Vec<bool>,
@@ -174,7 +174,7 @@ impl<const W: usize> ConfigSet<W> {
     }
 
     /// The undominated configurations, each with its last trail index.
-    pub fn iter(&self) -> impl Iterator<Item = (Config<W>, u32)> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = (SearchConfig<W>, u32)> + '_ {
         self.items
             .iter()
             .zip(&self.dead)
@@ -183,7 +183,7 @@ impl<const W: usize> ConfigSet<W> {
     }
 
     /// Changes each in place; the caller must keep different ones different.
-    pub fn each_mut(&mut self, mut change: impl FnMut(&mut Config<W>, &mut u32)) {
+    pub fn each_mut(&mut self, mut change: impl FnMut(&mut SearchConfig<W>, &mut u32)) {
         for (config, trail) in &mut self.items {
             change(config, trail);
         }
@@ -193,7 +193,7 @@ impl<const W: usize> ConfigSet<W> {
     }
 
     /// Adds a configuration unless it is dominated. Returns whether it was added.
-    pub fn insert(&mut self, config: Config<W>, trail: u32, uses: &Uses) -> bool {
+    pub fn insert(&mut self, config: SearchConfig<W>, trail: u32, uses: &Uses) -> bool {
         let head = if self.table.is_empty() {
             self.items
                 .iter()
@@ -250,7 +250,7 @@ impl<const W: usize> ConfigSet<W> {
         !self.dead[at]
     }
 
-    pub fn get(&self, at: usize) -> (Config<W>, u32) {
+    pub fn get(&self, at: usize) -> (SearchConfig<W>, u32) {
         self.items[at]
     }
 
@@ -260,14 +260,19 @@ impl<const W: usize> ConfigSet<W> {
     }
 
     pub fn bytes(&self) -> usize {
-        self.items.capacity() * size_of::<(Config<W>, u32)>()
+        self.items.capacity() * size_of::<(SearchConfig<W>, u32)>()
             + self.chain.capacity() * 5
             + self.table.capacity() * 4
     }
 
     /// Keeps only the `limit` first by `rank`.
-    pub fn truncate_by(&mut self, limit: usize, uses: &Uses, rank: impl Fn(&Config<W>) -> u64) {
-        let mut kept: Vec<(Config<W>, u32)> = self.iter().collect();
+    pub fn truncate_by(
+        &mut self,
+        limit: usize,
+        uses: &Uses,
+        rank: impl Fn(&SearchConfig<W>) -> u64,
+    ) {
+        let mut kept: Vec<(SearchConfig<W>, u32)> = self.iter().collect();
         kept.sort_by_key(|(config, _)| rank(config));
         kept.truncate(limit);
         self.clear();
@@ -276,7 +281,7 @@ impl<const W: usize> ConfigSet<W> {
         }
     }
 
-    fn slot_of(&self, config: &Config<W>) -> usize {
+    fn slot_of(&self, config: &SearchConfig<W>) -> usize {
         let wrap = self.table.len() - 1;
         let mut at = config.key_hash() as usize & wrap;
         loop {

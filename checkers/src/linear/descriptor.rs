@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Linearizable, MODELS, Options};
 use crate::{
     descriptor::{Alias, CheckerInfo, MakeResult, option_names, parse_options, unknown_model},
-    generate::{Plant, Workload},
+    generate::{GeneratedWorkload, Plant},
     selftest::{
         family::{Bug, Family, Judge},
         generated,
@@ -69,11 +69,11 @@ fn planted_bugs() -> Vec<Family> {
         Family::of_operations(name, judges, bugs.into(), make)
     };
     let of_model = |model, workload| family(model, model, generated::histories(workload, PLANTS));
-    let named = generated::with_named_clients(Workload::Register, PLANTS);
+    let named = generated::with_named_clients(GeneratedWorkload::Register, PLANTS);
     vec![
-        of_model("register", Workload::Register),
-        of_model("cas-register", Workload::CasRegister),
-        of_model("key-value", Workload::KeyValue),
+        of_model("register", GeneratedWorkload::Register),
+        of_model("cas-register", GeneratedWorkload::CasRegister),
+        of_model("key-value", GeneratedWorkload::KeyValue),
         family("named-clients", "register", named),
     ]
 }

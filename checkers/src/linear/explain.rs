@@ -19,26 +19,26 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::problem::{Entry, Step, Stuck, View};
-use crate::words::{self, Clock, end_ns};
+use super::problem::{KeyOp, SearchEntry, SearchStep, Stuck};
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// Operations of the longest order that a general witness shows.
 const ORDER_SHOWN: usize = 6;
 
 /// The inputs for building a witness.
-pub(super) struct Story<'a> {
+pub(super) struct LinearExplainer<'a> {
     pub key: Option<&'a Value>,
-    pub views: &'a [View<'a>],
+    pub views: &'a [KeyOp<'a>],
     pub initial: &'a Value,
-    pub entries: &'a [Entry],
-    pub steps: &'a [Step],
+    pub entries: &'a [SearchEntry],
+    pub steps: &'a [SearchStep],
     pub stuck: &'a Stuck,
     pub faults: &'a [FaultRecord],
     pub stale_read_explanation: Option<&'a str>,
 }
 
 /// The value that an operation saw.
-fn sees<'a>(view: &View<'a>) -> Option<&'a Value> {
+fn observed_value<'a>(view: &KeyOp<'a>) -> Option<&'a Value> {
     if view.operation.outcome != Outcome::Ok {
         return None;
     }
@@ -50,7 +50,7 @@ fn sees<'a>(view: &View<'a>) -> Option<&'a Value> {
 }
 
 /// The value that an operation leaves, if it took effect.
-fn leaves<'a>(view: &View<'a>) -> Option<&'a Value> {
+fn written_value<'a>(view: &KeyOp<'a>) -> Option<&'a Value> {
     match &*view.operation.f {
         "write" | "w" | "put" | "set" => Some(view.argument),
         "cas" => view.argument.get(1),
@@ -62,7 +62,7 @@ fn ended_before(first: &Operation, second: &Operation) -> bool {
     first.outcome == Outcome::Ok && first.completed_index.is_some_and(|end| end < second.index)
 }
 
-impl Story<'_> {
+impl LinearExplainer<'_> {
     pub fn witness(&self) -> Witness {
         let Some(culprit) = self.culprit() else {
             return words::witness(
@@ -73,7 +73,7 @@ impl Story<'_> {
                 &[],
             );
         };
-        let mut witness = sees(&culprit)
+        let mut witness = observed_value(&culprit)
             .filter(|_| !self.is_other_object())
             .and_then(|value| {
                 self.unwritten(&culprit, value)
@@ -90,14 +90,14 @@ impl Story<'_> {
         witness
     }
 
-    fn culprit(&self) -> Option<View<'_>> {
+    fn culprit(&self) -> Option<KeyOp<'_>> {
         match self.steps.get(self.stuck.step)? {
-            Step::Return(entry) => self.view(*entry),
+            SearchStep::Return(entry) => self.view(*entry),
             _ => None,
         }
     }
 
-    fn view(&self, entry: u32) -> Option<View<'_>> {
+    fn view(&self, entry: u32) -> Option<KeyOp<'_>> {
         let entry = self.entries.get(entry as usize)?;
         self.views.get(entry.operation).copied()
     }
@@ -105,8 +105,8 @@ impl Story<'_> {
     /// The three-operation proof applies only to reads, writes and compare-and-sets.
     fn is_other_object(&self) -> bool {
         self.views.iter().any(|view| {
-            sees(view).is_none()
-                && leaves(view).is_none()
+            observed_value(view).is_none()
+                && written_value(view).is_none()
                 && !matches!(&*view.operation.f, "read" | "r" | "get")
         }) || self.initial.is_array()
             || self.initial.is_boolean()
@@ -126,7 +126,7 @@ impl Story<'_> {
     }
 
     /// `read key 0=3`, `changed key 0 from 3 to 4`.
-    fn deed(&self, view: &View<'_>) -> String {
+    fn describe(&self, view: &KeyOp<'_>) -> String {
         let of = match self.key {
             None => "the register".to_owned(),
             Some(Value::String(name)) => words::cut(name, words::VALUE_LIMIT_CHARS),
@@ -162,22 +162,24 @@ impl Story<'_> {
     }
 
     /// A witness for a read of a value that was never written, or not yet.
-    fn unwritten(&self, culprit: &View<'_>, value: &Value) -> Option<Witness> {
+    fn unwritten(&self, culprit: &KeyOp<'_>, value: &Value) -> Option<Witness> {
         if value == self.initial {
             return None;
         }
         let operation = culprit.operation;
-        let possible: Vec<&View<'_>> = self
+        let possible: Vec<&KeyOp<'_>> = self
             .views
             .iter()
-            .filter(|view| leaves(view) == Some(value) && view.operation.index != operation.index)
+            .filter(|view| {
+                written_value(view) == Some(value) && view.operation.index != operation.index
+            })
             .collect();
-        let clock = Clock::spanning([operation.invoked_ns, end_ns(operation)]);
-        let deed = format!(
+        let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns(operation)]);
+        let action = format!(
             "Process {}{} {} at {}",
             operation.process,
             words::on_node(operation),
-            self.deed(culprit),
+            self.describe(culprit),
             clock.at(end_ns(operation))
         );
         let last = operation.completed_index.unwrap_or(u64::MAX);
@@ -199,7 +201,7 @@ impl Story<'_> {
                 "failed-write-read",
                 "A write that had failed was read.",
                 format!(
-                    "{deed}; the only write of it, by process {}, had failed{why}.",
+                    "{action}; the only write of it, by process {}, had failed{why}.",
                     writer.process
                 ),
                 &[writer, operation],
@@ -211,12 +213,12 @@ impl Story<'_> {
             .find(|view| view.operation.outcome != Outcome::Fail)
         {
             let writer = later.operation;
-            let clock = Clock::spanning([end_ns(operation), writer.invoked_ns]);
+            let clock = TimeFormatter::spanning([end_ns(operation), writer.invoked_ns]);
             return Some(words::witness(
                 "future-read",
                 "A value was read before it was written.",
                 format!(
-                    "{deed}; its first write, by process {}, started at {}.",
+                    "{action}; its first write, by process {}, started at {}.",
                     writer.process,
                     clock.at(writer.invoked_ns)
                 ),
@@ -227,21 +229,21 @@ impl Story<'_> {
         Some(words::witness(
             "unwritten-read",
             "A value was read that was never written.",
-            format!("{deed}; no operation ever wrote it."),
+            format!("{action}; no operation ever wrote it."),
             &[operation],
             &[operation.index],
         ))
     }
 
     /// A witness for a read of an overwritten value.
-    fn stale(&self, culprit: &View<'_>, value: &Value) -> Option<Witness> {
+    fn stale(&self, culprit: &KeyOp<'_>, value: &Value) -> Option<Witness> {
         let operation = culprit.operation;
         let last = operation.completed_index.unwrap_or(u64::MAX);
         let writers: Vec<&Operation> = self
             .views
             .iter()
             .filter(|view| {
-                leaves(view) == Some(value)
+                written_value(view) == Some(value)
                     && view.operation.outcome != Outcome::Fail
                     && view.operation.index != operation.index
                     && view.operation.index < last
@@ -262,20 +264,20 @@ impl Story<'_> {
                         .all(|writer| ended_before(writer, view.operation))
             })
             .filter_map(|view| {
-                let seen = sees(view).filter(|_| &*view.operation.f != "cas");
+                let seen = observed_value(view).filter(|_| &*view.operation.f != "cas");
                 let newer = seen
-                    .or_else(|| leaves(view))
+                    .or_else(|| written_value(view))
                     .filter(|newer| *newer != value)?;
                 Some((seen.is_some(), view.operation.completed_index, view, newer))
             })
             .max_by_key(|(read, end, _, _)| (*read, *end))?;
         let (was_read, _, evidence, newer_value) = newer;
-        let after = |view: &&View<'_>| ended_before(evidence.operation, view.operation);
+        let after = |view: &&KeyOp<'_>| ended_before(evidence.operation, view.operation);
         let sightings = |value: &Value| {
             self.views
                 .iter()
                 .filter(after)
-                .filter(|view| sees(view) == Some(value))
+                .filter(|view| observed_value(view) == Some(value))
                 .count()
         };
         // One old read may come from a lagging node. Two, and none of the new value, mean a lost write.
@@ -291,15 +293,16 @@ impl Story<'_> {
 
     fn stale_witness(
         &self,
-        culprit: &View<'_>,
+        culprit: &KeyOp<'_>,
         value: &Value,
         writers: &[&Operation],
-        (evidence, was_read, never_seen, lost): (&View<'_>, bool, bool, bool),
+        (evidence, was_read, never_seen, lost): (&KeyOp<'_>, bool, bool, bool),
     ) -> Witness {
         let operation = culprit.operation;
         let newer = evidence.operation;
         let is_cas = &*operation.f == "cas";
-        let clock = Clock::spanning([operation.invoked_ns, end_ns(operation), end_ns(newer)]);
+        let clock =
+            TimeFormatter::spanning([operation.invoked_ns, end_ns(operation), end_ns(newer)]);
         let writer = writers
             .iter()
             .max_by_key(|writer| writer.completed_index)
@@ -320,10 +323,10 @@ impl Story<'_> {
             "Process {}{} {} at {}; process {} had {}, and that {} had ended at {}.",
             operation.process,
             words::on_node(operation),
-            self.deed(culprit),
+            self.describe(culprit),
             clock.at(end_ns(operation)),
             newer.process,
-            words_past(&self.deed(evidence)),
+            past_participle(&self.describe(evidence)),
             if was_read { "read" } else { "write" },
             clock.at(end_ns(newer)),
         );
@@ -341,7 +344,7 @@ impl Story<'_> {
                     "the write of {} had ended before process {} {}",
                     words::show(value),
                     newer.process,
-                    self.deed(evidence)
+                    self.describe(evidence)
                 ),
             });
         }
@@ -358,14 +361,14 @@ impl Story<'_> {
     }
 
     /// A witness for a violation that was found without a search.
-    fn ruled_out(&self, culprit: &View<'_>, because: &str) -> Witness {
+    fn ruled_out(&self, culprit: &KeyOp<'_>, because: &str) -> Witness {
         let operation = culprit.operation;
-        let clock = Clock::spanning([operation.invoked_ns, end_ns(operation)]);
+        let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns(operation)]);
         let story = format!(
             "Process {}{} {} between {} and {}, but {because}.",
             operation.process,
             words::on_node(operation),
-            self.deed(culprit),
+            self.describe(culprit),
             clock.at(operation.invoked_ns),
             clock.at(end_ns(operation)),
         );
@@ -387,9 +390,9 @@ impl Story<'_> {
         )
     }
 
-    fn general(&self, culprit: &View<'_>) -> Witness {
+    fn general(&self, culprit: &KeyOp<'_>) -> Witness {
         let operation = culprit.operation;
-        let clock = Clock::spanning([operation.invoked_ns, end_ns(operation)]);
+        let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns(operation)]);
         let states = match self.stuck.states.as_slice() {
             [] => "nothing that fits".to_owned(),
             [one] => one.clone(),
@@ -402,11 +405,11 @@ impl Story<'_> {
             "Process {}{} {} between {} and {}, but in every order of the operations before it the state was {states}, and no concurrent operation explains its result.",
             operation.process,
             words::on_node(operation),
-            self.deed(culprit),
+            self.describe(culprit),
             clock.at(operation.invoked_ns),
             clock.at(end_ns(operation)),
         );
-        let order: Vec<View<'_>> = self
+        let order: Vec<KeyOp<'_>> = self
             .stuck
             .order
             .iter()
@@ -423,7 +426,7 @@ impl Story<'_> {
                 words: format!(
                     "then process {} {}",
                     two[1].operation.process,
-                    self.deed(&two[1])
+                    self.describe(&two[1])
                 ),
             })
             .collect();
@@ -450,21 +453,21 @@ impl Story<'_> {
     /// Names a fault that was active during the operation, preferring one on its node.
     fn fault_sentence(&self, operation: &Operation) -> Option<String> {
         let (begin, end) = (operation.invoked_ns, end_ns(operation));
-        let in_force = |fault: &&FaultRecord| {
+        let is_active = |fault: &&FaultRecord| {
             let from = fault.observed_ns.or(fault.asked_ns);
             from.is_some_and(|from| from <= end)
                 && fault.healed_ns.is_none_or(|healed| healed >= begin)
         };
         let node = operation.node.as_deref();
         let on_it = |fault: &&FaultRecord| {
-            node.is_some_and(|node| fault.nodes.iter().any(|struck| struck == node))
+            node.is_some_and(|node| fault.nodes.iter().any(|target| target == node))
         };
         let fault = self
             .faults
             .iter()
-            .filter(in_force)
+            .filter(is_active)
             .find(on_it)
-            .or_else(|| self.faults.iter().find(in_force))?;
+            .or_else(|| self.faults.iter().find(is_active))?;
         let label = words::cut(&fault.label, words::VALUE_LIMIT_CHARS);
         Some(match node {
             Some(node) if on_it(&fault) => {
@@ -476,9 +479,9 @@ impl Story<'_> {
 }
 
 /// `read x=5` is also the past participle; `wrote` and `saw` are not.
-fn words_past(deed: &str) -> String {
-    if let Some(rest) = deed.strip_prefix("wrote") {
+fn past_participle(action: &str) -> String {
+    if let Some(rest) = action.strip_prefix("wrote") {
         return format!("written{rest}");
     }
-    deed.to_owned()
+    action.to_owned()
 }

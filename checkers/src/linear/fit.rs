@@ -1,15 +1,15 @@
 //! Suggests other models when a history does not fit the chosen one.
 
 use super::{
-    Kind, MODELS, Object, Options, Text,
-    problem::{View, build},
+    MODELS, Object, ObjectKind, Options, Text,
+    problem::{KeyOp, build},
 };
 
 /// Operations on either side of the rejected one that a suggested model must also accept.
 const NEIGHBOURS: usize = 50;
 
 /// The remedy to append to the error message; empty if no model accepts the operations.
-pub(super) fn mend(options: &Options, views: &[View<'_>], unfit: u64) -> String {
+pub(super) fn suggest_models(options: &Options, views: &[KeyOp<'_>], unfit: u64) -> String {
     let at = views
         .iter()
         .position(|view| view.operation.index == unfit)
@@ -18,7 +18,7 @@ pub(super) fn mend(options: &Options, views: &[View<'_>], unfit: u64) -> String 
     let near = &views[at.saturating_sub(NEIGHBOURS)..end];
     let others: Vec<&str> = MODELS
         .into_iter()
-        .filter(|model| takes(options, model, near))
+        .filter(|model| accepts(options, model, near))
         .collect();
     match others.as_slice() {
         [] => String::new(),
@@ -27,7 +27,7 @@ pub(super) fn mend(options: &Options, views: &[View<'_>], unfit: u64) -> String 
     }
 }
 
-fn takes(options: &Options, model: &str, views: &[View<'_>]) -> bool {
+fn accepts(options: &Options, model: &str, views: &[KeyOp<'_>]) -> bool {
     let options = Options {
         model: model.to_owned(),
         ..options.clone()
@@ -35,7 +35,7 @@ fn takes(options: &Options, model: &str, views: &[View<'_>]) -> bool {
     if model == "key-value" {
         return build(Text::new(&options.initial_text()), views).is_ok();
     }
-    match Kind::from_name(model) {
+    match ObjectKind::from_name(model) {
         Some(kind) => {
             let object = Object::new(kind, &options.initial, options.null_matches_any);
             build(object, views).is_ok()

@@ -39,13 +39,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{keyed, words};
-use problem::{Ending, Entry, Figures, Problem, Step, View};
-use tally::Tally;
+use problem::{KeyOp, KeyProblem, SearchEntry, SearchOutcome, SearchStats, SearchStep};
+use tally::KeyTally;
 
-pub use objects::{Kind, Object, ObjectOp};
+pub use objects::{Object, ObjectKind, ObjectOp};
 pub use register::{Register, RegisterOp};
-pub use spec::{Call, ModelError, Placement, SequentialSpec};
-pub use store::{Held, Store, StoreOp};
+pub use spec::{ModelCall, ModelError, Placement, SequentialSpec};
+pub use store::{HashedText, StoreOp, TextStore};
 pub use text::{Text, TextOp};
 
 /// The models by name.
@@ -149,7 +149,7 @@ impl Options {
     }
 
     /// The initial values, if the option gives them by key.
-    fn initial_by_key(&self, keys: &[(Option<&Value>, Vec<View<'_>>)]) -> Option<ByKey> {
+    fn initial_by_key(&self, keys: &[(Option<&Value>, Vec<KeyOp<'_>>)]) -> Option<ByKey> {
         let by_key = self.initial.as_object()?;
         let mut keys = keys.iter().filter_map(|(key, _)| *key);
         let named = keys.any(|key| by_key.contains_key(&*key_name(key)));
@@ -210,8 +210,8 @@ impl Linearizable {
 }
 
 struct KeyResult {
-    ending: Ending,
-    figures: Figures,
+    ending: SearchOutcome,
+    figures: SearchStats,
     completions: usize,
     witness: Option<Witness>,
 }
@@ -253,15 +253,15 @@ impl Checker for Linearizable {
         let by_key = match self.options.keyed {
             Keyed::Yes => true,
             Keyed::No => false,
-            Keyed::Auto => match Kind::from_name(&self.options.model) {
+            Keyed::Auto => match ObjectKind::from_name(&self.options.model) {
                 Some(kind) => kind.looks_keyed(&operations),
                 None => problem::looks_keyed(&operations),
             },
         };
         let by_key = by_key && self.options.partition;
         let guessed = by_key && self.options.keyed == Keyed::Auto;
-        let guessed = guessed && Kind::from_name(&self.options.model).is_some();
-        let mut tally = Tally::new(operations.len());
+        let guessed = guessed && ObjectKind::from_name(&self.options.model).is_some();
+        let mut tally = KeyTally::new(operations.len());
         let keys = problem::split(&operations, by_key);
         let key_count = keys.len();
         if let Some(unfit) = self.add_keys(keys, input, &mut tally, budget) {
@@ -287,9 +287,9 @@ impl Linearizable {
     /// Checks each key into `tally`. Returns a final result early if the model rejects an operation.
     fn add_keys(
         &self,
-        keys: Vec<(Option<&Value>, Vec<View<'_>>)>,
+        keys: Vec<(Option<&Value>, Vec<KeyOp<'_>>)>,
         input: &CheckInput<'_>,
-        tally: &mut Tally,
+        tally: &mut KeyTally,
         budget: &dyn Budget,
     ) -> Option<CheckResult> {
         let by_key = self.options.initial_by_key(&keys);
@@ -308,7 +308,7 @@ impl Linearizable {
                         format!(
                             "operation {operation} does not fit the model {}: {error}{}",
                             self.options.model,
-                            fit::mend(&self.options, &views, operation)
+                            fit::suggest_models(&self.options, &views, operation)
                         ),
                     );
                     result
@@ -324,7 +324,7 @@ impl Linearizable {
     fn check_key(
         &self,
         key: Option<&Value>,
-        views: &[View<'_>],
+        views: &[KeyOp<'_>],
         input: &CheckInput<'_>,
         budget: &dyn Budget,
     ) -> Result<KeyResult, (u64, ModelError)> {
@@ -332,12 +332,12 @@ impl Linearizable {
         if options.model == "key-value" {
             let initial = options.initial_text();
             if !options.partition {
-                let store = Store::new(&initial, 0);
+                let store = TextStore::new(&initial, 0);
                 return self.search_key(store, &initial, key, views, input, budget);
             }
             return self.search_key(Text::new(&initial), &initial, key, views, input, budget);
         }
-        if let Some(kind) = Kind::from_name(&options.model) {
+        if let Some(kind) = ObjectKind::from_name(&options.model) {
             let object = Object::new(kind, &options.initial, options.null_matches_any);
             let initial = object.initial();
             return self.object_key(object, &initial, key, views, input, budget);
@@ -352,7 +352,7 @@ impl Linearizable {
         spec: S,
         initial: &Value,
         key: Option<&Value>,
-        views: &[View<'_>],
+        views: &[KeyOp<'_>],
         input: &CheckInput<'_>,
         budget: &dyn Budget,
     ) -> Result<KeyResult, (u64, ModelError)> {
@@ -367,7 +367,7 @@ impl Linearizable {
         object: Object,
         initial: &Value,
         key: Option<&Value>,
-        views: &[View<'_>],
+        views: &[KeyOp<'_>],
         input: &CheckInput<'_>,
         budget: &dyn Budget,
     ) -> Result<KeyResult, (u64, ModelError)> {
@@ -378,40 +378,43 @@ impl Linearizable {
         if !aspects::applies(&problem) {
             return self.search_key(problem.spec, initial, key, views, input, budget);
         }
-        let figures = Figures {
+        let figures = SearchStats {
             by_zones: 1,
             steps: problem.steps.len() as u64,
-            bytes_max: (problem.entries.len() * size_of::<Entry>() + problem.steps.len() * 8)
+            bytes_max: (problem.entries.len() * size_of::<SearchEntry>() + problem.steps.len() * 8)
                 as u64,
-            ..Figures::default()
+            ..SearchStats::default()
         };
-        let ending = aspects::shortest(&problem).map_or(Ending::Linearizable, Ending::Stuck);
+        let ending =
+            aspects::shortest(&problem).map_or(SearchOutcome::Linearizable, SearchOutcome::Stuck);
         Ok(self.key_result(&problem, (ending, figures), (key, views, initial), input))
     }
 
     /// Registers: by blocks where each value is set once, else by search.
     fn decide_register(
         &self,
-        problem: &mut Problem<Register>,
+        problem: &mut KeyProblem<Register>,
         budget: &dyn Budget,
-    ) -> (Ending, Figures) {
-        let mut figures = Figures {
-            bytes_max: (problem.entries.len() * size_of::<Entry>() + problem.steps.len() * 8)
+    ) -> (SearchOutcome, SearchStats) {
+        let mut figures = SearchStats {
+            bytes_max: (problem.entries.len() * size_of::<SearchEntry>() + problem.steps.len() * 8)
                 as u64,
-            ..Figures::default()
+            ..SearchStats::default()
         };
         let ending = if let Err(limit) = budget.spend(figures.bytes_max) {
-            Ending::Exhausted { limit, placed: 0 }
+            SearchOutcome::Exhausted { limit, placed: 0 }
         } else if self.options.zones && blocks::applies(problem) {
             figures.by_zones = 1;
             figures.steps = problem.steps.len() as u64;
             match blocks::shortest(problem) {
-                None => Ending::Linearizable,
+                None => SearchOutcome::Linearizable,
                 Some((until, conflict)) => {
-                    let part = blocks::only(problem, until, conflict);
+                    let part = blocks::conflict_steps(problem, until, conflict);
                     match search::search_part(problem, part, budget, &mut figures) {
                         // The violation is already proven; only the partial linearization is missing.
-                        Ending::Exhausted { .. } => Ending::Stuck(blocks::stuck(until)),
+                        SearchOutcome::Exhausted { .. } => {
+                            SearchOutcome::Stuck(blocks::stuck(until))
+                        }
                         found => found,
                     }
                 }
@@ -426,14 +429,14 @@ impl Linearizable {
 
     fn key_result<S: SequentialSpec>(
         &self,
-        problem: &Problem<S>,
-        (ending, figures): (Ending, Figures),
-        (key, views, initial): (Option<&Value>, &[View<'_>], &Value),
+        problem: &KeyProblem<S>,
+        (ending, figures): (SearchOutcome, SearchStats),
+        (key, views, initial): (Option<&Value>, &[KeyOp<'_>], &Value),
         input: &CheckInput<'_>,
     ) -> KeyResult {
         let witness = match &ending {
-            Ending::Stuck(stuck) => {
-                let story = explain::Story {
+            SearchOutcome::Stuck(stuck) => {
+                let story = explain::LinearExplainer {
                     key,
                     views,
                     initial,
@@ -453,14 +456,14 @@ impl Linearizable {
 
 impl KeyResult {
     fn new<S: SequentialSpec>(
-        problem: &Problem<S>,
-        (ending, figures): (Ending, Figures),
+        problem: &KeyProblem<S>,
+        (ending, figures): (SearchOutcome, SearchStats),
         witness: Option<Witness>,
     ) -> Self {
         let completions = problem
             .steps
             .iter()
-            .filter(|step| matches!(step, Step::Return(_)))
+            .filter(|step| matches!(step, SearchStep::Return(_)))
             .count();
         Self {
             ending,
@@ -472,10 +475,10 @@ impl KeyResult {
 }
 
 fn decide_by_search<S: SequentialSpec>(
-    problem: &Problem<S>,
+    problem: &KeyProblem<S>,
     budget: &dyn Budget,
-) -> (Ending, Figures) {
-    let mut figures = Figures::default();
+) -> (SearchOutcome, SearchStats) {
+    let mut figures = SearchStats::default();
     let ending = if problem.width > search::WIDTH_LIMIT {
         too_wide()
     } else {
@@ -484,8 +487,8 @@ fn decide_by_search<S: SequentialSpec>(
     (ending, figures)
 }
 
-fn too_wide() -> Ending {
-    Ending::Exhausted {
+fn too_wide() -> SearchOutcome {
+    SearchOutcome::Exhausted {
         limit: harness_core::verdict::Exhausted::Memory,
         placed: 0,
     }

@@ -21,14 +21,14 @@
 use harness_core::history::{Operation, Outcome};
 use serde_json::{Map, Value, json};
 
-use super::spec::{Call, ModelError, Placement, SequentialSpec};
+use super::spec::{ModelCall, ModelError, Placement, SequentialSpec};
 use crate::{
-    keyed::{self, Role, Shape},
+    keyed::{self, ValueRole, ValueShape},
     words,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ObjectKind {
     /// A lock that does not know its owner.
     Mutex,
     /// A lock that only the process that acquired it releases.
@@ -47,7 +47,7 @@ pub enum Kind {
     Membership,
 }
 
-impl Kind {
+impl ObjectKind {
     /// Names of models.
     pub const ALL: [(Self, &'static str); 9] = [
         (Self::Mutex, "mutex"),
@@ -62,21 +62,25 @@ impl Kind {
     ];
 
     /// How `f` uses its value, for key detection. `None` if `f` is unknown or gives no hint.
-    pub(super) fn role(self, f: &str) -> Option<Role> {
+    pub(super) fn role(self, f: &str) -> Option<ValueRole> {
         Some(match (self, f) {
-            (Self::Mutex | Self::OwnedMutex, "acquire" | "release") => Role::Gives(Shape::Nothing),
-            (Self::Counter, "add") => Role::Gives(Shape::Integer),
-            (Self::Counter, "increment" | "decrement") => Role::Gives(Shape::Amount),
-            (Self::Counter, "read") => Role::Asks(Shape::Integer),
+            (Self::Mutex | Self::OwnedMutex, "acquire" | "release") => {
+                ValueRole::Argument(ValueShape::Null)
+            }
+            (Self::Counter, "add") => ValueRole::Argument(ValueShape::Integer),
+            (Self::Counter, "increment" | "decrement") => ValueRole::Argument(ValueShape::Amount),
+            (Self::Counter, "read") => ValueRole::Returns(ValueShape::Integer),
             (Self::Set, "add" | "remove")
             | (Self::Membership, "join" | "remove")
             | (Self::List, "append")
             | (Self::Queue, "enqueue")
-            | (Self::Stack, "push") => Role::Gives(Shape::Anything),
+            | (Self::Stack, "push") => ValueRole::Argument(ValueShape::Anything),
             (Self::Set | Self::Membership, "read" | "list") | (Self::List, "read") => {
-                Role::Asks(Shape::Collection)
+                ValueRole::Returns(ValueShape::Collection)
             }
-            (Self::Queue, "dequeue") | (Self::Stack, "pop") => Role::Asks(Shape::Anything),
+            (Self::Queue, "dequeue") | (Self::Stack, "pop") => {
+                ValueRole::Returns(ValueShape::Anything)
+            }
             _ => return None,
         })
     }
@@ -85,8 +89,8 @@ impl Kind {
     pub(super) fn looks_keyed(self, operations: &[&Operation]) -> bool {
         let known = |operation: &&Operation| self.role(&operation.f).is_some();
         operations.iter().all(known)
-            && keyed::told(operations.iter().copied(), |f| {
-                self.role(f).unwrap_or(Role::Other)
+            && keyed::has_keys(operations.iter().copied(), |f| {
+                self.role(f).unwrap_or(ValueRole::Other)
             })
     }
 
@@ -122,7 +126,7 @@ pub enum ObjectOp {
 
 #[derive(Clone, Debug)]
 pub struct Object {
-    kind: Kind,
+    kind: ObjectKind,
     initial: Value,
     null_matches_any: bool,
 }
@@ -130,14 +134,14 @@ pub struct Object {
 impl Object {
     /// Starts as `initial`, or as the table says if that is null.
     #[must_use]
-    pub fn new(kind: Kind, initial: &Value, null_matches_any: bool) -> Self {
+    pub fn new(kind: ObjectKind, initial: &Value, null_matches_any: bool) -> Self {
         let initial = match (kind, initial) {
-            (Kind::Mutex, Value::Null) => json!(false),
-            (Kind::OwnedMutex, given) => given.clone(),
-            (Kind::Counter, Value::Null) => json!(0),
-            (Kind::MultiRegister, Value::Null) => json!({}),
+            (ObjectKind::Mutex, Value::Null) => json!(false),
+            (ObjectKind::OwnedMutex, given) => given.clone(),
+            (ObjectKind::Counter, Value::Null) => json!(0),
+            (ObjectKind::MultiRegister, Value::Null) => json!({}),
             (_, Value::Null) => json!([]),
-            (Kind::Set | Kind::Membership, given) => sorted(given),
+            (ObjectKind::Set | ObjectKind::Membership, given) => sorted(given),
             (_, given) => given.clone(),
         };
         Self {
@@ -147,7 +151,7 @@ impl Object {
         }
     }
 
-    pub(super) fn kind(&self) -> Kind {
+    pub(super) fn kind(&self) -> ObjectKind {
         self.kind
     }
 
@@ -155,43 +159,48 @@ impl Object {
         self.initial.as_array().is_none_or(|all| !all.is_empty())
     }
 
-    fn op(&self, call: &Call<'_>) -> Result<Option<ObjectOp>, ModelError> {
+    fn op(&self, call: &ModelCall<'_>) -> Result<Option<ObjectOp>, ModelError> {
         let ok = call.outcome == Outcome::Ok;
         let seen = |value: Value| Ok(ok.then_some(ObjectOp::Read(value)));
         Ok(Some(match (self.kind, call.f) {
-            (Kind::Mutex, "acquire") => ObjectOp::Acquire,
-            (Kind::Mutex, "release") => ObjectOp::Release,
-            (Kind::OwnedMutex, "acquire") => ObjectOp::AcquireAs(call.process),
-            (Kind::OwnedMutex, "release") => ObjectOp::ReleaseAs(call.process),
-            (Kind::Counter, "increment") => ObjectOp::Add(amount(call)?),
-            (Kind::Counter, "decrement") => ObjectOp::Add(
+            (ObjectKind::Mutex, "acquire") => ObjectOp::Acquire,
+            (ObjectKind::Mutex, "release") => ObjectOp::Release,
+            (ObjectKind::OwnedMutex, "acquire") => ObjectOp::AcquireAs(call.process),
+            (ObjectKind::OwnedMutex, "release") => ObjectOp::ReleaseAs(call.process),
+            (ObjectKind::Counter, "increment") => ObjectOp::Add(amount(call)?),
+            (ObjectKind::Counter, "decrement") => ObjectOp::Add(
                 amount(call)?
                     .checked_neg()
                     .ok_or_else(|| shape(call, "a smaller number"))?,
             ),
-            (Kind::Counter, "add") => ObjectOp::Add(
+            (ObjectKind::Counter, "add") => ObjectOp::Add(
                 call.argument
                     .as_i64()
                     .ok_or_else(|| shape(call, "a whole number"))?,
             ),
-            (Kind::Set | Kind::Membership, "read" | "list") | (Kind::List, "read") if !ok => {
+            (ObjectKind::Set | ObjectKind::Membership, "read" | "list")
+            | (ObjectKind::List, "read")
+                if !ok =>
+            {
                 return Ok(None);
             }
-            (Kind::Set | Kind::Membership, "read" | "list") => {
+            (ObjectKind::Set | ObjectKind::Membership, "read" | "list") => {
                 return seen(sorted(&elements(call)?));
             }
-            (Kind::List, "read") => return seen(elements(call)?),
-            (Kind::Counter, "read") => return seen(call.result.clone()),
-            (Kind::Set, "add")
-            | (Kind::List, "append")
-            | (Kind::Queue, "enqueue")
-            | (Kind::Stack, "push")
-            | (Kind::Membership, "join") => ObjectOp::Insert(call.argument.clone()),
-            (Kind::Set | Kind::Membership, "remove") => ObjectOp::Remove(call.argument.clone()),
-            (Kind::Queue, "dequeue") | (Kind::Stack, "pop") => {
+            (ObjectKind::List, "read") => return seen(elements(call)?),
+            (ObjectKind::Counter, "read") => return seen(call.result.clone()),
+            (ObjectKind::Set, "add")
+            | (ObjectKind::List, "append")
+            | (ObjectKind::Queue, "enqueue")
+            | (ObjectKind::Stack, "push")
+            | (ObjectKind::Membership, "join") => ObjectOp::Insert(call.argument.clone()),
+            (ObjectKind::Set | ObjectKind::Membership, "remove") => {
+                ObjectOp::Remove(call.argument.clone())
+            }
+            (ObjectKind::Queue, "dequeue") | (ObjectKind::Stack, "pop") => {
                 ObjectOp::Take(ok.then(|| call.result.clone()))
             }
-            (Kind::MultiRegister, "txn") => ObjectOp::Transaction(self.transaction(call)?),
+            (ObjectKind::MultiRegister, "txn") => ObjectOp::Transaction(self.transaction(call)?),
             (_, other) => {
                 return Err(ModelError::Unknown {
                     f: other.to_owned(),
@@ -201,7 +210,7 @@ impl Object {
     }
 
     /// Parses the micro-operations, dropping reads without a known result.
-    fn transaction(&self, call: &Call<'_>) -> Result<Vec<(bool, String, Value)>, ModelError> {
+    fn transaction(&self, call: &ModelCall<'_>) -> Result<Vec<(bool, String, Value)>, ModelError> {
         let ok = call.outcome == Outcome::Ok;
         let steps = if ok && call.result.is_array() {
             call.result
@@ -230,7 +239,7 @@ impl Object {
 }
 
 /// The amount of an increment or decrement; 1 by default.
-fn amount(call: &Call<'_>) -> Result<i64, ModelError> {
+fn amount(call: &ModelCall<'_>) -> Result<i64, ModelError> {
     match call.argument {
         Value::Null => Ok(1),
         given => given
@@ -239,7 +248,7 @@ fn amount(call: &Call<'_>) -> Result<i64, ModelError> {
     }
 }
 
-fn shape(call: &Call<'_>, expected: &'static str) -> ModelError {
+fn shape(call: &ModelCall<'_>, expected: &'static str) -> ModelError {
     ModelError::Shape {
         f: call.f.to_owned(),
         expected,
@@ -248,7 +257,7 @@ fn shape(call: &Call<'_>, expected: &'static str) -> ModelError {
 }
 
 /// The list that a read returned; null counts as empty.
-fn elements(call: &Call<'_>) -> Result<Value, ModelError> {
+fn elements(call: &ModelCall<'_>) -> Result<Value, ModelError> {
     match call.result {
         Value::Null => Ok(json!([])),
         Value::Array(_) => Ok(call.result.clone()),
@@ -284,7 +293,7 @@ impl SequentialSpec for Object {
         self.initial.clone()
     }
 
-    fn place(&mut self, call: &Call<'_>) -> Result<Placement<ObjectOp>, ModelError> {
+    fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<ObjectOp>, ModelError> {
         let Some(op) = self.op(call)? else {
             return Ok(Placement::Nothing);
         };
@@ -310,7 +319,7 @@ impl SequentialSpec for Object {
             ObjectOp::Insert(element) => {
                 let after = with(state, |elements| elements.push(element.clone()));
                 Some(match self.kind {
-                    Kind::Set | Kind::Membership => sorted(&after),
+                    ObjectKind::Set | ObjectKind::Membership => sorted(&after),
                     _ => after,
                 })
             }
@@ -319,7 +328,7 @@ impl SequentialSpec for Object {
             })),
             ObjectOp::Take(seen) => {
                 let elements = state.as_array()?;
-                let next = if self.kind == Kind::Queue {
+                let next = if self.kind == ObjectKind::Queue {
                     elements.first()
                 } else {
                     elements.last()
@@ -329,7 +338,7 @@ impl SequentialSpec for Object {
                     return None;
                 }
                 Some(with(state, |elements| {
-                    if self.kind == Kind::Stack {
+                    if self.kind == ObjectKind::Stack {
                         elements.pop();
                     } else if !elements.is_empty() {
                         elements.remove(0);

@@ -1,4 +1,4 @@
-//! The [`Problem`] of one key: how it is built from a history, and what deciding it returns.
+//! The [`KeyProblem`] of one key: how it is built from a history, and what deciding it returns.
 
 use std::collections::HashMap;
 
@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::{
     configs::FastMap,
-    spec::{Call, ModelError, Placement, SequentialSpec},
+    spec::{ModelCall, ModelError, Placement, SequentialSpec},
 };
 
 /// An operation of one key, ready for the search.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct SearchEntry {
     /// Index among the key's operations.
     pub operation: usize,
     /// Its kind: equal operations with equal results have equal classes.
@@ -23,7 +23,7 @@ pub(crate) struct Entry {
 
 /// An event of one key, with the index of its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum SearchStep {
     Call(u32),
     Return(u32),
     /// The call of an indeterminate operation, which never returns.
@@ -32,19 +32,19 @@ pub(crate) enum Step {
 
 /// One key's operations.
 #[derive(Debug)]
-pub(crate) struct Problem<S: SequentialSpec> {
+pub(crate) struct KeyProblem<S: SequentialSpec> {
     pub spec: S,
     /// Operations by class.
     pub classes: Vec<S::Op>,
-    pub entries: Vec<Entry>,
-    pub steps: Vec<Step>,
+    pub entries: Vec<SearchEntry>,
+    pub steps: Vec<SearchStep>,
     /// The largest number of concurrent operations.
     pub width: usize,
 }
 
 /// How a search ended.
 #[derive(Debug)]
-pub(crate) enum Ending {
+pub(crate) enum SearchOutcome {
     Linearizable,
     /// A prefix of the steps is not linearizable.
     Stuck(Stuck),
@@ -70,7 +70,7 @@ pub(crate) struct Stuck {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Figures {
+pub(crate) struct SearchStats {
     pub steps: u64,
     pub explored: u64,
     pub frontier_max: usize,
@@ -81,7 +81,7 @@ pub(crate) struct Figures {
 
 /// An operation without its key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct View<'a> {
+pub(crate) struct KeyOp<'a> {
     pub operation: &'a Operation,
     pub argument: &'a Value,
     pub result: &'a Value,
@@ -107,11 +107,11 @@ pub(crate) fn looks_keyed(operations: &[&Operation]) -> bool {
 pub(crate) fn split<'a>(
     operations: &[&'a Operation],
     keyed: bool,
-) -> Vec<(Option<&'a Value>, Vec<View<'a>>)> {
+) -> Vec<(Option<&'a Value>, Vec<KeyOp<'a>>)> {
     if !keyed {
         let views = operations
             .iter()
-            .map(|operation| View {
+            .map(|operation| KeyOp {
                 operation,
                 argument: &operation.input,
                 result: &operation.output,
@@ -120,7 +120,7 @@ pub(crate) fn split<'a>(
         return vec![(None, views)];
     }
     let mut keys: HashMap<&Value, usize> = HashMap::new();
-    let mut split: Vec<(Option<&Value>, Vec<View<'_>>)> = Vec::new();
+    let mut split: Vec<(Option<&Value>, Vec<KeyOp<'_>>)> = Vec::new();
     for operation in operations {
         let (key, argument) = match operation.input.as_array().map(Vec::as_slice) {
             Some([key, argument]) => (key, argument),
@@ -134,7 +134,7 @@ pub(crate) fn split<'a>(
             split.push((Some(key), Vec::new()));
             split.len() - 1
         });
-        split[at].1.push(View {
+        split[at].1.push(KeyOp {
             operation,
             argument,
             result,
@@ -146,12 +146,12 @@ pub(crate) fn split<'a>(
 /// Parses one key's operations with the model and sorts their calls and returns.
 pub(crate) fn build<S: SequentialSpec>(
     spec: S,
-    views: &[View<'_>],
-) -> Result<Problem<S>, (u64, ModelError)> {
-    let mut draft = Draft::new(spec, views.len());
+    views: &[KeyOp<'_>],
+) -> Result<KeyProblem<S>, (u64, ModelError)> {
+    let mut draft = ProblemBuilder::new(spec, views.len());
     for view in views {
         let operation = view.operation;
-        let call = Call {
+        let call = ModelCall {
             f: &operation.f,
             process: match operation.process {
                 Process::Client(number) => number,
@@ -169,14 +169,14 @@ pub(crate) fn build<S: SequentialSpec>(
     Ok(draft.finish())
 }
 
-pub(crate) struct Draft<S: SequentialSpec> {
+pub(crate) struct ProblemBuilder<S: SequentialSpec> {
     spec: S,
     /// Invocation index of each operation.
     begun: Vec<u64>,
     placed: Placed<S::Op>,
 }
 
-impl<S: SequentialSpec> Draft<S> {
+impl<S: SequentialSpec> ProblemBuilder<S> {
     pub fn new(spec: S, size: usize) -> Self {
         Self {
             spec,
@@ -186,10 +186,15 @@ impl<S: SequentialSpec> Draft<S> {
     }
 
     /// Adds an operation with its event indices. Must be called in invocation order.
-    pub fn add(&mut self, call: &Call<'_>, begin: u64, end: Option<u64>) -> Result<(), ModelError> {
+    pub fn add(
+        &mut self,
+        call: &ModelCall<'_>,
+        begin: u64,
+        end: Option<u64>,
+    ) -> Result<(), ModelError> {
         let at = self.begun.len();
         self.begun.push(begin);
-        match self.spec.place(call)? {
+        match self.spec.classify(call)? {
             Placement::Required(op) => self.placed.push((at, op, end)),
             Placement::Optional(op) => self.placed.push((at, op, None)),
             Placement::Nothing => {}
@@ -197,17 +202,17 @@ impl<S: SequentialSpec> Draft<S> {
         Ok(())
     }
 
-    pub fn finish(self) -> Problem<S> {
+    pub fn finish(self) -> KeyProblem<S> {
         assemble(self.spec, &self.begun, self.placed)
     }
 }
 
-fn assemble<S: SequentialSpec>(spec: S, begun: &[u64], placed: Placed<S::Op>) -> Problem<S> {
+fn assemble<S: SequentialSpec>(spec: S, begun: &[u64], placed: Placed<S::Op>) -> KeyProblem<S> {
     let placed = without_useless(&spec, placed);
     let mut ids: FastMap<S::Op, u32> = FastMap::default();
     let mut classes = Vec::new();
-    let mut entries: Vec<Entry> = Vec::with_capacity(placed.len());
-    let mut order: Vec<(u64, Step)> = Vec::with_capacity(placed.len() * 2);
+    let mut entries: Vec<SearchEntry> = Vec::with_capacity(placed.len());
+    let mut order: Vec<(u64, SearchStep)> = Vec::with_capacity(placed.len() * 2);
     for (at, op, end) in placed {
         let number = entries.len() as u32;
         let class = *ids.entry(op).or_insert_with_key(|op| {
@@ -216,21 +221,21 @@ fn assemble<S: SequentialSpec>(spec: S, begun: &[u64], placed: Placed<S::Op>) ->
         });
         let begin = begun[at];
         if let Some(end) = end {
-            order.push((begin, Step::Call(number)));
-            order.push((end, Step::Return(number)));
+            order.push((begin, SearchStep::Call(number)));
+            order.push((end, SearchStep::Return(number)));
         } else {
-            order.push((begin, Step::Pending(number)));
+            order.push((begin, SearchStep::Pending(number)));
         }
-        entries.push(Entry {
+        entries.push(SearchEntry {
             operation: at,
             class,
             slot: 0,
         });
     }
     order.sort_unstable_by_key(|(index, _)| *index);
-    let steps: Vec<Step> = order.into_iter().map(|(_, step)| step).collect();
-    let width = give_slots(&mut entries, &steps);
-    Problem {
+    let steps: Vec<SearchStep> = order.into_iter().map(|(_, step)| step).collect();
+    let width = assign_slots(&mut entries, &steps);
+    KeyProblem {
         spec,
         classes,
         entries,
@@ -261,20 +266,20 @@ fn without_useless<S: SequentialSpec>(spec: &S, placed: Placed<S::Op>) -> Placed
 }
 
 /// Assigns each operation the lowest free mask bit. Returns the number of bits used.
-fn give_slots(entries: &mut [Entry], steps: &[Step]) -> usize {
+fn assign_slots(entries: &mut [SearchEntry], steps: &[SearchStep]) -> usize {
     let mut free: std::collections::BTreeSet<usize> = std::collections::BTreeSet::new();
     let mut width = 0;
     for step in steps {
         match *step {
-            Step::Call(entry) => {
+            SearchStep::Call(entry) => {
                 let slot = free.pop_first().unwrap_or(width);
                 width = width.max(slot + 1);
                 entries[entry as usize].slot = slot;
             }
-            Step::Return(entry) => {
+            SearchStep::Return(entry) => {
                 free.insert(entries[entry as usize].slot);
             }
-            Step::Pending(_) => {}
+            SearchStep::Pending(_) => {}
         }
     }
     width

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use harness_core::history::Outcome;
 use serde_json::Value;
 
-use super::spec::{Call, ModelError, Placement, SequentialSpec, pair};
+use super::spec::{ModelCall, ModelError, Placement, SequentialSpec, pair};
 use crate::words;
 
 /// An operation with its result, over interned values.
@@ -83,7 +83,7 @@ impl Register {
         id
     }
 
-    fn place_cas(&mut self, call: &Call<'_>) -> Result<Placement<RegisterOp>, ModelError> {
+    fn place_cas(&mut self, call: &ModelCall<'_>) -> Result<Placement<RegisterOp>, ModelError> {
         let (old, new) = pair(call.f, call.argument, "[old, new]")?;
         let (old, new) = (self.intern(old), self.intern(new));
         Ok(match call.outcome {
@@ -111,7 +111,7 @@ impl SequentialSpec for Register {
         0
     }
 
-    fn place(&mut self, call: &Call<'_>) -> Result<Placement<RegisterOp>, ModelError> {
+    fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<RegisterOp>, ModelError> {
         match call.f {
             "read" | "r" | "get" => {
                 if call.outcome != Outcome::Ok || (self.null_matches_any && call.result.is_null()) {

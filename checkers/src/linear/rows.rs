@@ -10,7 +10,7 @@
 //! give the same verdict.
 
 use harness_core::{
-    compact::{self, Atom, Compact, NEVER, Reading, Row, Shape},
+    compact::{self, Atom, AtomShape, Compact, CompactOptions, CompactRow, NEVER},
     fast::FastMap,
     format,
     history::{Operation, Outcome},
@@ -19,7 +19,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{Figures, Keyed, Linearizable, Tally, problem};
+use super::{KeyTally, Keyed, Linearizable, SearchStats, problem};
 use crate::words;
 
 /// Kinds of operations that read.
@@ -27,17 +27,18 @@ pub(super) const READS: [&str; 3] = ["read", "r", "get"];
 const WRITES: [&str; 4] = ["write", "w", "put", "set"];
 
 /// A key with more operations than this is explained from those of the two conflicting values only.
-const TOLD_WHOLE: usize = 20_000;
+const EXPLAIN_WHOLE_LIMIT: usize = 20_000;
 /// Memory per operation: its row, a cluster, its key id and two positions.
-const OPERATION_BYTES: usize = size_of::<Row>() + size_of::<Cluster>() + 3 * size_of::<u32>();
+const OPERATION_BYTES: usize =
+    size_of::<CompactRow>() + size_of::<RowCluster>() + 3 * size_of::<u32>();
 /// Extra slots allowed in a table indexed by value, beyond two per operation.
 const TABLE_SLACK: u64 = 1_024;
 const NO_KEY: u32 = u32::MAX;
-const NOBODY: u32 = u32::MAX;
+const NO_CLUSTER: u32 = u32::MAX;
 
 /// The effect of a row on its key.
 #[derive(Clone, Copy)]
-enum Deed {
+enum RowEffect {
     Read(Atom),
     Write(Atom),
     /// Zones alone cannot decide the key.
@@ -55,7 +56,7 @@ pub(super) enum Verb {
 
 /// A value of a key: its write and the reads of it.
 #[derive(Clone, Copy)]
-struct Cluster {
+struct RowCluster {
     key: u32,
     /// Call of its write; 0: there is none.
     written: u32,
@@ -63,7 +64,7 @@ struct Cluster {
     last_call: u32,
 }
 
-impl Cluster {
+impl RowCluster {
     const NONE: Self = Self {
         key: NO_KEY,
         written: 0,
@@ -71,7 +72,7 @@ impl Cluster {
         last_call: 0,
     };
 
-    fn write(&mut self, row: &Row) {
+    fn write(&mut self, row: &CompactRow) {
         self.written = row.call;
         self.last_call = self.last_call.max(row.call);
         if row.outcome == Outcome::Ok {
@@ -79,7 +80,7 @@ impl Cluster {
         }
     }
 
-    fn read(&mut self, row: &Row) {
+    fn read(&mut self, row: &CompactRow) {
         self.first_return = self.first_return.min(row.ret);
         self.last_call = self.last_call.max(row.call);
     }
@@ -90,7 +91,7 @@ impl Cluster {
 }
 
 /// Interprets rows according to the options.
-pub(super) struct Lens<'a> {
+pub(super) struct RowInterpreter<'a> {
     pub compact: &'a Compact<'a>,
     pub verbs: Vec<Verb>,
     pub keyed: bool,
@@ -99,7 +100,7 @@ pub(super) struct Lens<'a> {
     null_matches_any: bool,
 }
 
-impl<'a> Lens<'a> {
+impl<'a> RowInterpreter<'a> {
     /// None: the model has no zones, or some row is not of its kind.
     fn new(checker: &Linearizable, compact: &'a Compact<'a>) -> Option<Self> {
         let options = &checker.options;
@@ -120,9 +121,9 @@ impl<'a> Lens<'a> {
             Keyed::Yes => true,
             Keyed::No => false,
             Keyed::Auto => compact.rows.iter().all(|row| match verbs[row.f as usize] {
-                Verb::Read => row.has(Row::ASKS),
-                Verb::Cas => row.shape == Shape::Nested,
-                Verb::Write | Verb::Append => row.has(Row::PAIR),
+                Verb::Read => row.has(CompactRow::NULL_VALUE),
+                Verb::Cas => row.shape == AtomShape::Nested,
+                Verb::Write | Verb::Append => row.has(CompactRow::PAIR),
             }),
         };
         let initial = match &options.initial {
@@ -146,36 +147,38 @@ impl<'a> Lens<'a> {
     }
 
     /// The row's key and effect. `None` if the row needs the general path.
-    fn deed(&self, row: &Row) -> Option<(Atom, Deed)> {
-        if row.shape == Shape::Odd || self.keyed && !row.has(Row::PAIR) {
+    fn effect(&self, row: &CompactRow) -> Option<(Atom, RowEffect)> {
+        if row.shape == AtomShape::Odd || self.keyed && !row.has(CompactRow::PAIR) {
             return None;
         }
         let (key, value, size) = match (self.keyed, row.shape) {
-            (false, Shape::Single) => (Atom::NULL, row.atoms[0], 1),
-            (false, Shape::Pair) => (Atom::NULL, Atom::NULL, 2),
-            (true, Shape::Pair) => (row.atoms[0], row.atoms[1], 1),
-            (true, Shape::Nested) => (row.atoms[0], Atom::NULL, 2),
+            (false, AtomShape::Single) => (Atom::NULL, row.atoms[0], 1),
+            (false, AtomShape::Pair) => (Atom::NULL, Atom::NULL, 2),
+            (true, AtomShape::Pair) => (row.atoms[0], row.atoms[1], 1),
+            (true, AtomShape::Nested) => (row.atoms[0], Atom::NULL, 2),
             _ => return None,
         };
-        let deed = match self.verbs[row.f as usize] {
-            Verb::Read if row.outcome != Outcome::Ok => Deed::Nothing,
-            Verb::Read if self.keyed && row.has(Row::OTHER_KEY) || size != 1 => return None,
-            Verb::Read if self.null_matches_any && value == Atom::NULL => Deed::Nothing,
-            Verb::Read => Deed::Read(self.value(value)?),
+        let effect = match self.verbs[row.f as usize] {
+            Verb::Read if row.outcome != Outcome::Ok => RowEffect::Nothing,
+            Verb::Read if self.keyed && row.has(CompactRow::OTHER_KEY) || size != 1 => return None,
+            Verb::Read if self.null_matches_any && value == Atom::NULL => RowEffect::Nothing,
+            Verb::Read => RowEffect::Read(self.value(value)?),
             Verb::Cas if size != 2 => return None,
-            Verb::Cas if row.outcome == Outcome::Fail && !row.has(Row::OBSERVED) => Deed::Nothing,
-            Verb::Cas => Deed::Other,
+            Verb::Cas if row.outcome == Outcome::Fail && !row.has(CompactRow::OBSERVED) => {
+                RowEffect::Nothing
+            }
+            Verb::Cas => RowEffect::Other,
             _ if size != 1 => return None,
-            _ if row.outcome == Outcome::Fail => Deed::Nothing,
-            Verb::Write => Deed::Write(self.value(value)?),
-            Verb::Append => Deed::Other,
+            _ if row.outcome == Outcome::Fail => RowEffect::Nothing,
+            Verb::Write => RowEffect::Write(self.value(value)?),
+            Verb::Append => RowEffect::Other,
         };
-        Some((key, deed))
+        Some((key, effect))
     }
 
     /// Whether a row took effect for certain or saw something.
-    fn judges(&self, row: &Row) -> bool {
-        let nothing = matches!(self.deed(row), None | Some((_, Deed::Nothing)));
+    fn judges(&self, row: &CompactRow) -> bool {
+        let nothing = matches!(self.effect(row), None | Some((_, RowEffect::Nothing)));
         row.ret != NEVER && !nothing
     }
 
@@ -191,13 +194,13 @@ impl<'a> Lens<'a> {
 }
 
 /// Keys by number, and the number of each row's key.
-struct Keys {
+struct RowKeys {
     of_row: Vec<u32>,
     rows: Vec<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum KeyStatus {
     Fine,
     /// Not only reads and unique writes.
     Search,
@@ -223,7 +226,7 @@ impl Linearizable {
         {
             return None;
         }
-        let reading = Reading {
+        let reading = CompactOptions {
             ignore: &options.ignore,
             observers: &READS,
             observing: &options.observing_failures,
@@ -231,25 +234,25 @@ impl Linearizable {
             release: source.release,
         };
         // Two lines are an operation.
-        let needed = format::lines_about(source.bytes) / 2 * OPERATION_BYTES;
+        let needed = format::estimate_lines(source.bytes) / 2 * OPERATION_BYTES;
         if let Err(limit) = budget.spend(needed as u64) {
             let summary = format!("{limit} before the first operation was read");
             let unknown = CheckResult::new("linearizable", Verdict::Unknown, summary);
             return Some((unknown, Vec::new()));
         }
         let compact = compact::read(source.bytes, source.format, &reading)?;
-        let lens = Lens::new(self, &compact)?;
+        let lens = RowInterpreter::new(self, &compact)?;
         // The general path explains an empty check. This scan usually stops within the first rows.
         compact
             .rows
             .iter()
             .any(|row| lens.judges(row))
             .then_some(())?;
-        let mut tally = Tally::new(compact.rows.len());
+        let mut tally = KeyTally::new(compact.rows.len());
         let (keys, mut clusters) = lens.clusters()?;
         let positions = compact.event_count as usize + 1;
-        let memory = (compact.rows.capacity() * size_of::<Row>()
-            + clusters.all.capacity() * size_of::<Cluster>()
+        let memory = (compact.rows.capacity() * size_of::<CompactRow>()
+            + clusters.all.capacity() * size_of::<RowCluster>()
             + (positions + keys.of_row.len()) * size_of::<u32>()) as u64;
         if let Err(limit) = budget.spend(memory) {
             let summary = format!(
@@ -262,21 +265,21 @@ impl Linearizable {
         }
         clusters.walk(positions);
         for key in self.search_rows(&lens, &clusters.rows_to_search(&keys), budget)? {
-            clusters.fates[key.number] = Fate::Searched;
+            clusters.statuses[key.number] = KeyStatus::Searched;
             tally.add(key.key.as_ref(), key.result);
         }
-        let chosen = lens.to_explain(&keys, &clusters.fates)?;
+        let chosen = lens.to_explain(&keys, &clusters.statuses)?;
         let fine = clusters
-            .fates
+            .statuses
             .iter()
-            .filter(|fate| **fate == Fate::Fine)
+            .filter(|status| **status == KeyStatus::Fine)
             .count();
-        tally.add_fine(
+        tally.add_linearizable(
             fine,
-            Figures {
+            SearchStats {
                 bytes_max: memory,
                 by_zones: fine,
-                ..Figures::default()
+                ..SearchStats::default()
             },
         );
         if !chosen.is_empty() {
@@ -306,7 +309,7 @@ impl Linearizable {
         &self,
         input: &CheckInput<'_>,
         keyed: bool,
-        tally: &mut Tally,
+        tally: &mut KeyTally,
         budget: &dyn Budget,
     ) -> Option<CheckResult> {
         let operations: Vec<&Operation> = input.history.operations.iter().collect();
@@ -316,32 +319,32 @@ impl Linearizable {
 
 /// All clusters, and the keys they belong to.
 struct Clusters {
-    all: Vec<Cluster>,
-    value: Values,
+    all: Vec<RowCluster>,
+    value: ClusterValues,
     /// The cluster of the initial value, by key.
-    initial: Vec<Cluster>,
+    initial: Vec<RowCluster>,
     initial_value: Atom,
-    fates: Vec<Fate>,
+    statuses: Vec<KeyStatus>,
 }
 
-enum Values {
+enum ClusterValues {
     /// Consecutive integers starting at this one.
     From(i64),
     Listed(Vec<Atom>),
 }
 
-impl Lens<'_> {
-    fn clusters(&self) -> Option<(Keys, Clusters)> {
+impl RowInterpreter<'_> {
+    fn clusters(&self) -> Option<(RowKeys, Clusters)> {
         let rows = &self.compact.rows;
         let mut ids: FastMap<Atom, u32> = FastMap::default();
-        let mut keys = Keys {
+        let mut keys = RowKeys {
             of_row: Vec::with_capacity(rows.len()),
             rows: Vec::new(),
         };
         let (mut low, mut high, mut integers) = (i64::MAX, i64::MIN, true);
         let mut last = (Atom::NULL, NO_KEY);
         for row in rows {
-            let (key, deed) = self.deed(row)?;
+            let (key, effect) = self.effect(row)?;
             if last.1 == NO_KEY || last.0 != key {
                 let next = u32::try_from(keys.rows.len()).ok()?;
                 let id = *ids.entry(key).or_insert(next);
@@ -352,7 +355,7 @@ impl Lens<'_> {
             }
             keys.of_row.push(last.1);
             keys.rows[last.1 as usize] += 1;
-            if let Deed::Read(value) | Deed::Write(value) = deed
+            if let RowEffect::Read(value) | RowEffect::Write(value) = effect
                 && value != self.initial
             {
                 match value.as_integer() {
@@ -361,10 +364,10 @@ impl Lens<'_> {
                 }
             }
         }
-        let places = rows.len() as u64 * 2 + TABLE_SLACK;
-        let direct = integers && low <= high && high.abs_diff(low) < places;
+        let slots = rows.len() as u64 * 2 + TABLE_SLACK;
+        let direct = integers && low <= high && high.abs_diff(low) < slots;
         let clusters = direct
-            .then(|| self.by_place(&keys, low, high))
+            .then(|| self.by_value(&keys, low, high))
             .flatten()
             .map_or_else(|| self.by_table(&keys), Some)?;
         Some((keys, clusters))
@@ -372,26 +375,28 @@ impl Lens<'_> {
 
     fn fill(
         &self,
-        keys: &Keys,
+        keys: &RowKeys,
         clusters: &mut Clusters,
-        mut place: impl FnMut(&mut Vec<Cluster>, u32, Atom) -> Option<usize>,
+        mut slot: impl FnMut(&mut Vec<RowCluster>, u32, Atom) -> Option<usize>,
     ) -> Option<()> {
         for (row, key) in self.compact.rows.iter().zip(&keys.of_row) {
             let at = *key as usize;
-            match self.deed(row)?.1 {
-                Deed::Nothing => {}
-                Deed::Other => clusters.fates[at] = Fate::Search,
-                Deed::Read(value) if value == self.initial => clusters.initial[at].read(row),
-                Deed::Write(value) if value == self.initial => clusters.fates[at] = Fate::Search,
-                Deed::Read(value) => {
-                    let place = place(&mut clusters.all, *key, value)?;
-                    clusters.all[place].read(row);
+            match self.effect(row)?.1 {
+                RowEffect::Nothing => {}
+                RowEffect::Other => clusters.statuses[at] = KeyStatus::Search,
+                RowEffect::Read(value) if value == self.initial => clusters.initial[at].read(row),
+                RowEffect::Write(value) if value == self.initial => {
+                    clusters.statuses[at] = KeyStatus::Search
                 }
-                Deed::Write(value) => {
-                    let place = place(&mut clusters.all, *key, value)?;
-                    let cluster = &mut clusters.all[place];
+                RowEffect::Read(value) => {
+                    let slot = slot(&mut clusters.all, *key, value)?;
+                    clusters.all[slot].read(row);
+                }
+                RowEffect::Write(value) => {
+                    let slot = slot(&mut clusters.all, *key, value)?;
+                    let cluster = &mut clusters.all[slot];
                     if cluster.written != 0 {
-                        clusters.fates[at] = Fate::Search;
+                        clusters.statuses[at] = KeyStatus::Search;
                     }
                     cluster.write(row);
                 }
@@ -401,99 +406,105 @@ impl Lens<'_> {
     }
 
     /// Indexes clusters directly by integer value. `None` if two keys share a value.
-    fn by_place(&self, keys: &Keys, low: i64, high: i64) -> Option<Clusters> {
-        let mut clusters = Clusters::new(self.initial, keys, Values::From(low));
-        let places = usize::try_from(high.abs_diff(low)).ok()? + 1;
-        clusters.all = vec![Cluster::NONE; places];
+    fn by_value(&self, keys: &RowKeys, low: i64, high: i64) -> Option<Clusters> {
+        let mut clusters = Clusters::new(self.initial, keys, ClusterValues::From(low));
+        let slots = usize::try_from(high.abs_diff(low)).ok()? + 1;
+        clusters.all = vec![RowCluster::NONE; slots];
         self.fill(keys, &mut clusters, |all, key, value| {
-            let place = usize::try_from(value.as_integer()?.checked_sub(low)?).ok()?;
-            let owner = &mut all[place].key;
+            let slot = usize::try_from(value.as_integer()?.checked_sub(low)?).ok()?;
+            let owner = &mut all[slot].key;
             if *owner == NO_KEY {
                 *owner = key;
             }
-            (*owner == key).then_some(place)
+            (*owner == key).then_some(slot)
         })?;
         Some(clusters)
     }
 
-    fn by_table(&self, keys: &Keys) -> Option<Clusters> {
-        let mut clusters = Clusters::new(self.initial, keys, Values::Listed(Vec::new()));
-        let mut places: FastMap<(u32, Atom), u32> = FastMap::default();
+    fn by_table(&self, keys: &RowKeys) -> Option<Clusters> {
+        let mut clusters = Clusters::new(self.initial, keys, ClusterValues::Listed(Vec::new()));
+        let mut slots: FastMap<(u32, Atom), u32> = FastMap::default();
         let mut values = Vec::new();
         self.fill(keys, &mut clusters, |all, key, value| {
             let next = u32::try_from(all.len()).ok()?;
-            let place = *places.entry((key, value)).or_insert(next);
-            if place == next {
-                all.push(Cluster {
+            let slot = *slots.entry((key, value)).or_insert(next);
+            if slot == next {
+                all.push(RowCluster {
                     key,
-                    ..Cluster::NONE
+                    ..RowCluster::NONE
                 });
                 values.push(value);
             }
-            Some(place as usize)
+            Some(slot as usize)
         })?;
-        clusters.value = Values::Listed(values);
+        clusters.value = ClusterValues::Listed(values);
         Some(clusters)
     }
 
     /// The rows that need the general path. `None` if they are so many that the whole history should take it.
-    fn to_explain(&self, keys: &Keys, fates: &[Fate]) -> Option<Vec<u32>> {
-        if fates.iter().all(|fate| *fate == Fate::Fine) {
+    fn to_explain(&self, keys: &RowKeys, statuses: &[KeyStatus]) -> Option<Vec<u32>> {
+        if statuses.iter().all(|status| *status == KeyStatus::Fine) {
             return Some(Vec::new());
         }
         let rows = (0_u32..).zip(self.compact.rows.iter().zip(&keys.of_row));
         let mut chosen = Vec::new();
         for (number, (row, key)) in rows {
-            let take = match fates[*key as usize] {
-                Fate::Fine | Fate::Searched => false,
-                Fate::Search => true,
-                Fate::Broken(..) if keys.rows[*key as usize] as usize <= TOLD_WHOLE => true,
-                Fate::Broken(one, other) => self.is_about(row, one) || self.is_about(row, other),
+            let take = match statuses[*key as usize] {
+                KeyStatus::Fine | KeyStatus::Searched => false,
+                KeyStatus::Search => true,
+                KeyStatus::Broken(..)
+                    if keys.rows[*key as usize] as usize <= EXPLAIN_WHOLE_LIMIT =>
+                {
+                    true
+                }
+                KeyStatus::Broken(one, other) => {
+                    self.is_about(row, one) || self.is_about(row, other)
+                }
             };
             if take {
                 chosen.push(number);
             }
         }
-        let searched = fates.contains(&Fate::Search);
+        let searched = statuses.contains(&KeyStatus::Search);
         (!searched || chosen.len() <= self.compact.rows.len() / 2).then_some(chosen)
     }
 
     /// Whether a row reads or writes that value, or tried to.
-    fn is_about(&self, row: &Row, value: Atom) -> bool {
+    fn is_about(&self, row: &CompactRow, value: Atom) -> bool {
         let own = row.atoms[usize::from(self.keyed)];
         self.value(own) == Some(value)
     }
 }
 
 impl Clusters {
-    fn new(initial_value: Atom, keys: &Keys, value: Values) -> Self {
+    fn new(initial_value: Atom, keys: &RowKeys, value: ClusterValues) -> Self {
         Self {
             all: Vec::new(),
             value,
-            initial: vec![Cluster::NONE; keys.rows.len()],
+            initial: vec![RowCluster::NONE; keys.rows.len()],
             initial_value,
-            fates: vec![Fate::Fine; keys.rows.len()],
+            statuses: vec![KeyStatus::Fine; keys.rows.len()],
         }
     }
 
     fn value(&self, cluster: u32) -> Atom {
         match &self.value {
-            _ if cluster == NOBODY => self.initial_value,
-            Values::From(low) => {
+            _ if cluster == NO_CLUSTER => self.initial_value,
+            ClusterValues::From(low) => {
                 Atom::integer(low + i64::from(cluster)).unwrap_or(self.initial_value)
             }
-            Values::Listed(values) => values[cluster as usize],
+            ClusterValues::Listed(values) => values[cluster as usize],
         }
     }
 
     /// The rows of each key that is not decided.
-    fn rows_to_search(&self, keys: &Keys) -> Vec<(usize, Vec<u32>)> {
-        if !self.fates.contains(&Fate::Search) {
+    fn rows_to_search(&self, keys: &RowKeys) -> Vec<(usize, Vec<u32>)> {
+        if !self.statuses.contains(&KeyStatus::Search) {
             return Vec::new();
         }
-        let mut rows: Vec<Vec<u32>> = vec![Vec::new(); self.fates.len()];
+        let mut rows: Vec<Vec<u32>> = vec![Vec::new(); self.statuses.len()];
         for (row, key) in (0_u32..).zip(&keys.of_row) {
-            if self.fates[*key as usize] == Fate::Search {
+            if self.statuses[*key as usize] == KeyStatus::Search {
                 rows[*key as usize].push(row);
             }
         }
@@ -503,14 +514,14 @@ impl Clusters {
 
     fn broken(&mut self, one: u32, other: u32) {
         let key = self.all[other as usize].key as usize;
-        if self.fates[key] == Fate::Fine {
-            self.fates[key] = Fate::Broken(self.value(one), self.value(other));
+        if self.statuses[key] == KeyStatus::Fine {
+            self.statuses[key] = KeyStatus::Broken(self.value(one), self.value(other));
         }
     }
 
     /// Scans the zones in history order and marks keys with a conflict.
     fn walk(&mut self, positions: usize) {
-        let mut zones = vec![NOBODY; positions];
+        let mut zones = vec![NO_CLUSTER; positions];
         for number in 0..self.all.len() as u32 {
             let cluster = self.all[number as usize];
             if cluster.key == NO_KEY || cluster.first_return == NEVER {
@@ -528,10 +539,10 @@ impl Clusters {
         let mut last: Vec<(u32, u32)> = self
             .initial
             .iter()
-            .map(|cluster| (cluster.last_call, NOBODY))
+            .map(|cluster| (cluster.last_call, NO_CLUSTER))
             .collect();
         for number in zones {
-            if number == NOBODY {
+            if number == NO_CLUSTER {
                 continue;
             }
             let cluster = self.all[number as usize];

@@ -3,8 +3,8 @@
 use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
-    configs::{Config, ConfigSet, FastMap, Uses},
-    problem::{Ending, Entry, Figures, Problem, Step, Stuck},
+    configs::{ConfigSet, FastMap, SearchConfig, Uses},
+    problem::{KeyProblem, SearchEntry, SearchOutcome, SearchStats, SearchStep, Stuck},
     spec::SequentialSpec,
 };
 
@@ -19,13 +19,13 @@ const STATES_SHOWN: usize = 5;
 /// The longest trail that is recorded for a witness, in operations taken by all configurations together.
 const TRAIL_LIMIT: usize = 8_000_000;
 
-pub(super) struct Run<'a, S: SequentialSpec, const W: usize> {
-    problem: &'a Problem<S>,
+pub(super) struct SearchPass<'a, S: SequentialSpec, const W: usize> {
+    problem: &'a KeyProblem<S>,
     budget: &'a dyn Budget,
     beam: Option<usize>,
     /// Whether the beam dropped configurations, which makes a failure inconclusive.
     pub dropped: bool,
-    figures: Figures,
+    figures: SearchStats,
     states: Vec<S::State>,
     state_ids: FastMap<S::State, u32>,
     remembered: FastMap<(u32, u32), Option<u32>>,
@@ -47,9 +47,9 @@ pub(super) struct Run<'a, S: SequentialSpec, const W: usize> {
 const PENDING_BIT: u32 = 1 << 31;
 const NO_TRAIL: u32 = u32::MAX;
 
-impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
+impl<'a, S: SequentialSpec, const W: usize> SearchPass<'a, S, W> {
     pub fn new(
-        problem: &'a Problem<S>,
+        problem: &'a KeyProblem<S>,
         budget: &'a dyn Budget,
         beam: Option<usize>,
         record: bool,
@@ -60,7 +60,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
             budget,
             beam,
             dropped: false,
-            figures: Figures::default(),
+            figures: SearchStats::default(),
             heap_bytes: 0,
             states: Vec::new(),
             state_ids: FastMap::default(),
@@ -76,7 +76,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         };
         let state = run.intern(initial);
         run.frontier.insert(
-            Config {
+            SearchConfig {
                 state,
                 uses: 0,
                 mask: [0; W],
@@ -87,7 +87,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         run
     }
 
-    pub fn add_to(&self, figures: &mut Figures) {
+    pub fn add_to(&self, figures: &mut SearchStats) {
         figures.steps += self.figures.steps;
         figures.explored += self.figures.explored;
         figures.frontier_max = figures.frontier_max.max(self.figures.frontier_max);
@@ -95,39 +95,39 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
     }
 
     /// Processes the first `until` steps.
-    pub fn run(&mut self, until: usize) -> Ending {
+    pub fn run(&mut self, until: usize) -> SearchOutcome {
         let mut placed = 0;
         for (number, step) in self.problem.steps[..until].iter().enumerate() {
             self.figures.steps += 1;
             match *step {
-                Step::Call(entry) => self.call(entry),
-                Step::Pending(entry) => {
+                SearchStep::Call(entry) => self.call(entry),
+                SearchStep::Pending(entry) => {
                     let class = self.problem.entries[entry as usize].class;
                     match self.pending.iter_mut().find(|known| known.0 == class) {
                         Some(known) => known.1 += 1,
                         None => self.pending.push((class, 1)),
                     }
                 }
-                Step::Return(entry) => {
+                SearchStep::Return(entry) => {
                     if let Err(limit) = self.complete(entry) {
-                        return Ending::Exhausted { limit, placed };
+                        return SearchOutcome::Exhausted { limit, placed };
                     }
                     if self.next.is_empty() {
-                        return Ending::Stuck(self.stuck(number));
+                        return SearchOutcome::Stuck(self.stuck(number));
                     }
                     std::mem::swap(&mut self.frontier, &mut self.next);
                     placed += 1;
-                    if let Err(limit) = self.tidy() {
-                        return Ending::Exhausted { limit, placed };
+                    if let Err(limit) = self.prune() {
+                        return SearchOutcome::Exhausted { limit, placed };
                     }
                 }
             }
         }
-        Ending::Linearizable
+        SearchOutcome::Linearizable
     }
 
     fn call(&mut self, entry: u32) {
-        let Entry { class, slot, .. } = self.problem.entries[entry as usize];
+        let SearchEntry { class, slot, .. } = self.problem.entries[entry as usize];
         let op = &self.problem.classes[class as usize];
         if !self.problem.spec.is_read(op) {
             self.open_writes.push(entry);
@@ -135,14 +135,14 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         }
         self.open_reads.push(entry);
         let (problem, states, trail) = (self.problem, &self.states, &mut self.trail);
-        self.frontier.each_mut(|config, way| {
+        self.frontier.each_mut(|config, trail_index| {
             if problem
                 .spec
                 .step(&states[config.state as usize], op)
                 .is_some()
             {
                 config.set(slot);
-                *way = extend(trail, *way, entry);
+                *trail_index = extend(trail, *trail_index, entry);
             }
         });
     }
@@ -152,13 +152,13 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         let slot = self.problem.entries[target as usize].slot;
         self.next.clear();
         let mut missing = Vec::new();
-        for (config, way) in self.frontier.iter() {
+        for (config, trail_index) in self.frontier.iter() {
             if config.has(slot) {
                 let mut done = config;
                 done.clear(slot);
-                self.next.insert(done, way, &self.uses);
+                self.next.insert(done, trail_index, &self.uses);
             } else {
-                missing.push((config, way));
+                missing.push((config, trail_index));
             }
         }
         if !missing.is_empty() {
@@ -171,8 +171,12 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
 
     /// Searches breadth first by the number of pending operations used, so dominating configurations come
     /// first.
-    fn explore(&mut self, target: u32, missing: &[(Config<W>, u32)]) -> Result<(), Exhausted> {
-        let Entry {
+    fn explore(
+        &mut self,
+        target: u32,
+        missing: &[(SearchConfig<W>, u32)],
+    ) -> Result<(), Exhausted> {
+        let SearchEntry {
             class: target_class,
             slot,
             ..
@@ -180,9 +184,9 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         self.seen.clear();
         let mut layer: Vec<(u32, bool)> = Vec::new();
         let mut later: Vec<(u32, bool)> = Vec::new();
-        for (config, way) in missing {
+        for (config, trail_index) in missing {
             let number = self.seen.inserted() as u32;
-            if self.seen.insert(*config, *way, &self.uses) {
+            if self.seen.insert(*config, *trail_index, &self.uses) {
                 layer.push((number, false));
             }
         }
@@ -206,7 +210,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
             if self.figures.explored.is_multiple_of(SPEND_EVERY) {
                 self.spend()?;
             }
-            let (config, way) = self.seen.get(number as usize);
+            let (config, trail_index) = self.seen.get(number as usize);
             let blind = |class: u32| {
                 self.problem
                     .spec
@@ -215,15 +219,18 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
             if !(fresh && blind(target_class))
                 && let Some(state) = self.step(config.state, target_class)
             {
-                let way = extend(&mut self.trail, way, target);
-                let (mut done, way, _) =
-                    self.take_reads(Config { state, ..config }, way, config.state != state);
+                let trail_index = extend(&mut self.trail, trail_index, target);
+                let (mut done, trail_index, _) = self.take_reads(
+                    SearchConfig { state, ..config },
+                    trail_index,
+                    config.state != state,
+                );
                 done.clear(slot);
-                self.next.insert(done, way, &self.uses);
+                self.next.insert(done, trail_index, &self.uses);
             }
-            for place in 0..self.open_writes.len() {
-                let entry = self.open_writes[place];
-                let Entry {
+            for index in 0..self.open_writes.len() {
+                let entry = self.open_writes[index];
+                let SearchEntry {
                     class, slot: bit, ..
                 } = self.problem.entries[entry as usize];
                 let useless = fresh
@@ -237,20 +244,20 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
                 let Some(state) = self.step(config.state, class) else {
                     continue;
                 };
-                let mut taken = Config { state, ..config };
+                let mut taken = SearchConfig { state, ..config };
                 taken.set(bit);
-                let way = extend(&mut self.trail, way, entry);
+                let trail_index = extend(&mut self.trail, trail_index, entry);
                 self.reach(
                     taken,
-                    way,
+                    trail_index,
                     (target, slot),
                     config.state != state,
                     false,
                     &mut layer,
                 );
             }
-            for place in 0..self.pending.len() {
-                let (class, number) = self.pending[place];
+            for index in 0..self.pending.len() {
+                let (class, number) = self.pending[index];
                 let useless = fresh
                     && self
                         .problem
@@ -266,14 +273,14 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
                     continue;
                 };
                 let uses = self.uses.plus(config.uses, class);
-                let way = extend(&mut self.trail, way, class | PENDING_BIT);
+                let trail_index = extend(&mut self.trail, trail_index, class | PENDING_BIT);
                 self.reach(
-                    Config {
+                    SearchConfig {
                         state,
                         uses,
                         ..config
                     },
-                    way,
+                    trail_index,
                     (target, slot),
                     true,
                     true,
@@ -287,35 +294,35 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
     /// `into`.
     fn reach(
         &mut self,
-        config: Config<W>,
-        way: u32,
+        config: SearchConfig<W>,
+        trail_index: u32,
         (_, target_slot): (u32, usize),
         changed: bool,
         pending: bool,
         into: &mut Vec<(u32, bool)>,
     ) {
-        let (mut config, way, took) = self.take_reads(config, way, changed);
+        let (mut config, trail_index, took) = self.take_reads(config, trail_index, changed);
         if config.has(target_slot) {
             config.clear(target_slot);
-            self.next.insert(config, way, &self.uses);
+            self.next.insert(config, trail_index, &self.uses);
             return;
         }
         let number = self.seen.inserted() as u32;
-        if self.seen.insert(config, way, &self.uses) {
+        if self.seen.insert(config, trail_index, &self.uses) {
             into.push((number, pending && !took));
         }
     }
 
     fn take_reads(
         &mut self,
-        mut config: Config<W>,
-        mut way: u32,
+        mut config: SearchConfig<W>,
+        mut trail_index: u32,
         changed: bool,
-    ) -> (Config<W>, u32, bool) {
+    ) -> (SearchConfig<W>, u32, bool) {
         let mut took = false;
         if changed {
             for entry in &self.open_reads {
-                let Entry { class, slot, .. } = self.problem.entries[*entry as usize];
+                let SearchEntry { class, slot, .. } = self.problem.entries[*entry as usize];
                 let op = &self.problem.classes[class as usize];
                 if !config.has(slot)
                     && self
@@ -325,12 +332,12 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
                         .is_some()
                 {
                     config.set(slot);
-                    way = extend(&mut self.trail, way, *entry);
+                    trail_index = extend(&mut self.trail, trail_index, *entry);
                     took = true;
                 }
             }
         }
-        (config, way, took)
+        (config, trail_index, took)
     }
 
     fn step(&mut self, state: u32, class: u32) -> Option<u32> {
@@ -365,7 +372,7 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
     }
 
     /// Truncates the frontier to the beam and frees unreferenced states and use counts.
-    fn tidy(&mut self) -> Result<(), Exhausted> {
+    fn prune(&mut self) -> Result<(), Exhausted> {
         self.figures.frontier_max = self.figures.frontier_max.max(self.frontier.len());
         if let Some(beam) = self.beam
             && self.frontier.len() > beam
@@ -432,13 +439,13 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
     fn stuck(&self, step: usize) -> Stuck {
         let mut states: Vec<String> = Vec::new();
         let mut longest: Vec<u32> = Vec::new();
-        for (config, way) in self.frontier.iter() {
+        for (config, trail_index) in self.frontier.iter() {
             let shown = self.problem.spec.show(&self.states[config.state as usize]);
             if states.len() < STATES_SHOWN && !states.contains(&shown) {
                 states.push(shown);
             }
             if longest.is_empty() {
-                longest = self.order(way);
+                longest = self.order(trail_index);
             }
         }
         Stuck {
@@ -449,37 +456,39 @@ impl<'a, S: SequentialSpec, const W: usize> Run<'a, S, W> {
         }
     }
 
-    fn order(&self, mut way: u32) -> Vec<u32> {
+    fn order(&self, mut trail_index: u32) -> Vec<u32> {
         let mut order = Vec::new();
         let Some(trail) = &self.trail else {
             return order;
         };
-        while let Some((before, taken)) = trail.get(way as usize) {
+        while let Some((before, taken)) = trail.get(trail_index as usize) {
             if taken & PENDING_BIT == 0 {
                 order.push(*taken);
             } else {
                 // Any pending operation of that class will do: the first one stands for it.
                 let class = taken & !PENDING_BIT;
                 let entry = self.problem.steps.iter().find_map(|step| match *step {
-                    Step::Pending(entry) if self.problem.entries[entry as usize].class == class => {
+                    SearchStep::Pending(entry)
+                        if self.problem.entries[entry as usize].class == class =>
+                    {
                         Some(entry)
                     }
                     _ => None,
                 });
                 order.extend(entry);
             }
-            way = *before;
+            trail_index = *before;
         }
         order.reverse();
         order
     }
 }
 
-fn extend(trail: &mut Option<Vec<(u32, u32)>>, way: u32, taken: u32) -> u32 {
+fn extend(trail: &mut Option<Vec<(u32, u32)>>, trail_index: u32, taken: u32) -> u32 {
     let Some(trail) = trail else { return NO_TRAIL };
     if trail.len() >= TRAIL_LIMIT {
-        return way;
+        return trail_index;
     }
-    trail.push((way, taken));
+    trail.push((trail_index, taken));
     u32::try_from(trail.len() - 1).unwrap_or(NO_TRAIL)
 }

@@ -24,8 +24,8 @@
 use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
-    problem::{Ending, Figures, Problem, Step, Stuck},
-    run::Run,
+    problem::{KeyProblem, SearchOutcome, SearchStats, SearchStep, Stuck},
+    run::SearchPass,
     spec::SequentialSpec,
 };
 
@@ -34,10 +34,10 @@ const BEAMS: [usize; 2] = [32, 2_048];
 
 /// Searches with as many words of mask as the width needs.
 pub(crate) fn search<S: SequentialSpec>(
-    problem: &Problem<S>,
+    problem: &KeyProblem<S>,
     budget: &dyn Budget,
-    figures: &mut Figures,
-) -> Ending {
+    figures: &mut SearchStats,
+) -> SearchOutcome {
     match problem.width {
         0..=64 => passes::<S, 1>(problem, budget, figures),
         65..=128 => passes::<S, 2>(problem, budget, figures),
@@ -48,17 +48,17 @@ pub(crate) fn search<S: SequentialSpec>(
 
 /// Searches a non-linearizable subset of the steps. The failing index refers to the whole problem.
 pub(crate) fn search_part<S: SequentialSpec>(
-    problem: &mut Problem<S>,
-    part: Vec<(usize, Step)>,
+    problem: &mut KeyProblem<S>,
+    part: Vec<(usize, SearchStep)>,
     budget: &dyn Budget,
-    figures: &mut Figures,
-) -> Ending {
-    let (places, steps): (Vec<usize>, Vec<Step>) = part.into_iter().unzip();
+    figures: &mut SearchStats,
+) -> SearchOutcome {
+    let (places, steps): (Vec<usize>, Vec<SearchStep>) = part.into_iter().unzip();
     let whole = std::mem::replace(&mut problem.steps, steps);
     let ending = search(problem, budget, figures);
     problem.steps = whole;
     match ending {
-        Ending::Stuck(stuck) => Ending::Stuck(Stuck {
+        SearchOutcome::Stuck(stuck) => SearchOutcome::Stuck(Stuck {
             step: places.get(stuck.step).copied().unwrap_or(stuck.step),
             ..stuck
         }),
@@ -70,29 +70,29 @@ pub(crate) fn search_part<S: SequentialSpec>(
 pub(crate) const WIDTH_LIMIT: usize = 64 * 64;
 
 fn passes<S: SequentialSpec, const W: usize>(
-    problem: &Problem<S>,
+    problem: &KeyProblem<S>,
     budget: &dyn Budget,
-    figures: &mut Figures,
-) -> Ending {
+    figures: &mut SearchStats,
+) -> SearchOutcome {
     for beam in BEAMS.into_iter().map(Some).chain([None]) {
-        let mut run = Run::<S, W>::new(problem, budget, beam, false);
+        let mut run = SearchPass::<S, W>::new(problem, budget, beam, false);
         let ending = run.run(problem.steps.len());
         run.add_to(figures);
         match ending {
-            Ending::Stuck(_) if run.dropped => {}
-            Ending::Stuck(stuck) => {
+            SearchOutcome::Stuck(_) if run.dropped => {}
+            SearchOutcome::Stuck(stuck) => {
                 // Run again up to the failing step to record the trail.
-                let mut again = Run::<S, W>::new(problem, budget, beam, true);
+                let mut again = SearchPass::<S, W>::new(problem, budget, beam, true);
                 return match again.run(stuck.step + 1) {
-                    Ending::Stuck(recorded) => Ending::Stuck(recorded),
-                    _ => Ending::Stuck(stuck),
+                    SearchOutcome::Stuck(recorded) => SearchOutcome::Stuck(recorded),
+                    _ => SearchOutcome::Stuck(stuck),
                 };
             }
             other => return other,
         }
     }
     // The pass without a beam drops nothing, so it never comes here.
-    Ending::Exhausted {
+    SearchOutcome::Exhausted {
         limit: Exhausted::Memory,
         placed: 0,
     }

@@ -4,17 +4,17 @@
 //! builds their witnesses.
 
 use harness_core::{
-    compact::{Atom, NEVER, Row},
+    compact::{Atom, CompactRow, NEVER},
     event::OpError,
     verdict::Budget,
 };
 use serde_json::Value;
 
 use super::{
-    Ending, KeyResult, Linearizable, decide_by_search,
-    problem::{Draft, Problem},
-    rows::{Lens, Verb},
-    spec::{Call, SequentialSpec},
+    KeyResult, Linearizable, SearchOutcome, decide_by_search,
+    problem::{KeyProblem, ProblemBuilder},
+    rows::{RowInterpreter, Verb},
+    spec::{ModelCall, SequentialSpec},
     text::Text,
 };
 
@@ -30,7 +30,7 @@ impl Linearizable {
     /// Checks the keys and omits the non-linearizable ones. `None` if a row does not fit the model.
     pub(super) fn search_rows(
         &self,
-        lens: &Lens<'_>,
+        lens: &RowInterpreter<'_>,
         keys: &[(usize, Vec<u32>)],
         budget: &dyn Budget,
     ) -> Option<Vec<Searched>> {
@@ -46,7 +46,7 @@ impl Linearizable {
                 let decided = self.decide_register(&mut problem, budget);
                 KeyResult::new(&problem, decided, None)
             };
-            if !matches!(result.ending, Ending::Stuck(_)) {
+            if !matches!(result.ending, SearchOutcome::Stuck(_)) {
                 searched.push(Searched {
                     number: *number,
                     key: lens.key(*rows.first()?),
@@ -60,14 +60,14 @@ impl Linearizable {
     fn problem<S: SequentialSpec>(
         &self,
         spec: S,
-        lens: &Lens<'_>,
+        lens: &RowInterpreter<'_>,
         rows: &[u32],
-    ) -> Option<Problem<S>> {
+    ) -> Option<KeyProblem<S>> {
         let observed = self.options.observing_failures.first().map(|kind| OpError {
             kind: kind.clone(),
             message: String::new(),
         });
-        let mut draft = Draft::new(spec, rows.len());
+        let mut draft = ProblemBuilder::new(spec, rows.len());
         for row in rows {
             let row = &lens.compact.rows[*row as usize];
             let value = lens.shown(row);
@@ -76,14 +76,14 @@ impl Linearizable {
                 true => (&Value::Null, &value),
                 false => (&value, &Value::Null),
             };
-            let call = Call {
+            let call = ModelCall {
                 f: lens.compact.names[row.f as usize],
                 // Neither model has owners.
                 process: 0,
                 outcome: row.outcome,
                 argument,
                 result,
-                error: observed.as_ref().filter(|_| row.has(Row::OBSERVED)),
+                error: observed.as_ref().filter(|_| row.has(CompactRow::OBSERVED)),
             };
             let end = (row.ret != NEVER).then_some(u64::from(row.ret));
             draft.add(&call, u64::from(row.call), end).ok()?;
@@ -92,14 +92,14 @@ impl Linearizable {
     }
 }
 
-impl Lens<'_> {
+impl RowInterpreter<'_> {
     fn key(&self, row: u32) -> Option<Value> {
         let row = &self.compact.rows[row as usize];
         self.keyed.then(|| self.tree(row.atoms[0]))
     }
 
     /// The value that a row read or wrote, without its key.
-    fn shown(&self, row: &Row) -> Value {
+    fn shown(&self, row: &CompactRow) -> Value {
         let own = &row.atoms[usize::from(self.keyed)..];
         match self.verbs[row.f as usize] {
             Verb::Cas => own[..2].iter().map(|atom| self.tree(*atom)).collect(),

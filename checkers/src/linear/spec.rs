@@ -11,7 +11,7 @@ use thiserror::Error;
 
 /// An operation as a model sees it: without its key, if histories have keys.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'a> {
+pub struct ModelCall<'a> {
     pub f: &'a str,
     /// Used by models with owners.
     pub process: u64,
@@ -67,7 +67,7 @@ pub trait SequentialSpec {
     fn initial(&self) -> Self::State;
 
     /// Parses and classifies an operation. Takes `&mut self` to intern values.
-    fn place(&mut self, call: &Call<'_>) -> Result<Placement<Self::Op>, ModelError>;
+    fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<Self::Op>, ModelError>;
 
     /// The state after the operation; None if the operation cannot have that result there.
     fn step(&self, state: &Self::State, op: &Self::Op) -> Option<Self::State>;

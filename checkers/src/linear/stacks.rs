@@ -37,7 +37,7 @@ pub(super) struct Element {
 }
 
 /// Operations that have no legal order, and why.
-pub(super) struct Violation {
+pub(super) struct OrderViolation {
     pub entries: Vec<u32>,
     pub because: String,
 }
@@ -54,7 +54,7 @@ struct Stay {
 }
 
 /// Finds elements that violate stack order, and optionally minimizes them.
-pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
+pub(super) fn order_violation(elements: &[Element], minimize: bool) -> Option<OrderViolation> {
     let stays: Vec<Stay> = (0..)
         .zip(elements)
         .filter(|(_, element)| element.put_return < element.take_call)
@@ -71,8 +71,8 @@ pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
         })
         .collect();
     let mut stuck = dead_end(stays)?;
-    if tell {
-        stuck = smaller(stuck);
+    if minimize {
+        stuck = shrink(stuck);
     }
     let mut entries = Vec::new();
     for stay in stuck.iter().take(NAMED_LIMIT) {
@@ -83,14 +83,14 @@ pub(super) fn buried(elements: &[Element], tell: bool) -> Option<Violation> {
         }
     }
     let because = "of the values that were on the stack while it was never empty, none can have been both pushed first and popped last";
-    Some(Violation {
+    Some(OrderViolation {
         entries,
         because: because.to_owned(),
     })
 }
 
 /// Minimizes a violation, within `SHRINK_LIMIT`.
-fn smaller(mut stuck: Vec<Stay>) -> Vec<Stay> {
+fn shrink(mut stuck: Vec<Stay>) -> Vec<Stay> {
     let mut looked_at = 0;
     let mut piece = stuck.len() / 2;
     while piece > 0 {
@@ -116,14 +116,14 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
     let mut moments: Vec<u64> = stays.iter().flat_map(|stay| [stay.from, stay.to]).collect();
     moments.sort_unstable();
     moments.dedup();
-    let place = |moment: u64| moments.partition_point(|known| *known < moment);
-    let mut cover = Cover::new(moments.len());
+    let index = |moment: u64| moments.partition_point(|known| *known < moment);
+    let mut cover = CoverTree::new(moments.len());
     for stay in &stays {
-        cover.add(place(stay.from), place(stay.to), 1);
+        cover.add(index(stay.from), index(stay.to), 1);
     }
     // `late`: push calls of elements that cannot be the bottom yet. `early`: pop returns of the candidates.
-    let mut late = Least::new(stays.iter().map(|stay| stay.push_call));
-    let mut early = Least::new(stays.iter().map(|_| u64::MAX));
+    let mut late = RangeMin::new(stays.iter().map(|stay| stay.push_call));
+    let mut early = RangeMin::new(stays.iter().map(|_| u64::MAX));
     let mut open = vec![(0, moments.len().saturating_sub(1))];
     while let Some((first, end)) = open.pop() {
         if first >= end {
@@ -146,7 +146,7 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
         match early.least(low, high) {
             Some((at, ended)) if u64::MAX - ended > to => {
                 early.set(at, u64::MAX);
-                cover.add(place(stays[at].from), place(stays[at].to), -1);
+                cover.add(index(stays[at].from), index(stays[at].to), -1);
                 // An empty interval marks the element as removed.
                 stays[at].to = stays[at].from;
                 open.push((first, end));
@@ -161,14 +161,14 @@ fn dead_end(mut stays: Vec<Stay>) -> Option<Vec<Stay>> {
 }
 
 /// A segment tree that counts the values certainly on the stack in each gap between two moments.
-struct Cover {
+struct CoverTree {
     size: usize,
     /// Per node: the amount added to its whole range. `least` is the range's minimum, including that amount.
     added: Vec<i64>,
     least: Vec<i64>,
 }
 
-impl Cover {
+impl CoverTree {
     fn new(gaps: usize) -> Self {
         let size = gaps.next_power_of_two().max(1);
         Self {
@@ -229,24 +229,24 @@ impl Cover {
 }
 
 /// A segment tree for range minima with point updates.
-struct Least {
+struct RangeMin {
     size: usize,
     /// Per node: the index of its minimum.
-    place: Vec<u32>,
+    index: Vec<u32>,
     words: Vec<u64>,
 }
 
-impl Least {
+impl RangeMin {
     fn new(words: impl Iterator<Item = u64>) -> Self {
         let words: Vec<u64> = words.collect();
         let size = words.len();
         let mut tree = Self {
             size,
-            place: vec![0; 2 * size],
+            index: vec![0; 2 * size],
             words,
         };
         for at in 0..size {
-            tree.place[size + at] = at as u32;
+            tree.index[size + at] = at as u32;
         }
         for node in (1..size).rev() {
             tree.choose(node);
@@ -255,9 +255,9 @@ impl Least {
     }
 
     fn choose(&mut self, node: usize) {
-        let (one, other) = (self.place[2 * node], self.place[2 * node + 1]);
+        let (one, other) = (self.index[2 * node], self.index[2 * node + 1]);
         let other_is_less = self.words[other as usize] < self.words[one as usize];
-        self.place[node] = if other_is_less { other } else { one };
+        self.index[node] = if other_is_less { other } else { one };
     }
 
     fn set(&mut self, at: usize, word: u64) {
@@ -272,21 +272,21 @@ impl Least {
     /// Index and value of the minimum in `low..high`, ignoring `u64::MAX`.
     fn least(&self, low: usize, high: usize) -> Option<(usize, u64)> {
         let mut found: Option<u32> = None;
-        let mut look = |place: u32| {
-            let less = |known: u32| self.words[place as usize] < self.words[known as usize];
+        let mut visit = |index: u32| {
+            let less = |known: u32| self.words[index as usize] < self.words[known as usize];
             if found.is_none_or(less) {
-                found = Some(place);
+                found = Some(index);
             }
         };
         let (mut low, mut high) = (low + self.size, high + self.size);
         while low < high {
             if low % 2 == 1 {
-                look(self.place[low]);
+                visit(self.index[low]);
                 low += 1;
             }
             if high % 2 == 1 {
                 high -= 1;
-                look(self.place[high]);
+                visit(self.index[high]);
             }
             low /= 2;
             high /= 2;
@@ -321,13 +321,13 @@ mod tests {
             };
             values
         ];
-        for (place, event) in (1..).zip(events) {
+        for (index, event) in (1..).zip(events) {
             let element = &mut elements[event / 4];
             match event % 4 {
-                PUSH => element.put_call = place,
-                PUSHED => element.put_return = place,
-                POP => element.take_call = place,
-                _ => element.take_return = place,
+                PUSH => element.put_call = index,
+                PUSHED => element.put_return = index,
+                POP => element.take_call = index,
+                _ => element.take_return = index,
             }
         }
         elements
@@ -373,7 +373,7 @@ mod tests {
     }
 
     /// Asserts that the algorithm agrees with brute force. Returns whether the history is linearizable.
-    fn both(events: &[usize], values: usize) -> bool {
+    fn compare_with_brute_force(events: &[usize], values: usize) -> bool {
         let elements = elements(events, values);
         // A pop that returns before its push is called is detected elsewhere.
         let sound = elements
@@ -383,7 +383,7 @@ mod tests {
             return false;
         }
         let exists = orders(&elements, 0, &mut Vec::new());
-        let fault = buried(&elements, true);
+        let fault = order_violation(&elements, true);
         assert_eq!(exists, fault.is_none(), "{events:?}");
         exists
     }
@@ -393,7 +393,7 @@ mod tests {
     fn each(events: &mut Vec<usize>, values: usize, counts: &mut [usize; 2]) {
         let seen = |event: usize, events: &[usize]| events.contains(&event);
         if (0..values).all(|value| seen(4 * value + PUSHED, events)) {
-            counts[usize::from(both(events, values))] += 1;
+            counts[usize::from(compare_with_brute_force(events, values))] += 1;
         }
         for event in 0..4 * values {
             let (value, what) = (event / 4, event % 4);
@@ -443,7 +443,7 @@ mod tests {
                 events.push(4 * value + next[*value]);
                 next[*value] += 1;
             }
-            counts[usize::from(both(&events, values))] += 1;
+            counts[usize::from(compare_with_brute_force(&events, values))] += 1;
         }
         println!("{counts:?} without and with an order");
         assert!(counts[0] > 1_000 && counts[1] > 1_000, "{counts:?}");

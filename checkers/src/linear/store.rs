@@ -13,34 +13,34 @@ use harness_core::fast::FastHasher;
 use serde_json::Value;
 
 use super::{
-    spec::{Call, ModelError, Placement, SequentialSpec},
+    spec::{ModelCall, ModelError, Placement, SequentialSpec},
     text::{Text, TextOp},
 };
 use crate::words;
 
 /// A text with its hash, so that a state of many is hashed fast. Equality is compared exactly.
 #[derive(Clone, Debug)]
-pub struct Held {
+pub struct HashedText {
     text: Arc<str>,
     hash: u64,
 }
 
-impl Held {
+impl HashedText {
     fn new(text: Arc<str>) -> Self {
         let hash = BuildHasherDefault::<FastHasher>::default().hash_one(&*text);
         Self { text, hash }
     }
 }
 
-impl PartialEq for Held {
+impl PartialEq for HashedText {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash && (Arc::ptr_eq(&self.text, &other.text) || self.text == other.text)
     }
 }
 
-impl Eq for Held {}
+impl Eq for HashedText {}
 
-impl Hash for Held {
+impl Hash for HashedText {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.hash);
     }
@@ -50,14 +50,14 @@ impl Hash for Held {
 pub type StoreOp = (usize, TextOp);
 
 #[derive(Clone, Debug)]
-pub struct Store {
+pub struct TextStore {
     one: Text,
     keys: HashMap<Value, usize>,
     /// Keys that the history will use.
     width: usize,
 }
 
-impl Store {
+impl TextStore {
     /// A store of that many keys at most.
     #[must_use]
     pub fn new(initial: &Value, width: usize) -> Self {
@@ -69,17 +69,17 @@ impl Store {
     }
 }
 
-impl SequentialSpec for Store {
-    type State = Vec<Held>;
+impl SequentialSpec for TextStore {
+    type State = Vec<HashedText>;
     type Op = StoreOp;
 
     const REMEMBER_STEPS: bool = true;
 
-    fn initial(&self) -> Vec<Held> {
-        vec![Held::new(self.one.initial()); self.width]
+    fn initial(&self) -> Vec<HashedText> {
+        vec![HashedText::new(self.one.initial()); self.width]
     }
 
-    fn place(&mut self, call: &Call<'_>) -> Result<Placement<StoreOp>, ModelError> {
+    fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<StoreOp>, ModelError> {
         let [key, argument] = call.argument.as_array().map_or(&[][..], Vec::as_slice) else {
             return Err(ModelError::Shape {
                 f: call.f.to_owned(),
@@ -94,7 +94,7 @@ impl SequentialSpec for Store {
         let next = self.keys.len();
         let key = *self.keys.entry(key.clone()).or_insert(next);
         self.width = self.width.max(self.keys.len());
-        let placed = self.one.place(&Call {
+        let placed = self.one.classify(&ModelCall {
             argument,
             result,
             ..*call
@@ -106,12 +106,12 @@ impl SequentialSpec for Store {
         })
     }
 
-    fn step(&self, state: &Vec<Held>, (key, op): &StoreOp) -> Option<Vec<Held>> {
+    fn step(&self, state: &Vec<HashedText>, (key, op): &StoreOp) -> Option<Vec<HashedText>> {
         let before = state.get(*key)?;
         let after = self.one.step(&before.text, op)?;
         let mut state = state.clone();
         if !self.one.is_read(op) {
-            state[*key] = Held::new(after);
+            state[*key] = HashedText::new(after);
         }
         Some(state)
     }
@@ -125,11 +125,11 @@ impl SequentialSpec for Store {
         false
     }
 
-    fn heap_bytes(&self, state: &Vec<Held>) -> usize {
-        state.len() * size_of::<Held>()
+    fn heap_bytes(&self, state: &Vec<HashedText>) -> usize {
+        state.len() * size_of::<HashedText>()
     }
 
-    fn show(&self, state: &Vec<Held>) -> String {
+    fn show(&self, state: &Vec<HashedText>) -> String {
         let shown: Vec<String> = state.iter().map(|held| self.one.show(&held.text)).collect();
         words::cut(&shown.join(", "), words::VALUE_LIMIT_CHARS)
     }

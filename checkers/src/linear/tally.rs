@@ -7,24 +7,24 @@ use serde_json::{Value, json};
 
 use super::{
     KeyResult,
-    problem::{Ending, Figures},
+    problem::{SearchOutcome, SearchStats},
 };
 use crate::words;
 
 /// Results of all keys.
-pub(super) struct Tally {
+pub(super) struct KeyTally {
     looked_at: usize,
     keys: usize,
     /// Operations that certainly took effect or observed something. Keys added in bulk count as one.
     judged: usize,
     invalid: usize,
     exhausted: Vec<String>,
-    figures: Figures,
+    figures: SearchStats,
     witnesses: Vec<Witness>,
     kinds: HashMap<String, usize>,
 }
 
-impl Tally {
+impl KeyTally {
     pub fn new(looked_at: usize) -> Self {
         Self {
             looked_at,
@@ -32,7 +32,7 @@ impl Tally {
             judged: 0,
             invalid: 0,
             exhausted: Vec::new(),
-            figures: Figures::default(),
+            figures: SearchStats::default(),
             witnesses: Vec::new(),
             kinds: HashMap::new(),
         }
@@ -46,7 +46,7 @@ impl Tally {
         self.figures.by_zones += result.figures.by_zones;
         self.figures.frontier_max = self.figures.frontier_max.max(result.figures.frontier_max);
         self.figures.bytes_max = self.figures.bytes_max.max(result.figures.bytes_max);
-        if let Ending::Exhausted { limit, placed } = result.ending {
+        if let SearchOutcome::Exhausted { limit, placed } = result.ending {
             let of = key.map_or_else(String::new, |key| format!("key {}: ", words::show(key)));
             self.exhausted.push(format!(
                 "{of}{limit} after {} of {} completions",
@@ -64,7 +64,7 @@ impl Tally {
     }
 
     /// Adds linearizable keys in bulk. The caller guarantees that at least one operation was checked.
-    pub fn add_fine(&mut self, keys: usize, figures: Figures) {
+    pub fn add_linearizable(&mut self, keys: usize, figures: SearchStats) {
         self.keys += keys;
         self.judged += 1;
         self.figures.by_zones += figures.by_zones;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use harness_core::history::Outcome;
 use serde_json::Value;
 
-use super::spec::{Call, ModelError, Placement, SequentialSpec};
+use super::spec::{ModelCall, ModelError, Placement, SequentialSpec};
 use crate::words;
 
 /// An operation with its result.
@@ -56,7 +56,7 @@ impl SequentialSpec for Text {
         Arc::clone(&self.initial)
     }
 
-    fn place(&mut self, call: &Call<'_>) -> Result<Placement<TextOp>, ModelError> {
+    fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<TextOp>, ModelError> {
         let op = match call.f {
             "get" | "read" | "r" if call.outcome == Outcome::Ok => {
                 return Ok(Placement::Required(TextOp::Get(text(call.result))));

@@ -42,7 +42,7 @@ const LINE_LIMIT_BYTES: usize = 16 * 1024;
 /// Context lines after a match, for the rest of an assertion or the top of a stack trace.
 const FOLLOWING_LINES: usize = 3;
 /// Maximum locations in a note.
-const PLACES_SHOWN: usize = 5;
+const LOCATIONS_SHOWN: usize = 5;
 
 static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
     RegexSet::new(PATTERNS.iter().map(|pattern| pattern.regex)).map_err(|error| error.to_string())
@@ -52,13 +52,13 @@ static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
 pub struct Logs;
 
 #[derive(Default)]
-struct Found {
+struct PatternMatches {
     count: u64,
-    places: Vec<String>,
-    first: Option<First>,
+    locations: Vec<String>,
+    first: Option<FirstMatch>,
 }
 
-struct First {
+struct FirstMatch {
     node: String,
     lines: String,
 }
@@ -86,7 +86,7 @@ impl Checker for Logs {
             result.notes.push(note);
             return result;
         }
-        let mut found: BTreeMap<usize, Found> = BTreeMap::new();
+        let mut found: BTreeMap<usize, PatternMatches> = BTreeMap::new();
         let mut lines = 0;
         let mut limit = None;
         for log in input.logs {
@@ -146,7 +146,7 @@ impl Checker for Logs {
         for (at, found) in found {
             let pattern = &PATTERNS[at];
             counts.insert(pattern.kind.to_owned(), json!(found.count));
-            tell(&mut result, pattern, found);
+            report_matches(&mut result, pattern, found);
         }
         result
             .figures
@@ -163,7 +163,7 @@ fn scan(
     set: &RegexSet,
     budget: &dyn Budget,
     lines: &mut u64,
-    found: &mut BTreeMap<usize, Found>,
+    found: &mut BTreeMap<usize, PatternMatches>,
 ) -> Result<(), harness_core::verdict::Exhausted> {
     let mut offset = 0;
     for (number, line) in log.bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
@@ -173,14 +173,14 @@ fn scan(
         if lines.is_multiple_of(SPEND_EVERY_LINES) {
             budget.spend(0)?;
         }
-        let looked = &line[..line.len().min(LINE_LIMIT_BYTES)];
-        let Some(at) = set.matches(looked).iter().next() else {
+        let prefix = &line[..line.len().min(LINE_LIMIT_BYTES)];
+        let Some(at) = set.matches(prefix).iter().next() else {
             continue;
         };
         let entry = found.entry(at).or_default();
         entry.count += 1;
-        if entry.places.len() < PLACES_SHOWN {
-            entry.places.push(format!(
+        if entry.locations.len() < LOCATIONS_SHOWN {
+            entry.locations.push(format!(
                 "{}:{} line {}",
                 log.node,
                 words::excerpt(log.path.as_bytes()),
@@ -194,7 +194,7 @@ fn scan(
                 .map(words::excerpt)
                 .filter(|line| !line.is_empty())
                 .collect();
-            entry.first = Some(First {
+            entry.first = Some(FirstMatch {
                 node: log.node.to_owned(),
                 lines: shown.join(" ⏎ "),
             });
@@ -203,19 +203,19 @@ fn scan(
     Ok(())
 }
 
-fn tell(result: &mut CheckResult, pattern: &Pattern, found: Found) {
+fn report_matches(result: &mut CheckResult, pattern: &Pattern, found: PatternMatches) {
     let Some(first) = found.first else { return };
     let times = words::plural(
         usize::try_from(found.count).unwrap_or(usize::MAX),
         "line",
         "lines",
     );
-    let places = found.places.join(", ");
+    let locations = found.locations.join(", ");
     result.notes.push(words::note(
         pattern.kind,
         pattern.severity,
         format!(
-            "{} {times} ({places}): {} ({})",
+            "{} {times} ({locations}): {} ({})",
             pattern.title, first.lines, pattern.why
         ),
     ));
@@ -225,7 +225,7 @@ fn tell(result: &mut CheckResult, pattern: &Pattern, found: Found) {
             title: pattern.title.to_owned(),
             story: format!(
                 "{} says: {}. It is an error because {}.",
-                found.places[0], first.lines, pattern.why
+                found.locations[0], first.lines, pattern.why
             ),
             operations: Vec::new(),
             culprits: Vec::new(),

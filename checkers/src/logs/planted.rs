@@ -69,8 +69,8 @@ const BROKEN: [(&str, &[&str], &str); 9] = [
 
 fn fill_in(rng: &mut ChaCha8Rng, template: &str) -> String {
     let mut line = String::new();
-    for (place, part) in template.split('#').enumerate() {
-        if place > 0 {
+    for (index, part) in template.split('#').enumerate() {
+        if index > 0 {
             line.push_str(&rng.random_range(1..60).to_string());
         }
         line.push_str(part);

@@ -11,14 +11,14 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, Settled},
-    judgement::{Finding, Judgement, listed},
-    presence::{lasting, places_of},
+    analysis::{MembershipAnalysis, SettledState},
+    judgement::{InvariantFinding, Judgement, join_names},
+    presence::{describe_copies, describe_interval},
     roster::Id,
     since::since,
 };
 
-pub(super) fn three_source_agreement(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn three_source_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let sources: Vec<Source> = analysis.rules.core_sources().collect();
     if sources.len() < 2 {
         let kept = sources.first().map_or("caches", |source| source.as_str());
@@ -36,13 +36,13 @@ pub(super) fn three_source_agreement(analysis: &Analysis<'_>) -> Judgement {
 }
 
 /// The readings of one source, split by whether they list the member.
-struct Row {
+struct SourceSplit {
     source: Source,
     inside: Vec<usize>,
     outside: Vec<usize>,
 }
 
-impl Row {
+impl SourceSplit {
     fn listing(&self) -> Listing {
         match (self.inside.is_empty(), self.outside.is_empty()) {
             (false, true) => Listing::All,
@@ -53,12 +53,12 @@ impl Row {
 }
 
 fn disagreement(
-    analysis: &Analysis<'_>,
-    settled: &Settled<'_>,
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
     sources: &[Source],
     id: Id,
-) -> Option<Finding> {
-    let rows: Vec<Row> = sources
+) -> Option<InvariantFinding> {
+    let rows: Vec<SourceSplit> = sources
         .iter()
         .map(|source| {
             let of_source = settled
@@ -68,7 +68,7 @@ fn disagreement(
                 .filter(|number| analysis.readings[*number].view.source == *source);
             let (inside, outside) =
                 of_source.partition(|number| analysis.readings[*number].lists(id));
-            Row {
+            SourceSplit {
                 source: *source,
                 inside,
                 outside,
@@ -83,11 +83,11 @@ fn disagreement(
     let since_ns = since(analysis, settled, id);
     let story = format!(
         "{name} is in {}, but not in {}, {}.",
-        places_of(analysis, rows.iter().flat_map(|row| &row.inside)),
-        places_of(analysis, rows.iter().flat_map(|row| &row.outside)),
-        lasting(since_ns, settled.until_ns)
+        describe_copies(analysis, rows.iter().flat_map(|row| &row.inside)),
+        describe_copies(analysis, rows.iter().flat_map(|row| &row.outside)),
+        describe_interval(since_ns, settled.until_ns)
     );
-    let cause = settled.standings[id].cause;
+    let cause = settled.statuses[id].cause;
     let pending = rows
         .iter()
         .flat_map(|row| &row.inside)
@@ -95,7 +95,7 @@ fn disagreement(
         .any(|member| member.state == Some(MemberState::Pending));
     let listing = |source: Source| {
         let row = rows.iter().find(|row| row.source == source);
-        row.map_or(Listing::Absent, Row::listing)
+        row.map_or(Listing::Absent, SourceSplit::listing)
     };
     let found = [Source::Database, Source::Truststore, Source::Raft].map(listing);
     let effective = cause.filter(|cause| cause.operation.outcome != Outcome::Fail);
@@ -104,7 +104,7 @@ fn disagreement(
         Some(ChangeKind::Remove) => "stuck half removed",
         None => "in only some sources",
     };
-    let mut finding = Finding::new(
+    let mut finding = InvariantFinding::new(
         "half-a-member",
         format!("{name} in {}", region(analysis, &rows)),
         format!("{name} is {state}."),
@@ -116,7 +116,7 @@ fn disagreement(
         .iter()
         .map(|node| analysis.name(*node).to_owned()))
     .on([name.to_owned()])
-    .led_by(analysis, cause.as_ref());
+    .caused_by(analysis, cause.as_ref());
     let known = analysis.input.meta.known_behaviour.as_ref();
     let change = cause.map(|cause| cause.kind);
     finding.explanation = known.and_then(|known| known.explain_leftovers(change, found, pending));
@@ -124,7 +124,7 @@ fn disagreement(
 }
 
 /// `database+truststore, not in raft`, or `truststore (only on n1), not in database+raft`.
-fn region(analysis: &Analysis<'_>, rows: &[Row]) -> String {
+fn region(analysis: &MembershipAnalysis<'_>, rows: &[SourceSplit]) -> String {
     let mut inside: Vec<String> = Vec::new();
     let mut outside = Vec::new();
     for row in rows {
@@ -134,7 +134,7 @@ fn region(analysis: &Analysis<'_>, rows: &[Row]) -> String {
                 let mut nodes = super::judgement::nodes_of(analysis, &row.inside);
                 nodes.sort_unstable();
                 nodes.dedup();
-                inside.push(format!("{} (only on {})", row.source, listed(&nodes)));
+                inside.push(format!("{} (only on {})", row.source, join_names(&nodes)));
             }
             Listing::All | Listing::Any => inside.push(row.source.as_str().to_owned()),
         }

@@ -13,9 +13,9 @@ use harness_core::{
     fault::FaultRecord,
     history::Operation,
     membership::{
-        places::Observations,
+        observations::Observations,
         roster::{Id, Roster},
-        standing::{Change, Changes, Standing},
+        standing::{Change, Changes, StatusWithCause},
         stripes::{Stripes, stripes},
     },
     verdict::CheckInput,
@@ -23,14 +23,14 @@ use harness_core::{
 };
 
 use super::{
-    disturbance::{self, Disturbance, Window},
-    rules::Rules,
+    disturbance::{self, Disturbance, QuietWindow},
+    rules::MembershipRules,
 };
-use crate::words::Clock;
+use crate::words::TimeFormatter;
 
 /// One node's copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Place {
+pub(super) struct CopyKey {
     pub source: Source,
     pub label: Option<Arc<str>>,
     /// `None` if the node is not in the lab.
@@ -39,15 +39,15 @@ pub(super) struct Place {
 
 /// A view with its members matched.
 #[derive(Debug)]
-pub(super) struct Reading<'a> {
+pub(super) struct MatchedView<'a> {
     pub view: &'a View,
     /// Index of the copy that was read.
-    pub place: usize,
+    pub copy: usize,
     /// The listed members, sorted; `None` if the read failed.
     pub members: Option<Vec<(Id, &'a Member)>>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> MatchedView<'a> {
     /// Entries of one member: more than one if the source lists it twice.
     pub fn entries(&self, id: Id) -> impl Iterator<Item = &'a Member> {
         self.members
@@ -81,8 +81,8 @@ impl<'a> Reading<'a> {
 
 /// The contents of all copies on live members in a quiet window.
 #[derive(Debug)]
-pub(super) struct Settled<'a> {
-    pub window: Window,
+pub(super) struct SettledState<'a> {
+    pub window: QuietWindow,
     /// Indices of readings, one per copy.
     pub readings: Vec<usize>,
     /// Start of the interval in which all these readings held.
@@ -91,26 +91,26 @@ pub(super) struct Settled<'a> {
     pub until_ns: u64,
     pub live: Vec<Id>,
     /// By id.
-    pub standings: Vec<Standing<'a>>,
+    pub statuses: Vec<StatusWithCause<'a>>,
 }
 
 /// The input of every invariant. `quiet::analyse` makes it.
-pub(super) struct Analysis<'a> {
+pub(super) struct MembershipAnalysis<'a> {
     pub input: CheckInput<'a>,
-    pub rules: Rules,
+    pub rules: MembershipRules,
     pub roster: Roster,
     pub changes: Changes<'a>,
-    pub places: Vec<Place>,
+    pub copies: Vec<CopyKey>,
     /// Sorted by start time.
-    pub readings: Vec<Reading<'a>>,
+    pub readings: Vec<MatchedView<'a>>,
     /// Indices of readings per copy, by start time. Older configurations from raft's log are excluded.
-    pub by_place: Vec<Vec<usize>>,
+    pub by_copy: Vec<Vec<usize>>,
     /// The same indices, grouped by sample.
     pub by_sample: Vec<Vec<usize>>,
     pub disturbances: Vec<Disturbance>,
-    pub windows: Vec<Window>,
+    pub windows: Vec<QuietWindow>,
     /// Quiet windows that could be judged, in order.
-    pub settled: Vec<Settled<'a>>,
+    pub settled: Vec<SettledState<'a>>,
     /// Why the end of the run could not be judged at quiescence, if so.
     pub unsettled: Option<String>,
     /// End of the last recorded view or operation.
@@ -118,10 +118,10 @@ pub(super) struct Analysis<'a> {
     stripes: OnceCell<BTreeMap<Id, Stripes>>,
 }
 
-impl<'a> Analysis<'a> {
+impl<'a> MembershipAnalysis<'a> {
     /// Indexes the views and finds the quiet windows; `settled` is left empty.
     pub fn new(input: &CheckInput<'a>) -> Self {
-        let rules = Rules::new(input.meta, input.views);
+        let rules = MembershipRules::new(input.meta, input.views);
         let operations = &input.history.operations;
         let first_members = rules.initial_members.as_deref();
         let mut roster = Roster::of_run(
@@ -130,13 +130,13 @@ impl<'a> Analysis<'a> {
             operations,
             input.views,
         );
-        let (places, readings) = read(input.views, &mut roster);
-        let mut by_place = vec![Vec::new(); places.len()];
+        let (copies, readings) = match_views(input.views, &mut roster);
+        let mut by_place = vec![Vec::new(); copies.len()];
         let mut samples: HashMap<u64, usize> = HashMap::new();
         let mut by_sample: Vec<Vec<usize>> = Vec::new();
-        let current = |(_, reading): &(usize, &Reading<'_>)| !reading.view.is_history();
+        let current = |(_, reading): &(usize, &MatchedView<'_>)| !reading.view.is_history();
         for (number, reading) in readings.iter().enumerate().filter(current) {
-            by_place[reading.place].push(number);
+            by_place[reading.copy].push(number);
             let sample = *samples.entry(reading.view.sample).or_insert_with(|| {
                 by_sample.push(Vec::new());
                 by_sample.len() - 1
@@ -161,9 +161,9 @@ impl<'a> Analysis<'a> {
             rules,
             roster,
             changes,
-            places,
+            copies,
             readings,
-            by_place,
+            by_copy: by_place,
             by_sample,
             disturbances,
             windows,
@@ -179,24 +179,24 @@ impl<'a> Analysis<'a> {
     }
 
     /// `database of n1`.
-    pub fn place_name(&self, place: usize) -> String {
-        let Some(place) = self.places.get(place) else {
+    pub fn copy_name(&self, copy: usize) -> String {
+        let Some(copy) = self.copies.get(copy) else {
             return String::new();
         };
-        let label = place
+        let label = copy
             .label
             .as_ref()
             .map_or_else(String::new, |label| format!(" ({label})"));
-        let node = place.node.map_or("another machine", |node| self.name(node));
-        format!("{}{label} of {node}", place.source)
+        let node = copy.node.map_or("another machine", |node| self.name(node));
+        format!("{}{label} of {node}", copy.source)
     }
 
-    pub fn node_of(&self, reading: &Reading<'_>) -> Option<Id> {
-        self.places.get(reading.place).and_then(|place| place.node)
+    pub fn node_of(&self, reading: &MatchedView<'_>) -> Option<Id> {
+        self.copies.get(reading.copy).and_then(|copy| copy.node)
     }
 
-    pub fn standing(&self, member: Id, at_ns: u64) -> Standing<'a> {
-        self.changes.standing(member, at_ns)
+    pub fn status_at(&self, member: Id, at_ns: u64) -> StatusWithCause<'a> {
+        self.changes.status_at(member, at_ns)
     }
 
     /// Whether a node was certainly a member throughout.
@@ -228,43 +228,43 @@ impl<'a> Analysis<'a> {
     }
 
     /// Describes an operation, its outcome and the faults active during it. Ends with a full stop.
-    pub fn tell(&self, change: &Change<'_>) -> String {
+    pub fn describe_change(&self, change: &Change<'_>) -> String {
         let operation = change.operation;
         let end_ns = operation.completed_ns.unwrap_or(self.horizon_ns);
-        let clock = Clock::spanning([operation.invoked_ns, end_ns]);
+        let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns]);
         let member = self.name(change.member);
-        let mut told = format!(
+        let mut text = format!(
             "Operation {} ({} {member}) ran from {} to {} and ended {}{}.",
             operation.index,
             operation.f,
             clock.at(operation.invoked_ns),
             clock.at(end_ns),
             operation.outcome.as_str(),
-            because(operation)
+            error_suffix(operation)
         );
         for fault in self
             .faults_during(operation.invoked_ns, end_ns)
             .iter()
-            .take(FAULTS_TOLD)
+            .take(FAULTS_NAMED)
         {
             let seen = fault.observed_ns.map_or_else(
                 || "was injected, but its effect was not observed".to_owned(),
                 |at| format!("was observed at {}", clock.at(at)),
             );
-            told.push_str(&format!(
+            text.push_str(&format!(
                 " Meanwhile fault {} ({}) {seen}.",
                 fault.id, fault.label
             ));
         }
-        told
+        text
     }
 }
 
 /// Maximum number of faults named in the description of an operation.
-const FAULTS_TOLD: usize = 2;
+const FAULTS_NAMED: usize = 2;
 
 /// `: timeout: no answer in 30 s`, or nothing.
-pub(super) fn because(operation: &Operation) -> String {
+pub(super) fn error_suffix(operation: &Operation) -> String {
     operation.error.as_ref().map_or_else(String::new, |error| {
         format!(
             ": {}: {}",
@@ -274,34 +274,34 @@ pub(super) fn because(operation: &Operation) -> String {
     })
 }
 
-fn read<'a>(views: &'a [View], roster: &mut Roster) -> (Vec<Place>, Vec<Reading<'a>>) {
+fn match_views<'a>(views: &'a [View], roster: &mut Roster) -> (Vec<CopyKey>, Vec<MatchedView<'a>>) {
     let mut numbers: HashMap<(Source, Option<&str>, &str), usize> = HashMap::new();
-    let mut places: Vec<Place> = Vec::new();
-    let mut readings: Vec<Reading<'a>> = Vec::with_capacity(views.len());
+    let mut copies: Vec<CopyKey> = Vec::new();
+    let mut readings: Vec<MatchedView<'a>> = Vec::with_capacity(views.len());
     for view in views {
         let key = (view.source, view.label.as_deref(), &*view.node);
-        let place = *numbers.entry(key).or_insert_with(|| {
-            places.push(Place {
+        let copy = *numbers.entry(key).or_insert_with(|| {
+            copies.push(CopyKey {
                 source: view.source,
                 label: view.label.clone(),
                 node: roster.named(&view.node),
             });
-            places.len() - 1
+            copies.len() - 1
         });
         let members = view.members().map(|members| {
             let mut members: Vec<(Id, &Member)> = members
                 .iter()
-                .map(|member| (roster.who(member), member))
+                .map(|member| (roster.resolve(member), member))
                 .collect();
             members.sort_unstable();
             members
         });
-        readings.push(Reading {
+        readings.push(MatchedView {
             view,
-            place,
+            copy,
             members,
         });
     }
     readings.sort_by_key(|reading| (reading.view.start_ns, reading.view.end_ns));
-    (places, readings)
+    (copies, readings)
 }

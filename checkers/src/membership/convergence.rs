@@ -11,47 +11,47 @@ use harness_core::view::MemberState;
 use serde_json::json;
 
 use super::{
-    analysis::{Analysis, Settled},
-    disturbance::{Doing, Window},
-    judgement::{Finding, Judgement},
+    analysis::{MembershipAnalysis, SettledState},
+    disturbance::{DisturbanceCause, QuietWindow},
+    judgement::{InvariantFinding, Judgement},
     quiet,
 };
-use crate::words::{self, Clock};
+use crate::words::{self, TimeFormatter};
 
 /// Whether the sources converged after a disturbance.
-enum Ending {
+enum ConvergenceOutcome {
     /// Sources agreed after so many nanoseconds.
     Converged(u64),
     /// They still disagreed after the settle time.
     Never { until_ns: u64 },
     /// The next disturbance came too soon, or there is no complete sample.
-    Open,
+    NotMeasured,
 }
 
-pub(super) fn convergence_time(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn convergence_time(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let disturbances = || {
         analysis
             .disturbances
             .iter()
-            .filter(|disturbance| disturbance.doing != Doing::Forming)
+            .filter(|disturbance| disturbance.cause != DisturbanceCause::Forming)
     };
     if disturbances().next().is_none() {
         return Judgement::not_applicable("the run had no join, remove or fault");
     }
     let samples = complete_samples(analysis);
     let mut judgement = Judgement::default();
-    let (mut operations_ns, mut heals_ns, mut open) = (Vec::new(), Vec::new(), 0_usize);
+    let (mut operations_ns, mut heals_ns, mut unmeasured) = (Vec::new(), Vec::new(), 0_usize);
     for disturbance in disturbances() {
-        match ending(analysis, disturbance.end_ns, &samples) {
-            Ending::Open => open += 1,
-            Ending::Converged(after_ns) => match disturbance.doing {
-                Doing::Fault(_) => heals_ns.push(after_ns),
+        match outcome_after(analysis, disturbance.end_ns, &samples) {
+            ConvergenceOutcome::NotMeasured => unmeasured += 1,
+            ConvergenceOutcome::Converged(after_ns) => match disturbance.cause {
+                DisturbanceCause::Fault(_) => heals_ns.push(after_ns),
                 _ => operations_ns.push(after_ns),
             },
-            Ending::Never { until_ns } => {
-                judgement.add(never(
+            ConvergenceOutcome::Never { until_ns } => {
+                judgement.add(never_converged(
                     analysis,
-                    disturbance.doing,
+                    disturbance.cause,
                     disturbance.end_ns,
                     until_ns,
                 ));
@@ -73,7 +73,7 @@ pub(super) fn convergence_time(analysis: &Analysis<'_>) -> Judgement {
     }
     judgement
         .figures
-        .insert("open_count".to_owned(), json!(open));
+        .insert("open_count".to_owned(), json!(unmeasured));
     judgement.looked_at = measured + judgement.findings.len();
     if measured == 0 {
         let why = "no join, remove or heal was followed by samples that show when sources agreed";
@@ -102,7 +102,7 @@ fn quantile(sorted: &[u64], percent: usize) -> Option<u64> {
 }
 
 /// `(start, end, agrees)` of each complete sample outside disturbances, sorted by start.
-fn complete_samples(analysis: &Analysis<'_>) -> Vec<(u64, u64, bool)> {
+fn complete_samples(analysis: &MembershipAnalysis<'_>) -> Vec<(u64, u64, bool)> {
     let mut samples: Vec<(u64, u64, bool)> = analysis
         .by_sample
         .iter()
@@ -125,7 +125,7 @@ fn complete_samples(analysis: &Analysis<'_>) -> Vec<(u64, u64, bool)> {
                 .map(|one| one.end_ns)
                 .filter(|end| *end <= start_ns)
                 .max();
-            let window = Window {
+            let window = QuietWindow {
                 start_ns: quiet_ns.unwrap_or(start_ns),
                 end_ns,
             };
@@ -137,7 +137,7 @@ fn complete_samples(analysis: &Analysis<'_>) -> Vec<(u64, u64, bool)> {
     samples
 }
 
-fn agrees(analysis: &Analysis<'_>, settled: &Settled<'_>) -> bool {
+fn agrees(analysis: &MembershipAnalysis<'_>, settled: &SettledState<'_>) -> bool {
     let pending = settled
         .readings
         .iter()
@@ -153,10 +153,14 @@ fn agrees(analysis: &Analysis<'_>, settled: &Settled<'_>) -> bool {
     !pending && listed.all(|other| other == first)
 }
 
-fn ending(analysis: &Analysis<'_>, end_ns: u64, samples: &[(u64, u64, bool)]) -> Ending {
+fn outcome_after(
+    analysis: &MembershipAnalysis<'_>,
+    end_ns: u64,
+    samples: &[(u64, u64, bool)],
+) -> ConvergenceOutcome {
     let others = || analysis.disturbances.iter();
     if others().any(|other| other.start_ns <= end_ns && other.end_ns > end_ns) {
-        return Ending::Open;
+        return ConvergenceOutcome::NotMeasured;
     }
     let next_ns = others()
         .map(|other| other.start_ns)
@@ -169,28 +173,33 @@ fn ending(analysis: &Analysis<'_>, end_ns: u64, samples: &[(u64, u64, bool)]) ->
         .take_while(|(_, end, _)| *end <= next_ns)
         .collect();
     let Some((last_start, last_end, last_agrees)) = between.last() else {
-        return Ending::Open;
+        return ConvergenceOutcome::NotMeasured;
     };
     if !last_agrees {
         let waited_ns = last_start.saturating_sub(end_ns);
         if waited_ns >= analysis.rules.settle_ns {
-            return Ending::Never {
+            return ConvergenceOutcome::Never {
                 until_ns: *last_end,
             };
         }
-        return Ending::Open;
+        return ConvergenceOutcome::NotMeasured;
     }
     let first = between
         .iter()
         .rposition(|(.., agrees)| !agrees)
         .map_or(0, |last| last + 1);
-    Ending::Converged(between[first].1.saturating_sub(end_ns))
+    ConvergenceOutcome::Converged(between[first].1.saturating_sub(end_ns))
 }
 
-fn never(analysis: &Analysis<'_>, doing: Doing, end_ns: u64, until_ns: u64) -> Finding {
-    let clock = Clock::spanning([end_ns, until_ns]);
+fn never_converged(
+    analysis: &MembershipAnalysis<'_>,
+    doing: DisturbanceCause,
+    end_ns: u64,
+    until_ns: u64,
+) -> InvariantFinding {
+    let clock = TimeFormatter::spanning([end_ns, until_ns]);
     let (what, operation) = match doing {
-        Doing::Change(index) => {
+        DisturbanceCause::Change(index) => {
             let change = analysis
                 .changes
                 .all
@@ -205,10 +214,10 @@ fn never(analysis: &Analysis<'_>, doing: Doing, end_ns: u64, until_ns: u64) -> F
             });
             (what, Some(index))
         }
-        Doing::Fault(id) => (format!("fault {id} was healed"), None),
-        Doing::Forming => ("the cluster was formed".to_owned(), None),
+        DisturbanceCause::Fault(id) => (format!("fault {id} was healed"), None),
+        DisturbanceCause::Forming => ("the cluster was formed".to_owned(), None),
     };
-    let mut finding = Finding::new(
+    let mut finding = InvariantFinding::new(
         "never-converged",
         format!("no agreement after {what}"),
         "The sources did not agree again by themselves.".to_owned(),

@@ -1,6 +1,6 @@
 //! `membership` judges all invariants in one result; each invariant is also a checker under its own name.
 
-use super::{INVARIANTS, Invariant, Membership, NAME, One};
+use super::{INVARIANTS, Invariant, InvariantChecker, MembershipChecker, NAME};
 use crate::{
     descriptor::{Alias, CheckerInfo},
     selftest,
@@ -19,8 +19,8 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: Vec::new,
     models: Vec::new,
     make: |name, _| match Invariant::named(name) {
-        Some(invariant) => Ok(Box::new(One(invariant))),
-        None => Ok(Box::new(Membership)),
+        Some(invariant) => Ok(Box::new(InvariantChecker(invariant))),
+        None => Ok(Box::new(MembershipChecker)),
     },
     verifier: Verifier::All(|_, input, result| verify::membership::witnesses(input, result)),
     planted: || vec![selftest::membership::family()],

@@ -7,7 +7,7 @@ use harness_core::{
 
 /// The cause of a disturbance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Doing {
+pub(super) enum DisturbanceCause {
     /// A join or a remove: index of the operation.
     Change(u64),
     /// A fault: its number.
@@ -19,7 +19,7 @@ pub(super) enum Doing {
 /// The interval of a join, a remove, a fault or the forming of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Disturbance {
-    pub doing: Doing,
+    pub cause: DisturbanceCause,
     pub start_ns: u64,
     /// `u64::MAX` if no end was recorded.
     pub end_ns: u64,
@@ -29,7 +29,7 @@ pub(super) struct Disturbance {
 
 /// An interval without disturbances that starts after the settle time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Window {
+pub(super) struct QuietWindow {
     pub start_ns: u64,
     pub end_ns: u64,
 }
@@ -49,13 +49,13 @@ pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
 /// All disturbances, sorted by start time.
 pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Vec<Disturbance> {
     let mut all = vec![Disturbance {
-        doing: Doing::Forming,
+        cause: DisturbanceCause::Forming,
         start_ns: 0,
         end_ns: 0,
         probe: false,
     }];
     all.extend(changes.iter().map(|change| Disturbance {
-        doing: Doing::Change(change.operation.index),
+        cause: DisturbanceCause::Change(change.operation.index),
         start_ns: change.operation.invoked_ns,
         end_ns: change.end_ns(),
         probe: change.purpose != Purpose::Load,
@@ -63,7 +63,7 @@ pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Ve
     all.extend(faults.iter().filter_map(|fault| {
         let (start_ns, end_ns) = fault_interval(fault)?;
         Some(Disturbance {
-            doing: Doing::Fault(fault.id),
+            cause: DisturbanceCause::Fault(fault.id),
             start_ns,
             end_ns,
             probe: false,
@@ -78,7 +78,7 @@ pub(super) fn windows(
     disturbances: &[Disturbance],
     settle_ns: u64,
     horizon_ns: u64,
-) -> Vec<Window> {
+) -> Vec<QuietWindow> {
     let mut windows = Vec::new();
     let mut quiet_from_ns = 0_u64;
     let ends = disturbances
@@ -86,7 +86,7 @@ pub(super) fn windows(
         .map(|disturbance| (disturbance.start_ns, disturbance.end_ns));
     for (start_ns, end_ns) in ends.chain([(horizon_ns, u64::MAX)]) {
         if quiet_from_ns < start_ns {
-            windows.push(Window {
+            windows.push(QuietWindow {
                 start_ns: quiet_from_ns,
                 end_ns: start_ns,
             });
@@ -102,7 +102,7 @@ mod tests {
 
     fn disturbance(start_ns: u64, end_ns: u64) -> Disturbance {
         Disturbance {
-            doing: Doing::Change(0),
+            cause: DisturbanceCause::Change(0),
             start_ns,
             end_ns,
             probe: false,
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn windows_begin_a_settle_time_after_the_last_end() {
-        let window = |start_ns, end_ns| Window { start_ns, end_ns };
+        let window = |start_ns, end_ns| QuietWindow { start_ns, end_ns };
         let all = [disturbance(0, 0), disturbance(50, 60), disturbance(55, 90)];
         assert_eq!(windows(&all, 10, 200), [window(10, 50), window(100, 200)]);
         assert_eq!(windows(&all, 10, 95), [window(10, 50)]);

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::view::{Member, Source};
 
 use super::{
-    analysis::{Analysis, Reading, Settled},
-    judgement::{Finding, Judgement, listed, nodes_of},
+    analysis::{MatchedView, MembershipAnalysis, SettledState},
+    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
     roster::host,
 };
-use crate::words::{self, Clock, cut};
+use crate::words::{self, TimeFormatter, cut};
 
 /// An attribute that identifies a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl Attribute {
     }
 
     /// Keeps the port of an address, which distinguishes two members on one host.
-    fn exactly(self, member: &Member) -> Option<String> {
+    fn with_port(self, member: &Member) -> Option<String> {
         match self {
             Self::Address => member.address.clone(),
             other => other.of(member),
@@ -59,7 +59,7 @@ impl Attribute {
     }
 }
 
-pub(super) fn id_unique(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn id_unique(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let mut judgement = Judgement::default();
     for reading in analysis
         .readings
@@ -72,7 +72,7 @@ pub(super) fn id_unique(analysis: &Analysis<'_>) -> Judgement {
             if loose && reading.view.source == Source::Truststore {
                 continue;
             }
-            if let Some(finding) = twice(analysis, reading, attribute) {
+            if let Some(finding) = find_duplicate(analysis, reading, attribute) {
                 judgement.add(finding);
             }
         }
@@ -89,25 +89,29 @@ pub(super) fn id_unique(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-fn twice(analysis: &Analysis<'_>, reading: &Reading<'_>, attribute: Attribute) -> Option<Finding> {
+fn find_duplicate(
+    analysis: &MembershipAnalysis<'_>,
+    reading: &MatchedView<'_>,
+    attribute: Attribute,
+) -> Option<InvariantFinding> {
     let members = reading.members.as_deref()?;
     let mut seen: BTreeMap<String, &str> = BTreeMap::new();
     for (id, member) in members {
-        let Some(value) = attribute.exactly(member) else {
+        let Some(value) = attribute.with_port(member) else {
             continue;
         };
         let name = analysis.name(*id);
         if let Some(other) = seen.insert(value.clone(), name) {
             let (word, value) = (attribute.word(), cut(&value, 40));
-            let clock = Clock::spanning([reading.view.start_ns, reading.view.end_ns]);
+            let clock = TimeFormatter::spanning([reading.view.start_ns, reading.view.end_ns]);
             return Some(
-                Finding::new(
+                InvariantFinding::new(
                     "not-unique",
-                    format!("{word} {value} twice in {}", reading.view.place()),
+                    format!("{word} {value} twice in {}", reading.view.describe_source()),
                     format!("Two members have the same {word}."),
                     format!(
                         "{} gave {word} {value} to {other} and to {name}, read from {} to {}.",
-                        reading.view.place(),
+                        reading.view.describe_source(),
                         clock.at(reading.view.start_ns),
                         clock.at(reading.view.end_ns)
                     ),
@@ -120,7 +124,7 @@ fn twice(analysis: &Analysis<'_>, reading: &Reading<'_>, attribute: Attribute) -
     None
 }
 
-pub(super) fn identity_agreement(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn identity_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
     Judgement::at_quiescence(
         analysis,
         "names, addresses, certificates and raft ids match across sources",
@@ -128,7 +132,10 @@ pub(super) fn identity_agreement(analysis: &Analysis<'_>) -> Judgement {
     )
 }
 
-fn mismatches(analysis: &Analysis<'_>, settled: &Settled<'_>) -> Vec<Finding> {
+fn mismatches(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+) -> Vec<InvariantFinding> {
     let lab: Vec<Member> = analysis
         .input
         .meta
@@ -163,40 +170,40 @@ fn mismatches(analysis: &Analysis<'_>, settled: &Settled<'_>) -> Vec<Finding> {
 
 /// Finds values of `key` that are paired with more than one value of `other`.
 fn mismatch(
-    analysis: &Analysis<'_>,
-    settled: &Settled<'_>,
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
     listed_by: &[(Option<usize>, &Member)],
     key: Attribute,
     other: Attribute,
-) -> Vec<Finding> {
+) -> Vec<InvariantFinding> {
     let mut pairs: BTreeMap<String, BTreeMap<String, BTreeSet<Option<usize>>>> = BTreeMap::new();
     for (number, member) in listed_by {
         if let (Some(key), Some(other)) = (key.of(member), other.of(member)) {
-            let places = pairs.entry(key).or_default().entry(other).or_default();
-            places.insert(*number);
+            let copies = pairs.entry(key).or_default().entry(other).or_default();
+            copies.insert(*number);
         }
     }
-    let clock = Clock::spanning([settled.since_ns, settled.until_ns]);
+    let clock = TimeFormatter::spanning([settled.since_ns, settled.until_ns]);
     pairs
         .into_iter()
         .filter(|(_, others)| others.len() > 1)
         .map(|(value, others)| {
             let numbers: Vec<usize> = others.values().flatten().copied().flatten().collect();
-            let said: Vec<String> = others
+            let variants: Vec<String> = others
                 .iter()
                 .map(|(value, numbers)| {
-                    let places: Vec<String> = numbers
+                    let copies: Vec<String> = numbers
                         .iter()
                         .map(|number| match number {
-                            Some(number) => analysis.place_name(analysis.readings[*number].place),
+                            Some(number) => analysis.copy_name(analysis.readings[*number].copy),
                             None => "the lab".to_owned(),
                         })
                         .collect();
-                    format!("{} in {}", cut(value, 40), listed(&places))
+                    format!("{} in {}", cut(value, 40), join_names(&copies))
                 })
                 .collect();
             let (key, other, value) = (key.word(), other.word(), cut(&value, 40));
-            Finding::new(
+            InvariantFinding::new(
                 "mixed-identity",
                 format!(
                     "{key} {value} has {} for its {other}",
@@ -205,7 +212,7 @@ fn mismatch(
                 format!("The sources disagree about the {other} of {key} {value}."),
                 format!(
                     "The member with {key} {value} has the {other} {}, at {}.",
-                    said.join(", but "),
+                    variants.join(", but "),
                     clock.at(settled.until_ns)
                 ),
             )

@@ -15,14 +15,14 @@ use harness_core::{
 use serde_json::Value;
 
 use super::{
-    analysis::{Analysis, Settled},
+    analysis::{MembershipAnalysis, SettledState},
     standing::Change,
 };
-use crate::words::{self, Clock, end_ns};
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// A violation of an invariant; becomes a witness.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Finding {
+pub(super) struct InvariantFinding {
     pub kind: &'static str,
     /// Summary for tables: `n4 in database+truststore, not in raft`.
     pub short: String,
@@ -38,7 +38,7 @@ pub(super) struct Finding {
     pub explanation: Option<String>,
 }
 
-impl Finding {
+impl InvariantFinding {
     pub fn new(kind: &'static str, short: String, title: String, story: String) -> Self {
         Self {
             kind,
@@ -74,10 +74,14 @@ impl Finding {
     }
 
     /// Appends the operation that caused the finding to its story.
-    pub fn led_by(mut self, analysis: &Analysis<'_>, cause: Option<&Change<'_>>) -> Self {
+    pub fn caused_by(
+        mut self,
+        analysis: &MembershipAnalysis<'_>,
+        cause: Option<&Change<'_>>,
+    ) -> Self {
         if let Some(cause) = cause {
             self.story.push(' ');
-            self.story.push_str(&analysis.tell(cause));
+            self.story.push_str(&analysis.describe_change(cause));
             self.operations.push(cause.operation.index);
         }
         self
@@ -120,7 +124,7 @@ impl Finding {
 pub(super) struct Judgement {
     /// Why there is nothing to judge.
     pub not_applicable: Option<String>,
-    pub findings: Vec<Finding>,
+    pub findings: Vec<InvariantFinding>,
     /// What could not be judged: kind and sentence.
     pub gaps: Vec<(&'static str, String)>,
     pub notes: Vec<Note>,
@@ -140,16 +144,16 @@ impl Judgement {
 
     /// Checks each settled window, and records a gap if the end of the run could not be judged.
     pub fn at_quiescence<'a>(
-        analysis: &Analysis<'a>,
+        analysis: &MembershipAnalysis<'a>,
         valid: &str,
-        mut look: impl FnMut(&Settled<'a>) -> Vec<Finding>,
+        mut check: impl FnMut(&SettledState<'a>) -> Vec<InvariantFinding>,
     ) -> Self {
         let mut judgement = Self {
             looked_at: analysis.settled.len(),
             ..Self::default()
         };
         for settled in &analysis.settled {
-            for finding in look(settled) {
+            for finding in check(settled) {
                 judgement.add(finding);
             }
         }
@@ -162,8 +166,8 @@ impl Judgement {
     }
 
     /// Adds a finding, or extends the interval of an equal one from an earlier window.
-    pub fn add(&mut self, finding: Finding) {
-        let same = |known: &&mut Finding| {
+    pub fn add(&mut self, finding: InvariantFinding) {
+        let same = |known: &&mut InvariantFinding| {
             (known.kind, &known.short, &known.title)
                 == (finding.kind, &finding.short, &finding.title)
         };
@@ -184,7 +188,7 @@ impl Judgement {
                 0 => String::new(),
                 more => format!(", and {} more", words::count(more)),
             };
-            let clock = Clock::spanning([first.start_ns, first.end_ns]);
+            let clock = TimeFormatter::spanning([first.start_ns, first.end_ns]);
             let since = clock.at(first.since_ns.unwrap_or(first.start_ns));
             (
                 Verdict::Invalid,
@@ -218,7 +222,7 @@ impl Judgement {
 }
 
 /// `n1, n2 and n3`.
-pub(super) fn listed(names: &[String]) -> String {
+pub(super) fn join_names(names: &[String]) -> String {
     match names {
         [] => "none".to_owned(),
         [one] => one.clone(),
@@ -227,7 +231,7 @@ pub(super) fn listed(names: &[String]) -> String {
 }
 
 /// Names of nodes on which readings were made.
-pub(super) fn nodes_of(analysis: &Analysis<'_>, readings: &[usize]) -> Vec<String> {
+pub(super) fn nodes_of(analysis: &MembershipAnalysis<'_>, readings: &[usize]) -> Vec<String> {
     readings
         .iter()
         .filter_map(|number| analysis.node_of(&analysis.readings[*number]))

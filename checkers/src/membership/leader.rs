@@ -17,10 +17,10 @@ use std::collections::BTreeSet;
 use harness_core::view::{Role, Source};
 
 use super::{
-    analysis::{Analysis, Reading},
-    disturbance::Window,
-    judgement::{Finding, Judgement, listed},
-    presence::lasting,
+    analysis::{MatchedView, MembershipAnalysis},
+    disturbance::QuietWindow,
+    judgement::{InvariantFinding, Judgement, join_names},
+    presence::describe_interval,
     roster::Id,
 };
 use crate::words;
@@ -29,23 +29,23 @@ const KNOWN: &str = "In libraft before 0.11.3, a leader that is demoted to stand
 
 /// The leader that a voter names, and its role in that voter's configuration (`None` if it is not listed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Leader {
+struct NamedLeader {
     raft_id: u64,
     role: Option<Role>,
 }
 
 /// The leader according to one voter at the end of a quiet window.
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct LeaderReport {
     node: Id,
-    leader: Leader,
+    leader: NamedLeader,
     /// Start of the sample since which the voter has named this leader.
     since_ns: u64,
     until_ns: u64,
 }
 
 /// `None` if the node is not a voter, names no leader, or reports no roles.
-fn leader(analysis: &Analysis<'_>, reading: &Reading<'_>) -> Option<Leader> {
+fn leader(analysis: &MembershipAnalysis<'_>, reading: &MatchedView<'_>) -> Option<NamedLeader> {
     let raft = reading.view.raft?;
     let raft_id = raft.leader.or(raft.follows).filter(|leader| *leader != 0)?;
     let node = analysis.node_of(reading)?;
@@ -58,23 +58,27 @@ fn leader(analysis: &Analysis<'_>, reading: &Reading<'_>) -> Option<Leader> {
         Some((_, member)) => Some(member.role?),
         None => None,
     };
-    (own.role == Some(Role::Voter)).then_some(Leader { raft_id, role })
+    (own.role == Some(Role::Voter)).then_some(NamedLeader { raft_id, role })
 }
 
-fn heard(analysis: &Analysis<'_>, window: Window, place: &[usize]) -> Option<Heard> {
-    let mut said = place
+fn leader_report(
+    analysis: &MembershipAnalysis<'_>,
+    window: QuietWindow,
+    copy: &[usize],
+) -> Option<LeaderReport> {
+    let mut readings = copy
         .iter()
         .rev()
         .map(|number| &analysis.readings[*number])
         .skip_while(|reading| reading.view.end_ns > window.end_ns);
-    let last = said.next()?;
+    let last = readings.next()?;
     let now = leader(analysis, last)?;
     let node = analysis.node_of(last)?;
-    let calm_ns = calm_ns(analysis, window);
+    let calm_ns = undisturbed_since_ns(analysis, window);
     if last.view.start_ns < window.start_ns || !analysis.stayed(node, calm_ns, last.view.end_ns) {
         return None;
     }
-    let first = said
+    let first = readings
         .take_while(|reading| leader(analysis, reading) == Some(now))
         .last()
         .unwrap_or(last);
@@ -82,7 +86,7 @@ fn heard(analysis: &Analysis<'_>, window: Window, place: &[usize]) -> Option<Hea
         .readings
         .iter()
         .filter(|reading| reading.view.sample == first.view.sample && !reading.view.is_history());
-    Some(Heard {
+    Some(LeaderReport {
         node,
         leader: now,
         since_ns: sample.map(|reading| reading.view.start_ns).min()?,
@@ -91,18 +95,20 @@ fn heard(analysis: &Analysis<'_>, window: Window, place: &[usize]) -> Option<Hea
 }
 
 /// End of the last disturbance before the window.
-fn calm_ns(analysis: &Analysis<'_>, window: Window) -> u64 {
+fn undisturbed_since_ns(analysis: &MembershipAnalysis<'_>, window: QuietWindow) -> u64 {
     window.start_ns.saturating_sub(analysis.rules.settle_ns)
 }
 
 /// Whether the state lasted for half of the settle time without a disturbance.
-fn lasted(analysis: &Analysis<'_>, window: Window, heard: &Heard) -> bool {
-    let from_ns = heard.since_ns.max(calm_ns(analysis, window));
-    heard.until_ns.saturating_sub(from_ns) >= analysis.rules.settle_ns / 2
+fn lasted(analysis: &MembershipAnalysis<'_>, window: QuietWindow, reported: &LeaderReport) -> bool {
+    let from_ns = reported
+        .since_ns
+        .max(undisturbed_since_ns(analysis, window));
+    reported.until_ns.saturating_sub(from_ns) >= analysis.rules.settle_ns / 2
 }
 
-pub(super) fn leader_is_voter(analysis: &Analysis<'_>) -> Judgement {
-    let names_one = |reading: &Reading<'_>| {
+pub(super) fn leader_is_voter(analysis: &MembershipAnalysis<'_>) -> Judgement {
+    let names_one = |reading: &MatchedView<'_>| {
         reading.view.source == Source::Raft && leader(analysis, reading).is_some()
     };
     if !analysis.readings.iter().any(names_one) {
@@ -111,25 +117,31 @@ pub(super) fn leader_is_voter(analysis: &Analysis<'_>) -> Judgement {
     let mut judgement = Judgement::default();
     let mut too_short = None;
     for window in &analysis.windows {
-        let heard: Vec<Heard> = analysis
-            .by_place
+        let reported: Vec<LeaderReport> = analysis
+            .by_copy
             .iter()
-            .filter_map(|place| heard(analysis, *window, place))
+            .filter_map(|copy| leader_report(analysis, *window, copy))
             .collect();
-        let Some(first) = heard.first() else {
+        let Some(first) = reported.first() else {
             continue;
         };
         too_short = None;
         judgement.looked_at += 1;
-        if heard
+        if reported
             .iter()
-            .any(|heard| heard.leader.role == Some(Role::Voter))
+            .any(|reported| reported.leader.role == Some(Role::Voter))
         {
             continue;
         }
-        let agree = heard.iter().all(|heard| heard.leader == first.leader);
-        if agree && heard.iter().any(|heard| lasted(analysis, *window, heard)) {
-            judgement.add(no_vote(analysis, &heard, first.leader));
+        let agree = reported
+            .iter()
+            .all(|reported| reported.leader == first.leader);
+        if agree
+            && reported
+                .iter()
+                .any(|reported| lasted(analysis, *window, reported))
+        {
+            judgement.add(no_vote(analysis, &reported, first.leader));
         } else {
             too_short = Some(name(analysis, first.leader));
         }
@@ -152,7 +164,7 @@ pub(super) fn leader_is_voter(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-fn name(analysis: &Analysis<'_>, leader: Leader) -> String {
+fn name(analysis: &MembershipAnalysis<'_>, leader: NamedLeader) -> String {
     let mut members = analysis
         .readings
         .iter()
@@ -165,26 +177,30 @@ fn name(analysis: &Analysis<'_>, leader: Leader) -> String {
     )
 }
 
-fn no_vote(analysis: &Analysis<'_>, heard: &[Heard], leader: Leader) -> Finding {
+fn no_vote(
+    analysis: &MembershipAnalysis<'_>,
+    reported: &[LeaderReport],
+    leader: NamedLeader,
+) -> InvariantFinding {
     let name = name(analysis, leader);
-    let voters: BTreeSet<&str> = heard.iter().map(|one| analysis.name(one.node)).collect();
+    let voters: BTreeSet<&str> = reported.iter().map(|one| analysis.name(one.node)).collect();
     let voters: Vec<String> = voters.into_iter().map(str::to_owned).collect();
-    let since_ns = heard.iter().map(|one| one.since_ns).min().unwrap_or(0);
-    let until_ns = heard.iter().map(|one| one.until_ns).max().unwrap_or(0);
+    let since_ns = reported.iter().map(|one| one.since_ns).min().unwrap_or(0);
+    let until_ns = reported.iter().map(|one| one.until_ns).max().unwrap_or(0);
     let is = match leader.role {
         Some(Role::Spare) => "a spare",
         Some(Role::StandBy) => "a stand-by",
         Some(Role::Voter) => "a voter",
         None => "a non-member",
     };
-    let mut finding = Finding::new(
+    let mut finding = InvariantFinding::new(
         "leader-without-a-vote",
         format!("{name} leads and is {is}"),
         format!("{name} leads without a vote."),
         format!(
             "Raft's configuration has {name} as {is}, but {} still named it as the leader, {}. A leader that loses its vote must step down, so that a voter can take over.",
-            listed(&voters),
-            lasting(since_ns, until_ns)
+            join_names(&voters),
+            describe_interval(since_ns, until_ns)
         ),
     )
     .between(since_ns, until_ns)

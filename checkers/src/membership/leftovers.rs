@@ -21,20 +21,20 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, Settled},
-    disturbance::Window,
-    judgement::{Finding, Judgement},
+    analysis::{MembershipAnalysis, SettledState},
+    disturbance::QuietWindow,
+    judgement::{InvariantFinding, Judgement},
     presence::sources_of,
     quiet::complete,
     roster::Id,
     standing::Change,
 };
-use crate::words::Clock;
+use crate::words::TimeFormatter;
 
 /// Error kind for removing a member that the system does not know.
 const NOT_FOUND: &str = "not-found";
 /// Kinds of `fail` that are not refusals by the system: no request was sent, or no usable answer came.
-const NOT_ITS_WORD: [&str; 9] = [
+const NOT_A_REFUSAL: [&str; 9] = [
     "killed",
     "no-member",
     "nonsense",
@@ -59,19 +59,22 @@ fn kind<'a>(change: &Change<'a>) -> &'a str {
 fn refused(change: &Change<'_>) -> bool {
     match change.operation.outcome {
         Outcome::Ok => false,
-        Outcome::Fail => !NOT_ITS_WORD.contains(&kind(change)),
+        Outcome::Fail => !NOT_A_REFUSAL.contains(&kind(change)),
         Outcome::Info => kind(change) == ANSWERED_ERROR,
     }
 }
 
 /// The last complete sample before `change` and after the member's previous operation that did not fail.
-fn before<'a>(analysis: &Analysis<'a>, change: &Change<'a>) -> Option<Settled<'a>> {
+fn state_before<'a>(
+    analysis: &MembershipAnalysis<'a>,
+    change: &Change<'a>,
+) -> Option<SettledState<'a>> {
     let end_ns = change.operation.invoked_ns;
     let done = analysis.changes.of(change.member).filter(|other| {
         other.operation.outcome != Outcome::Fail && other.operation.invoked_ns < end_ns
     });
     let start_ns = done.map(Change::end_ns).max().unwrap_or(0);
-    let window = Window { start_ns, end_ns };
+    let window = QuietWindow { start_ns, end_ns };
     analysis.by_sample.iter().rev().find_map(|sample| {
         let inside: Vec<usize> = sample
             .iter()
@@ -88,14 +91,14 @@ fn before<'a>(analysis: &Analysis<'a>, change: &Change<'a>) -> Option<Settled<'a
 }
 
 /// Readings that list a member.
-fn holding(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> Vec<usize> {
+fn holding(analysis: &MembershipAnalysis<'_>, state: &SettledState<'_>, member: Id) -> Vec<usize> {
     let lists = |number: &usize| analysis.readings[*number].lists(member);
-    seen.readings.iter().copied().filter(lists).collect()
+    state.readings.iter().copied().filter(lists).collect()
 }
 
 /// Whether the same source on the same node was read again before the change, and no longer listed its
 /// member.
-fn dropped_since(analysis: &Analysis<'_>, reading: usize, change: &Change<'_>) -> bool {
+fn dropped_since(analysis: &MembershipAnalysis<'_>, reading: usize, change: &Change<'_>) -> bool {
     let earlier = analysis.readings[reading].view;
     analysis.readings.iter().any(|later| {
         let view = later.view;
@@ -108,8 +111,8 @@ fn dropped_since(analysis: &Analysis<'_>, reading: usize, change: &Change<'_>) -
 }
 
 /// Whether every source lists the member, and none as pending.
-fn is_full(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> bool {
-    seen.readings.iter().all(|number| {
+fn is_full(analysis: &MembershipAnalysis<'_>, state: &SettledState<'_>, member: Id) -> bool {
+    state.readings.iter().all(|number| {
         let mut entries = analysis.readings[*number].entries(member).peekable();
         entries.peek().is_some() && entries.all(|entry| entry.state != Some(MemberState::Pending))
     })
@@ -117,12 +120,12 @@ fn is_full(analysis: &Analysis<'_>, seen: &Settled<'_>, member: Id) -> bool {
 
 /// The last probe outside faults that matches `which`, with the preceding sample, if the two contradict.
 fn contradicted<'b, 'a>(
-    analysis: &Analysis<'a>,
+    analysis: &MembershipAnalysis<'a>,
     probes: &[&'b Change<'a>],
     which: impl Fn(&Change<'a>) -> bool,
-    contradicts: impl Fn(&Change<'a>, &Settled<'a>) -> bool,
+    contradicts: impl Fn(&Change<'a>, &SettledState<'a>) -> bool,
     judgement: &mut Judgement,
-) -> Option<(&'b Change<'a>, Settled<'a>)> {
+) -> Option<(&'b Change<'a>, SettledState<'a>)> {
     let undisturbed = |change: &&&Change<'a>| {
         let end_ns = change.end_ns().min(analysis.horizon_ns);
         let faults = analysis.faults_during(change.operation.invoked_ns, end_ns);
@@ -130,7 +133,7 @@ fn contradicted<'b, 'a>(
     };
     let mut tried = probes.iter().filter(|change| which(change));
     let last = tried.rfind(undisturbed)?;
-    let Some(seen) = before(analysis, last) else {
+    let Some(state) = state_before(analysis, last) else {
         let name = analysis.name(last.member);
         let why = format!(
             "operation {} ({} {name}) was refused, but no complete sample shows the state of {name} before it",
@@ -139,18 +142,18 @@ fn contradicted<'b, 'a>(
         judgement.gaps.push(("not-seen", why));
         return None;
     };
-    contradicts(last, &seen).then_some((last, seen))
+    contradicts(last, &state).then_some((last, state))
 }
 
 /// Judges the repair attempts on one member.
 pub(super) fn judge(
-    analysis: &Analysis<'_>,
+    analysis: &MembershipAnalysis<'_>,
     member: Id,
     probes: &[&Change<'_>],
     judgement: &mut Judgement,
 ) {
-    let in_store = |change: &Change<'_>, seen: &Settled<'_>| {
-        holding(analysis, seen, member).iter().any(|number| {
+    let in_store = |change: &Change<'_>, state: &SettledState<'_>| {
+        holding(analysis, state, member).iter().any(|number| {
             let source = analysis.readings[*number].view.source;
             matches!(source, Source::Database | Source::Truststore)
                 && !dropped_since(analysis, *number, change)
@@ -168,7 +171,7 @@ pub(super) fn judge(
         })
         .flatten();
     let which = |change: &Change<'_>| unwiped(change) && refused(change);
-    let half = |_: &Change<'_>, seen: &Settled<'_>| !is_full(analysis, seen, member);
+    let half = |_: &Change<'_>, state: &SettledState<'_>| !is_full(analysis, state, member);
     let retry = contradicted(analysis, probes, which, half, judgement);
     let name = analysis.name(member);
     let (mut what, mut operations, mut story) = (Vec::new(), Vec::new(), String::new());
@@ -176,7 +179,7 @@ pub(super) fn judge(
         ("joined again without a wipe", &retry),
         ("removed", &removal),
     ] {
-        let Some((change, seen)) = found else {
+        let Some((change, state)) = found else {
             continue;
         };
         let by_force = change.operation.input.get("force") == Some(&true.into());
@@ -186,16 +189,16 @@ pub(super) fn judge(
             words.to_owned()
         });
         operations.push(change.operation);
-        let clock = Clock::spanning([seen.until_ns, change.end_ns()]);
-        let held = holding(analysis, seen, member);
+        let clock = TimeFormatter::spanning([state.until_ns, change.end_ns()]);
+        let held = holding(analysis, state, member);
         let held = match held.as_slice() {
             [] => "no source".to_owned(),
             held => sources_of(analysis, held),
         };
         story.push_str(&format!(
             "At {} {name} was in {held}. {} ",
-            clock.at(seen.until_ns),
-            analysis.tell(change)
+            clock.at(state.until_ns),
+            analysis.describe_change(change)
         ));
     }
     if operations.is_empty() {
@@ -210,7 +213,7 @@ pub(super) fn judge(
     story.push_str(&match worked {
         Some(change) => format!(
             "Wiping the node and joining it worked. {}",
-            analysis.tell(change)
+            analysis.describe_change(change)
         ),
         None => "No later attempt to join it worked.".to_owned(),
     });
@@ -227,9 +230,9 @@ pub(super) fn judge(
         None => format!("{refusal}."),
     };
     judgement.add(
-        Finding::new("way-out-refused", refusal, title, story)
+        InvariantFinding::new("way-out-refused", refusal, title, story)
             .about(&operations)
             .on([name.to_owned()])
-            .led_by(analysis, doubt),
+            .caused_by(analysis, doubt),
     );
 }

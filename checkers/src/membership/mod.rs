@@ -49,7 +49,7 @@ use harness_core::{
 use serde_json::json;
 
 use crate::words;
-use analysis::Analysis;
+use analysis::MembershipAnalysis;
 use judgement::Judgement;
 
 pub use harness_core::membership::invariants::{INVARIANTS, Invariant};
@@ -58,7 +58,7 @@ pub use rules::SETTLE_MS;
 /// The name of the checker that judges them all in one result.
 pub const NAME: &str = "membership";
 
-fn judge(id: InvariantId, analysis: &Analysis<'_>, budget: &dyn Budget) -> Judgement {
+fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget) -> Judgement {
     match id {
         InvariantId::ThreeSourceAgreement => agreement::three_source_agreement(analysis),
         InvariantId::NoGhost => presence::no_ghost(analysis),
@@ -91,7 +91,11 @@ fn judge(id: InvariantId, analysis: &Analysis<'_>, budget: &dyn Budget) -> Judge
     }
 }
 
-fn result(invariant: Invariant, analysis: &Analysis<'_>, budget: &dyn Budget) -> CheckResult {
+fn result(
+    invariant: Invariant,
+    analysis: &MembershipAnalysis<'_>,
+    budget: &dyn Budget,
+) -> CheckResult {
     let mut judgement = judge(invariant.id, analysis, budget);
     if let Some(problem) = &analysis.rules.problem {
         judgement.notes.push(words::note(
@@ -115,9 +119,9 @@ pub fn judge_membership(input: &CheckInput<'_>, budget: &dyn Budget) -> Vec<Chec
 
 /// A checker for a single invariant, named after it.
 #[derive(Clone, Copy)]
-pub struct One(pub Invariant);
+pub struct InvariantChecker(pub Invariant);
 
-impl Checker for One {
+impl Checker for InvariantChecker {
     fn name(&self) -> &str {
         self.0.name
     }
@@ -132,15 +136,15 @@ impl Checker for One {
 pub fn checkers() -> Vec<Box<dyn Checker>> {
     INVARIANTS
         .iter()
-        .map(|invariant| -> Box<dyn Checker> { Box::new(One(*invariant)) })
+        .map(|invariant| -> Box<dyn Checker> { Box::new(InvariantChecker(*invariant)) })
         .collect()
 }
 
 /// All invariants merged to one result.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Membership;
+pub struct MembershipChecker;
 
-impl Checker for Membership {
+impl Checker for MembershipChecker {
     fn name(&self) -> &str {
         NAME
     }

@@ -15,18 +15,21 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 use super::{
-    analysis::{Analysis, because},
-    judgement::{Finding, Judgement},
+    analysis::{MembershipAnalysis, error_suffix},
+    judgement::{InvariantFinding, Judgement},
 };
 use crate::{
     linear::{Keyed, Linearizable, Options},
-    words::{self, Clock, cut},
+    words::{self, TimeFormatter, cut},
 };
 
 /// Error kind of an operation that reached its deadline.
 const TIMEOUT: &str = "timeout";
 
-pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budget) -> Judgement {
+pub(super) fn linearizable_membership(
+    analysis: &MembershipAnalysis<'_>,
+    budget: &dyn Budget,
+) -> Judgement {
     let operations = &analysis.input.history.operations;
     let listed = |operation: &&Operation| &*operation.f == LIST && operation.outcome == Outcome::Ok;
     if !operations.iter().any(|operation| listed(&operation)) {
@@ -38,7 +41,7 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
         return gap("no-initial-members", "the initial members are unknown");
     };
     let history = History {
-        operations: operations.iter().filter_map(on_a_set).collect(),
+        operations: operations.iter().filter_map(as_set_operation).collect(),
         ..History::default()
     };
     let members: Vec<&str> = analysis
@@ -72,7 +75,7 @@ pub(super) fn linearizable_membership(analysis: &Analysis<'_>, budget: &dyn Budg
         Verdict::Unknown => judgement.gaps.push(("not-decided", result.summary)),
         Verdict::Invalid => {
             for witness in result.witnesses {
-                let mut finding = Finding::new(
+                let mut finding = InvariantFinding::new(
                     "no-legal-order",
                     "joins, removes and lists are not linearizable".to_owned(),
                     witness.title,
@@ -99,7 +102,7 @@ fn gap(kind: &'static str, why: &str) -> Judgement {
 }
 
 /// Translates an operation for the `membership` model; `None` if it is not a join, remove or list.
-fn on_a_set(operation: &Operation) -> Option<Operation> {
+fn as_set_operation(operation: &Operation) -> Option<Operation> {
     if &*operation.f == LIST {
         return Some(operation.clone());
     }
@@ -117,7 +120,7 @@ fn on_a_set(operation: &Operation) -> Option<Operation> {
     })
 }
 
-pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let mut by_token: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
     for change in &analysis.changes.all {
         if change.kind != ChangeKind::Join {
@@ -144,15 +147,15 @@ pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
         ..Judgement::default()
     };
     for (token, joins) in &by_token {
-        let let_in: Vec<&Operation> = joins
+        let admitted: Vec<&Operation> = joins
             .iter()
             .copied()
             .filter(|join| join.outcome == Outcome::Ok)
             .collect();
-        if let_in.len() < 2 {
+        if admitted.len() < 2 {
             continue;
         }
-        let names: Vec<String> = let_in
+        let names: Vec<String> = admitted
             .iter()
             .map(|join| {
                 format!(
@@ -164,25 +167,25 @@ pub(super) fn token_single_use(analysis: &Analysis<'_>) -> Judgement {
             .collect();
         let token = cut(token, 16);
         judgement.add(
-            Finding::new(
+            InvariantFinding::new(
                 "token-used-twice",
                 format!(
                     "token {token} admitted {}",
-                    words::plural(let_in.len(), "member", "members")
+                    words::plural(admitted.len(), "member", "members")
                 ),
                 "A token was used twice.".to_owned(),
                 format!(
                     "Token {token} admitted {}.",
-                    super::judgement::listed(&names)
+                    super::judgement::join_names(&names)
                 ),
             )
-            .about(&let_in),
+            .about(&admitted),
         );
     }
     judgement
 }
 
-pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let about_membership = |operation: &&Operation| {
         change(&operation.f).is_some() || matches!(&*operation.f, LIST | REMOVED_PROBE)
     };
@@ -222,9 +225,9 @@ pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
         if !timed_out || !analysis.faults_during(from_ns, end_ns).is_empty() {
             continue;
         }
-        let clock = Clock::spanning([operation.invoked_ns, end_ns]);
+        let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns]);
         judgement.add(
-            Finding::new(
+            InvariantFinding::new(
                 "hung",
                 format!("{what} (operation {}) hung", operation.index),
                 format!("Operation {} hung.", operation.index),
@@ -233,7 +236,7 @@ pub(super) fn no_hang(analysis: &Analysis<'_>) -> Judgement {
                     words::on_node(operation),
                     clock.at(operation.invoked_ns),
                     clock.at(end_ns),
-                    because(operation)
+                    error_suffix(operation)
                 ),
             )
             .about(&[operation])

@@ -17,31 +17,31 @@
 use harness_core::{history::Outcome, membership::ChangeKind};
 
 use super::{
-    analysis::{Analysis, Settled},
-    judgement::{Finding, Judgement, nodes_of},
-    presence::{lasting, places_of, readings_that, sources_of},
+    analysis::{MembershipAnalysis, SettledState},
+    judgement::{InvariantFinding, Judgement, nodes_of},
+    presence::{describe_copies, describe_interval, readings_that, sources_of},
     since::since,
-    standing::{Change, Status},
+    standing::{Change, MemberStatus},
 };
 
 /// Whether the sources must list the member, must not, or need only agree.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Expected {
+enum ExpectedListing {
     In,
     Out,
     Same,
 }
 
-struct Rule {
+struct OutcomeRule {
     kind: ChangeKind,
     outcome: Outcome,
-    status: Status,
-    expected: Expected,
+    status: MemberStatus,
+    expected: ExpectedListing,
     witness: &'static str,
     valid: &'static str,
 }
 
-fn judge(analysis: &Analysis<'_>, rule: &Rule) -> Judgement {
+fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Judgement {
     let candidates = analysis
         .changes
         .all
@@ -59,7 +59,7 @@ fn judge(analysis: &Analysis<'_>, rule: &Rule) -> Judgement {
     let mut judged: Vec<u64> = Vec::new();
     let mut judgement = Judgement::at_quiescence(analysis, rule.valid, |settled| {
         let mut findings = Vec::new();
-        for standing in &settled.standings {
+        for standing in &settled.statuses {
             let Some(cause) = standing.cause else {
                 continue;
             };
@@ -83,134 +83,136 @@ fn judge(analysis: &Analysis<'_>, rule: &Rule) -> Judgement {
 }
 
 fn contradiction(
-    analysis: &Analysis<'_>,
-    settled: &Settled<'_>,
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
     change: &Change<'_>,
-    rule: &Rule,
-) -> Option<Finding> {
+    rule: &OutcomeRule,
+) -> Option<InvariantFinding> {
     let inside = readings_that(analysis, settled, change.member, true);
     let outside = readings_that(analysis, settled, change.member, false);
     let (wrong, is) = match rule.expected {
-        Expected::In => (outside.clone(), "not in"),
-        Expected::Out => (inside, "in"),
-        Expected::Same if inside.is_empty() || outside.is_empty() => return None,
-        Expected::Same => (inside, "in"),
+        ExpectedListing::In => (outside.clone(), "not in"),
+        ExpectedListing::Out => (inside, "in"),
+        ExpectedListing::Same if inside.is_empty() || outside.is_empty() => return None,
+        ExpectedListing::Same => (inside, "in"),
     };
     if wrong.is_empty() {
         return None;
     }
     let name = analysis.name(change.member);
     let since_ns = since(analysis, settled, change.member);
-    let lasting = lasting(since_ns, settled.until_ns);
-    let places = places_of(analysis, &wrong);
+    let lasting = describe_interval(since_ns, settled.until_ns);
+    let copies = describe_copies(analysis, &wrong);
     let story = match rule.expected {
-        Expected::Same => format!(
-            "{name} is in {places}, but not in {}, {lasting}.",
-            places_of(analysis, &outside)
+        ExpectedListing::Same => format!(
+            "{name} is in {copies}, but not in {}, {lasting}.",
+            describe_copies(analysis, &outside)
         ),
-        Expected::In | Expected::Out => format!("{name} is {is} {places}, {lasting}."),
+        ExpectedListing::In | ExpectedListing::Out => {
+            format!("{name} is {is} {copies}, {lasting}.")
+        }
     };
     let f = &change.operation.f;
     let outcome = rule.outcome.as_str();
     Some(
-        Finding::new(
+        InvariantFinding::new(
             rule.witness,
             format!(
                 "{name} {is} {} after a {f} that ended {outcome}",
                 sources_of(analysis, &wrong)
             ),
             match rule.expected {
-                Expected::In => format!("{name} should be in every source."),
-                Expected::Out => format!("{name} should not be in any source."),
-                Expected::Same => format!("The {f} of {name} took effect only partly."),
+                ExpectedListing::In => format!("{name} should be in every source."),
+                ExpectedListing::Out => format!("{name} should not be in any source."),
+                ExpectedListing::Same => format!("The {f} of {name} took effect only partly."),
             },
             story,
         )
         .between(since_ns, settled.until_ns)
         .on(nodes_of(analysis, &wrong))
         .on([name.to_owned()])
-        .led_by(analysis, Some(change)),
+        .caused_by(analysis, Some(change)),
     )
 }
 
-pub(super) fn ok_join_durable(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn ok_join_durable(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Join,
             outcome: Outcome::Ok,
-            status: Status::In,
-            expected: Expected::In,
+            status: MemberStatus::In,
+            expected: ExpectedListing::In,
             witness: "joined-and-gone",
             valid: "every member that joined is in every source",
         },
     )
 }
 
-pub(super) fn fail_join_clean(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn fail_join_clean(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Join,
             outcome: Outcome::Fail,
-            status: Status::Out,
-            expected: Expected::Out,
+            status: MemberStatus::Out,
+            expected: ExpectedListing::Out,
             witness: "remains-of-a-join",
             valid: "refused joins left nothing",
         },
     )
 }
 
-pub(super) fn info_join_atomic(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn info_join_atomic(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Join,
             outcome: Outcome::Info,
-            status: Status::Open,
-            expected: Expected::Same,
+            status: MemberStatus::Indeterminate,
+            expected: ExpectedListing::Same,
             witness: "half-a-join",
             valid: "indeterminate joins took effect everywhere or nowhere",
         },
     )
 }
 
-pub(super) fn ok_remove_complete(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn ok_remove_complete(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Remove,
             outcome: Outcome::Ok,
-            status: Status::Out,
-            expected: Expected::Out,
+            status: MemberStatus::Out,
+            expected: ExpectedListing::Out,
             witness: "removed-and-there",
             valid: "no source lists a removed member",
         },
     )
 }
 
-pub(super) fn fail_remove_intact(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn fail_remove_intact(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Remove,
             outcome: Outcome::Fail,
-            status: Status::In,
-            expected: Expected::In,
+            status: MemberStatus::In,
+            expected: ExpectedListing::In,
             witness: "harmed-by-a-refused-remove",
             valid: "refused removes changed nothing",
         },
     )
 }
 
-pub(super) fn info_remove_atomic(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn info_remove_atomic(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judge(
         analysis,
-        &Rule {
+        &OutcomeRule {
             kind: ChangeKind::Remove,
             outcome: Outcome::Info,
-            status: Status::Open,
-            expected: Expected::Same,
+            status: MemberStatus::Indeterminate,
+            expected: ExpectedListing::Same,
             witness: "half-a-remove",
             valid: "indeterminate removes took effect everywhere or nowhere",
         },

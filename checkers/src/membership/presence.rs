@@ -9,40 +9,40 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::view::{MemberState, Source};
 
 use super::{
-    analysis::{Analysis, Settled},
-    judgement::{Finding, Judgement, listed, nodes_of},
+    analysis::{MembershipAnalysis, SettledState},
+    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
     roster::Id,
     since::since,
-    standing::Status,
+    standing::MemberStatus,
 };
-use crate::words::Clock;
+use crate::words::TimeFormatter;
 
-pub(super) fn no_ghost(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn no_ghost(analysis: &MembershipAnalysis<'_>) -> Judgement {
     Judgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
         let ghosts = analysis.roster.ids().filter(|id| {
-            settled.standings[*id].status == Status::Out || analysis.roster.is_foreign(*id)
+            settled.statuses[*id].status == MemberStatus::Out || analysis.roster.is_foreign(*id)
         });
         ghosts
-            .filter_map(|id| misplaced(analysis, settled, id, true))
+            .filter_map(|id| ghost_or_lost(analysis, settled, id, true))
             .collect()
     })
 }
 
-pub(super) fn no_lost(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn no_lost(analysis: &MembershipAnalysis<'_>) -> Judgement {
     Judgement::at_quiescence(analysis, "every member is listed everywhere", |settled| {
         analysis
             .roster
             .ids()
-            .filter(|id| settled.standings[*id].status == Status::In)
-            .filter_map(|id| misplaced(analysis, settled, id, false))
+            .filter(|id| settled.statuses[*id].status == MemberStatus::In)
+            .filter_map(|id| ghost_or_lost(analysis, settled, id, false))
             .collect()
     })
 }
 
 /// Indices of the readings that list the member if `list` is true, else of those that do not.
 pub(super) fn readings_that(
-    analysis: &Analysis<'_>,
-    settled: &Settled<'_>,
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
     id: Id,
     list: bool,
 ) -> Vec<usize> {
@@ -55,15 +55,15 @@ pub(super) fn readings_that(
 }
 
 /// Names sources, grouped by their nodes: `database and truststore on n1 and n2; raft (disk) on n2`.
-pub(super) fn places_of<'b>(
-    analysis: &Analysis<'_>,
+pub(super) fn describe_copies<'b>(
+    analysis: &MembershipAnalysis<'_>,
     readings: impl IntoIterator<Item = &'b usize>,
 ) -> String {
     let mut nodes: BTreeMap<(Source, Option<&str>), BTreeSet<Id>> = BTreeMap::new();
     for number in readings {
-        let place = &analysis.places[analysis.readings[*number].place];
-        let of_kind = nodes.entry((place.source, place.label.as_deref()));
-        of_kind.or_default().extend(place.node);
+        let copy = &analysis.copies[analysis.readings[*number].copy];
+        let of_kind = nodes.entry((copy.source, copy.label.as_deref()));
+        of_kind.or_default().extend(copy.node);
     }
     let mut groups: Vec<(Vec<String>, Vec<String>)> = Vec::new();
     for ((source, label), nodes) in nodes {
@@ -78,15 +78,15 @@ pub(super) fn places_of<'b>(
             None => groups.push((vec![source], names)),
         }
     }
-    let places = groups
+    let copies = groups
         .iter()
-        .map(|(sources, names)| format!("{} on {}", listed(sources), listed(names)));
-    places.collect::<Vec<_>>().join("; ")
+        .map(|(sources, names)| format!("{} on {}", join_names(sources), join_names(names)));
+    copies.collect::<Vec<_>>().join("; ")
 }
 
 /// `since 27.06 s (last read at 63.17 s)`.
-pub(super) fn lasting(since_ns: u64, until_ns: u64) -> String {
-    let clock = Clock::spanning([since_ns, until_ns]);
+pub(super) fn describe_interval(since_ns: u64, until_ns: u64) -> String {
+    let clock = TimeFormatter::spanning([since_ns, until_ns]);
     format!(
         "since {} (last read at {})",
         clock.at(since_ns),
@@ -95,7 +95,7 @@ pub(super) fn lasting(since_ns: u64, until_ns: u64) -> String {
 }
 
 /// Sources of readings, each once: `database+raft`.
-pub(super) fn sources_of(analysis: &Analysis<'_>, readings: &[usize]) -> String {
+pub(super) fn sources_of(analysis: &MembershipAnalysis<'_>, readings: &[usize]) -> String {
     let found = Source::ALL.into_iter().filter(|source| {
         readings
             .iter()
@@ -104,25 +104,25 @@ pub(super) fn sources_of(analysis: &Analysis<'_>, readings: &[usize]) -> String 
     found.map(Source::as_str).collect::<Vec<_>>().join("+")
 }
 
-fn misplaced(
-    analysis: &Analysis<'_>,
-    settled: &Settled<'_>,
+fn ghost_or_lost(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
     id: Id,
     ghost: bool,
-) -> Option<Finding> {
+) -> Option<InvariantFinding> {
     let wrong = readings_that(analysis, settled, id, ghost);
     if wrong.is_empty() {
         return None;
     }
     let name = analysis.name(id);
     let since_ns = since(analysis, settled, id);
-    let places = format!(
+    let copies = format!(
         "{}, {}",
-        places_of(analysis, &wrong),
-        lasting(since_ns, settled.until_ns)
+        describe_copies(analysis, &wrong),
+        describe_interval(since_ns, settled.until_ns)
     );
     let sources = sources_of(analysis, &wrong);
-    let cause = settled.standings[id].cause;
+    let cause = settled.statuses[id].cause;
     let finding = if ghost {
         let why = if analysis.roster.is_foreign(id) {
             "matches no node of the lab"
@@ -131,18 +131,18 @@ fn misplaced(
         } else {
             "never joined"
         };
-        Finding::new(
+        InvariantFinding::new(
             "ghost",
             format!("{name} still in {sources}"),
             format!("{name} is listed but is not a member."),
-            format!("{name} {why}, but is in {places}."),
+            format!("{name} {why}, but is in {copies}."),
         )
     } else {
-        Finding::new(
+        InvariantFinding::new(
             "lost",
             format!("{name} missing from {sources}"),
             format!("{name} is a member but is not listed everywhere."),
-            format!("{name} is a member, but is missing from {places}."),
+            format!("{name} is a member, but is missing from {copies}."),
         )
     };
     Some(
@@ -150,11 +150,11 @@ fn misplaced(
             .between(since_ns, settled.until_ns)
             .on(nodes_of(analysis, &wrong))
             .on([name.to_owned()])
-            .led_by(analysis, cause.as_ref()),
+            .caused_by(analysis, cause.as_ref()),
     )
 }
 
-pub(super) fn no_pending(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn no_pending(analysis: &MembershipAnalysis<'_>) -> Judgement {
     if !analysis.rules.has(Source::Database) {
         return Judgement::not_applicable(
             "this system has no member database, so no member can be pending",
@@ -169,7 +169,11 @@ pub(super) fn no_pending(analysis: &Analysis<'_>) -> Judgement {
     })
 }
 
-fn pending(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<Finding> {
+fn pending(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+    id: Id,
+) -> Option<InvariantFinding> {
     let is_pending = |number: &usize| {
         analysis.readings[*number]
             .entries(id)
@@ -186,21 +190,21 @@ fn pending(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<Fin
     }
     let name = analysis.name(id);
     let since_ns = since(analysis, settled, id);
-    let places = places_of(analysis, &wrong);
-    let lasting = lasting(since_ns, settled.until_ns);
-    let cause = settled.standings[id].cause;
+    let copies = describe_copies(analysis, &wrong);
+    let lasting = describe_interval(since_ns, settled.until_ns);
+    let cause = settled.statuses[id].cause;
     Some(
-        Finding::new(
+        InvariantFinding::new(
             "pending",
             format!("{name} pending in {}", sources_of(analysis, &wrong)),
             format!("{name} is stuck in the pending state."),
             format!(
-                "{name} is listed as pending in {places}, {lasting}, although no join is in progress."
+                "{name} is listed as pending in {copies}, {lasting}, although no join is in progress."
             ),
         )
         .between(since_ns, settled.until_ns)
         .on(nodes_of(analysis, &wrong))
         .on([name.to_owned()])
-        .led_by(analysis, cause.as_ref()),
+        .caused_by(analysis, cause.as_ref()),
     )
 }

@@ -17,25 +17,25 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, because},
-    judgement::{Finding, Judgement, listed},
+    analysis::{MembershipAnalysis, error_suffix},
+    judgement::{InvariantFinding, Judgement, join_names},
     leftovers,
     order::still_inside,
     roster::Id,
-    standing::{Change, Status},
+    standing::{Change, MemberStatus},
 };
 use crate::{
     reach,
-    words::{self, Clock, end_ns},
+    words::{self, TimeFormatter, end_ns},
 };
 
-pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let end_ns = analysis.horizon_ns;
     let mut probes: BTreeMap<Id, Vec<&Operation>> = BTreeMap::new();
     for operation in &analysis.input.history.operations {
         if &*operation.f == REMOVED_PROBE
             && let Some(member) = member_of(operation).and_then(|name| analysis.roster.named(name))
-            && analysis.standing(member, operation.invoked_ns).status == Status::Out
+            && analysis.status_at(member, operation.invoked_ns).status == MemberStatus::Out
         {
             probes.entry(member).or_default().push(operation);
         }
@@ -44,11 +44,11 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
         .roster
         .ids()
         .filter(|id| {
-            let standing = analysis.standing(*id, end_ns);
+            let standing = analysis.status_at(*id, end_ns);
             let by_load = |change: &Change<'_>| {
                 change.is(ChangeKind::Remove, Outcome::Ok) && change.purpose == Purpose::Load
             };
-            standing.status == Status::Out && standing.cause.as_ref().is_some_and(by_load)
+            standing.status == MemberStatus::Out && standing.cause.as_ref().is_some_and(by_load)
         })
         .collect();
     if removed.is_empty() && probes.is_empty() {
@@ -68,12 +68,12 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
             .iter()
             .filter(|probe| still_inside(probe) == Some(true))
         {
-            let clock = Clock::spanning([probe.invoked_ns, end_ns]);
+            let clock = TimeFormatter::spanning([probe.invoked_ns, end_ns]);
             let story = format!(
                 "{name} was probed at {}, after it had been removed, and could still read or write.",
                 clock.at(probe.invoked_ns)
             );
-            let finding = Finding::new(
+            let finding = InvariantFinding::new(
                 "still-inside",
                 format!("{name} can still read or write"),
                 format!("{name} was removed but can still read or write."),
@@ -81,8 +81,8 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
             )
             .about(&[probe])
             .on([name.to_owned()]);
-            let cause = analysis.standing(*id, probe.invoked_ns).cause;
-            judgement.add(finding.led_by(analysis, cause.as_ref()));
+            let cause = analysis.status_at(*id, probe.invoked_ns).cause;
+            judgement.add(finding.caused_by(analysis, cause.as_ref()));
         }
     }
     for id in removed {
@@ -100,7 +100,7 @@ pub(super) fn removed_is_out(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-pub(super) fn progress_after_heal(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let healed = analysis
         .input
         .faults
@@ -128,8 +128,8 @@ pub(super) fn progress_after_heal(analysis: &Analysis<'_>) -> Judgement {
     let live: Vec<Id> = analysis
         .roster
         .ids()
-        .filter(|id| analysis.standing(*id, start_ns).status == Status::In)
-        .filter(|id| analysis.standing(*id, analysis.horizon_ns).status == Status::In)
+        .filter(|id| analysis.status_at(*id, start_ns).status == MemberStatus::In)
+        .filter(|id| analysis.status_at(*id, analysis.horizon_ns).status == MemberStatus::In)
         .filter(|id| meant(id) && !stopped(*id))
         .collect();
     let mut judgement = Judgement {
@@ -151,7 +151,12 @@ pub(super) fn progress_after_heal(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-fn judge_writes(analysis: &Analysis<'_>, id: Id, start_ns: u64, judgement: &mut Judgement) {
+fn judge_writes(
+    analysis: &MembershipAnalysis<'_>,
+    id: Id,
+    start_ns: u64,
+    judgement: &mut Judgement,
+) {
     let name = analysis.name(id);
     let attempts: Vec<&Operation> = analysis
         .input
@@ -190,15 +195,15 @@ fn judge_writes(analysis: &Analysis<'_>, id: Id, start_ns: u64, judgement: &mut 
         judgement.gaps.push(("cut-off", why));
         return;
     }
-    let clock = Clock::spanning([start_ns, limit_ns]);
+    let clock = TimeFormatter::spanning([start_ns, limit_ns]);
     let story = format!(
         "{} on {name} from {} to {}, and none succeeded{}.",
         words::plural(attempts.len(), "write was tried", "writes were tried"),
         clock.at(start_ns),
         clock.at(end_ns(last)),
-        because(last)
+        error_suffix(last)
     );
-    let finding = Finding::new(
+    let finding = InvariantFinding::new(
         "no-progress",
         format!("{name} accepts no write"),
         format!("{name} accepts no write after healing."),
@@ -208,7 +213,7 @@ fn judge_writes(analysis: &Analysis<'_>, id: Id, start_ns: u64, judgement: &mut 
 }
 
 /// The result of all attempts at one kind of change on one member.
-enum Tried<'b, 'a> {
+enum ChangeAttempts<'b, 'a> {
     Succeeded,
     Never,
     /// Not retried after the opposite change succeeded.
@@ -219,11 +224,11 @@ enum Tried<'b, 'a> {
     Refused(&'b Change<'a>),
 }
 
-fn tried<'b, 'a>(
-    analysis: &Analysis<'a>,
+fn attempts_of<'b, 'a>(
+    analysis: &MembershipAnalysis<'a>,
     probes: &[&'b Change<'a>],
     kind: ChangeKind,
-) -> Tried<'b, 'a> {
+) -> ChangeAttempts<'b, 'a> {
     // A retry without wiping counts here only if it worked; `leftovers` judges its failure.
     let counts = |change: &Change<'_>| {
         change.operation.outcome == Outcome::Ok || !leftovers::unwiped(change)
@@ -233,10 +238,10 @@ fn tried<'b, 'a>(
         of_kind.filter(|change| counts(change))
     };
     if attempts().any(|change| change.operation.outcome == Outcome::Ok) {
-        return Tried::Succeeded;
+        return ChangeAttempts::Succeeded;
     }
     let Some(last) = attempts().next_back() else {
-        return Tried::Never;
+        return ChangeAttempts::Never;
     };
     let opposite_since = probes.iter().any(|change| {
         change.kind != kind
@@ -244,19 +249,19 @@ fn tried<'b, 'a>(
             && change.operation.index > last.operation.index
     });
     if opposite_since {
-        return Tried::Superseded;
+        return ChangeAttempts::Superseded;
     }
     let end_ns = last.end_ns().min(analysis.horizon_ns);
     match analysis
         .faults_during(last.operation.invoked_ns, end_ns)
         .first()
     {
-        Some(fault) => Tried::Disturbed(fault),
-        None => Tried::Refused(last),
+        Some(fault) => ChangeAttempts::Disturbed(fault),
+        None => ChangeAttempts::Refused(last),
     }
 }
 
-pub(super) fn membership_progress(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let mut probed: BTreeMap<(bool, Id), Vec<&Change<'_>>> = BTreeMap::new();
     let mut lasts: BTreeMap<Id, &Change<'_>> = BTreeMap::new();
     for change in &analysis.changes.all {
@@ -317,12 +322,12 @@ pub(super) fn membership_progress(analysis: &Analysis<'_>) -> Judgement {
         .keys()
         .map(|(_, member)| analysis.name(*member).to_owned())
         .collect();
-    judgement.valid = format!("{} could be joined and removed", listed(&names));
+    judgement.valid = format!("{} could be joined and removed", join_names(&names));
     judgement
 }
 
 fn judge_probe(
-    analysis: &Analysis<'_>,
+    analysis: &MembershipAnalysis<'_>,
     (canary, member): (bool, Id),
     probes: &[&Change<'_>],
     kind: ChangeKind,
@@ -335,23 +340,23 @@ fn judge_probe(
         (ChangeKind::Remove, _) => ("removing", ""),
     };
     let what = format!("{verb} {name}{again}");
-    match tried(analysis, probes, kind) {
-        Tried::Succeeded => {}
-        Tried::Never => judgement
+    match attempts_of(analysis, probes, kind) {
+        ChangeAttempts::Succeeded => {}
+        ChangeAttempts::Never => judgement
             .gaps
             .push(("not-tried", format!("{what} was not tried"))),
-        Tried::Superseded => judgement.gaps.push((
+        ChangeAttempts::Superseded => judgement.gaps.push((
             "not-tried-again",
             format!("{what} was refused, and not retried after the opposite change succeeded"),
         )),
-        Tried::Disturbed(fault) => judgement.gaps.push((
+        ChangeAttempts::Disturbed(fault) => judgement.gaps.push((
             "disturbed",
             format!(
                 "{what} did not succeed, but fault {} ({}) was active",
                 fault.id, fault.label
             ),
         )),
-        Tried::Refused(last) => {
+        ChangeAttempts::Refused(last) => {
             let title = if canary {
                 "The cluster refuses changes.".to_owned()
             } else {
@@ -367,15 +372,15 @@ fn judge_probe(
                 _ => "unsuccessful (outcome unknown)",
             };
             judgement.add(
-                Finding::new(
+                InvariantFinding::new(
                     "change-refused",
                     format!("{what} is {word}"),
                     title,
-                    analysis.tell(last),
+                    analysis.describe_change(last),
                 )
                 .about(&[last.operation])
                 .on([name.to_owned()])
-                .led_by(analysis, doubt),
+                .caused_by(analysis, doubt),
             );
         }
     }

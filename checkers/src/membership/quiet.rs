@@ -29,42 +29,42 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, Reading, Settled},
-    disturbance::{Doing, Window},
+    analysis::{MatchedView, MembershipAnalysis, SettledState},
+    disturbance::{DisturbanceCause, QuietWindow},
     roster::Id,
-    standing::{Standing, Status},
+    standing::{MemberStatus, StatusWithCause},
 };
-use crate::words::Clock;
+use crate::words::TimeFormatter;
 
 /// Analyses a run, with what the sources held in each quiet window.
-pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> Analysis<'a> {
-    let mut analysis = Analysis::new(input);
+pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> MembershipAnalysis<'a> {
+    let mut analysis = MembershipAnalysis::new(input);
     (analysis.settled, analysis.unsettled) = settle(&analysis);
     analysis
 }
 
 /// Returns the state in each window that can be judged, and the reason if the end of the run cannot be.
-fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
+fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Option<String>) {
     let last = analysis
         .disturbances
         .iter()
         .filter(|disturbance| !disturbance.probe)
         .max_by_key(|disturbance| disturbance.end_ns);
     let last_end_ns = last.map_or(0, |last| last.end_ns);
-    let mut settled: Vec<Settled<'a>> = Vec::new();
+    let mut settled: Vec<SettledState<'a>> = Vec::new();
     // Report the latest reason. "No sample" is the fallback.
-    let (mut reason, mut not_looked) = (None, None);
+    let (mut reason, mut unsampled) = (None, None);
     for window in &analysis.windows {
         match settle_window(analysis, *window) {
             Ok(found) => settled.push(found),
             Err(_) if window.start_ns < last_end_ns => {}
             Err(Some(why)) => reason = Some(why),
-            Err(None) => not_looked = Some(window),
+            Err(None) => unsampled = Some(window),
         }
     }
     let reason = reason.or_else(|| {
-        not_looked.map(|window| {
-            let clock = Clock::spanning([window.start_ns, window.end_ns]);
+        unsampled.map(|window| {
+            let clock = TimeFormatter::spanning([window.start_ns, window.end_ns]);
             format!(
                 "no sample of the views was taken in the quiet window from {} to {}",
                 clock.at(window.start_ns),
@@ -79,10 +79,10 @@ fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
         return (settled, None);
     }
     let reason = reason.unwrap_or_else(|| match last {
-        Some(last) if last.end_ns == u64::MAX => match last.doing {
-            Doing::Fault(id) => format!("the heal of fault {id} was never observed"),
-            Doing::Change(index) => format!("operation {index} was still under way at the end"),
-            Doing::Forming => "the cluster was never formed".to_owned(),
+        Some(last) if last.end_ns == u64::MAX => match last.cause {
+            DisturbanceCause::Fault(id) => format!("the heal of fault {id} was never observed"),
+            DisturbanceCause::Change(index) => format!("operation {index} was still under way at the end"),
+            DisturbanceCause::Forming => "the cluster was never formed".to_owned(),
         },
         _ => format!(
             "the cluster was never quiet for the settle time ({} ms) after the last join, remove or fault",
@@ -94,9 +94,9 @@ fn settle<'a>(analysis: &Analysis<'a>) -> (Vec<Settled<'a>>, Option<String>) {
 
 /// The state in a window, or why it cannot be judged: `Err(None)` if the window has no sample.
 fn settle_window<'a>(
-    analysis: &Analysis<'a>,
-    window: Window,
-) -> Result<Settled<'a>, Option<String>> {
+    analysis: &MembershipAnalysis<'a>,
+    window: QuietWindow,
+) -> Result<SettledState<'a>, Option<String>> {
     let inside = |number: &&usize| {
         let view = analysis.readings[**number].view;
         window.start_ns <= view.start_ns && view.end_ns <= window.end_ns
@@ -119,25 +119,25 @@ fn settle_window<'a>(
 
 /// The state in a sample, if it is complete and its readings overlap. Statuses are those at `at_ns`.
 pub(super) fn complete<'a>(
-    analysis: &Analysis<'a>,
-    window: Window,
+    analysis: &MembershipAnalysis<'a>,
+    window: QuietWindow,
     at_ns: u64,
     sample: &[usize],
-) -> Result<Settled<'a>, String> {
-    let standings: Vec<Standing<'a>> = analysis
+) -> Result<SettledState<'a>, String> {
+    let standings: Vec<StatusWithCause<'a>> = analysis
         .roster
         .ids()
-        .map(|id| analysis.standing(id, at_ns))
+        .map(|id| analysis.status_at(id, at_ns))
         .collect();
     if analysis.changes.initial.is_none() {
         return Err("the initial members are unknown".to_owned());
     }
-    let readings: Vec<(usize, &Reading<'a>)> = sample
+    let readings: Vec<(usize, &MatchedView<'a>)> = sample
         .iter()
         .map(|number| (*number, &analysis.readings[*number]))
         .collect();
     let runs = |id: Id| {
-        let meant = analysis
+        let expected_live = analysis
             .rules
             .live_nodes
             .as_ref()
@@ -145,17 +145,17 @@ pub(super) fn complete<'a>(
         let stopped = readings
             .iter()
             .any(|(_, reading)| analysis.node_of(reading) == Some(id) && reading.stopped());
-        meant && !stopped
+        expected_live && !stopped
     };
     let mut live: Vec<Id> = analysis
         .roster
         .ids()
-        .filter(|id| standings[*id].status == Status::In && runs(*id))
+        .filter(|id| standings[*id].status == MemberStatus::In && runs(*id))
         .collect();
     if live.is_empty() {
         return Err("no member was live".to_owned());
     }
-    let certain: Vec<&Reading<'a>> = readings
+    let certain: Vec<&MatchedView<'a>> = readings
         .iter()
         .filter(|(_, reading)| {
             analysis
@@ -167,7 +167,7 @@ pub(super) fn complete<'a>(
     let joined: Vec<Id> = analysis
         .roster
         .ids()
-        .filter(|id| standings[*id].status == Status::Open && runs(*id))
+        .filter(|id| standings[*id].status == MemberStatus::Indeterminate && runs(*id))
         .filter(|id| certain.iter().all(|reading| reading.lists(*id)))
         .collect();
     live.extend(joined);
@@ -195,21 +195,21 @@ pub(super) fn complete<'a>(
                 .to_owned(),
         );
     }
-    Ok(Settled {
+    Ok(SettledState {
         window,
         readings: needed,
         since_ns,
         until_ns,
         live,
-        standings,
+        statuses: standings,
     })
 }
 
 /// Members that every voter's raft lists as spares. A node counts as a voter if its own view says so.
-fn spares(analysis: &Analysis<'_>, readings: &[usize]) -> Vec<Id> {
+fn spares(analysis: &MembershipAnalysis<'_>, readings: &[usize]) -> Vec<Id> {
     let role_in =
-        |reading: &Reading<'_>, id: Id| reading.entries(id).find_map(|member| member.role);
-    let voters: Vec<&Reading<'_>> = readings
+        |reading: &MatchedView<'_>, id: Id| reading.entries(id).find_map(|member| member.role);
+    let voters: Vec<&MatchedView<'_>> = readings
         .iter()
         .map(|number| &analysis.readings[*number])
         .filter(|reading| reading.view.source == Source::Raft)
@@ -230,8 +230,8 @@ fn spares(analysis: &Analysis<'_>, readings: &[usize]) -> Vec<Id> {
 
 /// The readings of each source on a node, or which one is missing.
 fn all_read(
-    analysis: &Analysis<'_>,
-    readings: &[(usize, &Reading<'_>)],
+    analysis: &MembershipAnalysis<'_>,
+    readings: &[(usize, &MatchedView<'_>)],
     node: Id,
 ) -> Result<Vec<usize>, String> {
     let mut found = Vec::new();
@@ -244,7 +244,7 @@ fn all_read(
             if let harness_core::view::Reading::Unread { kind, message } = &reading.view.reading {
                 return Err(format!(
                     "{} could not be read: {}: {}",
-                    reading.view.place(),
+                    reading.view.describe_source(),
                     kind.as_str(),
                     crate::words::excerpt(message.as_bytes())
                 ));
@@ -255,7 +255,7 @@ fn all_read(
             let at = readings
                 .first()
                 .map_or(0, |(_, reading)| reading.view.start_ns);
-            let clock = Clock::spanning([0, at]);
+            let clock = TimeFormatter::spanning([0, at]);
             return Err(format!(
                 "{source} of {} was not read in the sample at {}",
                 analysis.name(node),
@@ -267,12 +267,12 @@ fn all_read(
 }
 
 /// The reading's interval, extended back over equal readings of the same copy in the window.
-fn span(analysis: &Analysis<'_>, window: Window, number: usize) -> (u64, u64) {
+fn span(analysis: &MembershipAnalysis<'_>, window: QuietWindow, number: usize) -> (u64, u64) {
     let reading = &analysis.readings[number];
     let mut start_ns = reading.view.start_ns;
-    let place = &analysis.by_place[reading.place];
-    let at = place.partition_point(|other| *other < number);
-    for before in place[..at].iter().rev() {
+    let copy = &analysis.by_copy[reading.copy];
+    let at = copy.partition_point(|other| *other < number);
+    for before in copy[..at].iter().rev() {
         let before = &analysis.readings[*before];
         if before.view.start_ns < window.start_ns || before.members != reading.members {
             break;

@@ -13,16 +13,16 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, Reading},
-    judgement::{Finding, Judgement, listed},
-    standing::Status,
+    analysis::{MatchedView, MembershipAnalysis},
+    judgement::{InvariantFinding, Judgement, join_names},
+    standing::MemberStatus,
 };
-use crate::words::{self, Clock};
+use crate::words::{self, TimeFormatter};
 
 /// Successful raft readings that have a position.
 fn positioned<'b, 'a>(
-    analysis: &'b Analysis<'a>,
-) -> impl Iterator<Item = (&'b Reading<'a>, RaftPosition)> + 'b {
+    analysis: &'b MembershipAnalysis<'a>,
+) -> impl Iterator<Item = (&'b MatchedView<'a>, RaftPosition)> + 'b {
     analysis
         .readings
         .iter()
@@ -33,14 +33,14 @@ fn positioned<'b, 'a>(
 /// A configuration for comparing: id, host and role of each.
 type Configuration = BTreeMap<(Option<u64>, Option<String>), Option<Role>>;
 
-fn configuration(reading: &Reading<'_>) -> Configuration {
+fn configuration(reading: &MatchedView<'_>) -> Configuration {
     let members = reading.members.iter().flatten();
     members
         .map(|(_, member)| ((member.raft_id, member.address.clone()), member.role))
         .collect()
 }
 
-fn shown(reading: &Reading<'_>) -> String {
+fn describe_configuration(reading: &MatchedView<'_>) -> String {
     let one = |member: &Member| {
         let who = member
             .address
@@ -66,9 +66,9 @@ fn pair_finding(
     short: String,
     title: &str,
     story: String,
-    (one, other): (&Reading<'_>, &Reading<'_>),
-) -> Finding {
-    Finding::new(kind, short, title.to_owned(), story)
+    (one, other): (&MatchedView<'_>, &MatchedView<'_>),
+) -> InvariantFinding {
+    InvariantFinding::new(kind, short, title.to_owned(), story)
         .between(
             one.view.start_ns.min(other.view.start_ns),
             one.view.end_ns.max(other.view.end_ns),
@@ -76,8 +76,8 @@ fn pair_finding(
         .on([one.view.node.to_string(), other.view.node.to_string()])
 }
 
-pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
-    let known: Vec<(&Reading<'_>, u64, u64)> = positioned(analysis)
+pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgement {
+    let known: Vec<(&MatchedView<'_>, u64, u64)> = positioned(analysis)
         .filter_map(|(reading, at)| {
             let leader = at.leader.filter(|leader| *leader != 0)?;
             Some((reading, at.term?, leader))
@@ -97,11 +97,11 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
         ),
         ..Judgement::default()
     };
-    let mut leaders: BTreeMap<u64, (&Reading<'_>, u64)> = BTreeMap::new();
+    let mut leaders: BTreeMap<u64, (&MatchedView<'_>, u64)> = BTreeMap::new();
     for (reading, term, leader) in &known {
         let (first, known_leader) = leaders.entry(*term).or_insert((reading, *leader));
         if known_leader != leader {
-            let clock = Clock::spanning([first.view.end_ns, reading.view.end_ns]);
+            let clock = TimeFormatter::spanning([first.view.end_ns, reading.view.end_ns]);
             let story = format!(
                 "In term {term}, {} reported at {} that raft id {known_leader} leads, and {} at {} that raft id {leader} does.",
                 first.view.node,
@@ -121,7 +121,7 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
     let silent: Vec<String> = analysis
         .roster
         .ids()
-        .filter(|id| analysis.standing(*id, analysis.horizon_ns).status == Status::In)
+        .filter(|id| analysis.status_at(*id, analysis.horizon_ns).status == MemberStatus::In)
         .map(|id| analysis.name(id).to_owned())
         .filter(|name| {
             // A node that reports its term and no leader is not that term's leader. A reading from the data
@@ -136,15 +136,15 @@ pub(super) fn one_leader_per_term(analysis: &Analysis<'_>) -> Judgement {
     if !silent.is_empty() {
         judgement.gaps.push((
             "no-term",
-            format!("the term of {} was not read", listed(&silent)),
+            format!("the term of {} was not read", join_names(&silent)),
         ));
     }
     judgement
 }
 
 /// Warns if two nodes name different leaders at once. Without terms this is not proof of a violation.
-fn two_at_once(analysis: &Analysis<'_>) -> Option<harness_core::verdict::Note> {
-    let leading: Vec<(&Reading<'_>, u64)> = positioned(analysis)
+fn two_at_once(analysis: &MembershipAnalysis<'_>) -> Option<harness_core::verdict::Note> {
+    let leading: Vec<(&MatchedView<'_>, u64)> = positioned(analysis)
         .filter_map(|(reading, at)| Some((reading, at.leader.filter(|leader| *leader != 0)?)))
         .collect();
     // Readings are sorted by start, so comparing neighbours finds the long overlaps.
@@ -162,9 +162,9 @@ fn two_at_once(analysis: &Analysis<'_>) -> Option<harness_core::verdict::Note> {
     ))
 }
 
-pub(super) fn single_change(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
     // Compare within one node: logs of different nodes may differ at uncommitted indices.
-    let mut by_node: BTreeMap<(&str, u64), &Reading<'_>> = BTreeMap::new();
+    let mut by_node: BTreeMap<(&str, u64), &MatchedView<'_>> = BTreeMap::new();
     for (reading, at) in positioned(analysis) {
         if let Some(index) = at.index {
             by_node
@@ -190,8 +190,8 @@ pub(super) fn single_change(analysis: &Analysis<'_>) -> Judgement {
             let story = format!(
                 "In the log of {}, {} at index {index} follows {} at index {previous}: {changed} members differ.",
                 reading.view.node,
-                shown(reading),
-                shown(before)
+                describe_configuration(reading),
+                describe_configuration(before)
             );
             judgement.add(pair_finding(
                 "many-changes",
@@ -218,8 +218,8 @@ pub(super) fn single_change(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-pub(super) fn config_prefix(analysis: &Analysis<'_>) -> Judgement {
-    let mut by_index: BTreeMap<u64, Vec<(&Reading<'_>, RaftPosition)>> = BTreeMap::new();
+pub(super) fn config_prefix(analysis: &MembershipAnalysis<'_>) -> Judgement {
+    let mut by_index: BTreeMap<u64, Vec<(&MatchedView<'_>, RaftPosition)>> = BTreeMap::new();
     let mut judgement = Judgement::default();
     for (reading, at) in positioned(analysis) {
         let Some(index) = at.index else {
@@ -227,23 +227,23 @@ pub(super) fn config_prefix(analysis: &Analysis<'_>) -> Judgement {
         };
         judgement.looked_at += 1;
         let different = by_index.entry(index).or_default();
-        let same = |(known, place): &(&Reading<'_>, RaftPosition)| {
+        let same = |(known, position): &(&MatchedView<'_>, RaftPosition)| {
             configuration(known) == configuration(reading)
-                && (place.entry_term, place.committed) == (at.entry_term, at.committed)
+                && (position.entry_term, position.committed) == (at.entry_term, at.committed)
         };
         if different.iter().any(same) {
             continue;
         }
-        for (known, place) in different.iter() {
-            let committed = place.committed == Some(true) && at.committed == Some(true);
-            let one_term = at.entry_term.is_some() && place.entry_term == at.entry_term;
+        for (known, position) in different.iter() {
+            let committed = position.committed == Some(true) && at.committed == Some(true);
+            let one_term = at.entry_term.is_some() && position.entry_term == at.entry_term;
             if (committed || one_term) && configuration(known) != configuration(reading) {
                 let story = format!(
                     "At index {index}, {} has {} and {} has {}.",
-                    known.view.place(),
-                    shown(known),
-                    reading.view.place(),
-                    shown(reading)
+                    known.view.describe_source(),
+                    describe_configuration(known),
+                    reading.view.describe_source(),
+                    describe_configuration(reading)
                 );
                 judgement.add(pair_finding(
                     "two-configurations",

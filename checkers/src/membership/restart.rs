@@ -10,14 +10,14 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, because},
-    judgement::{Finding, Judgement},
-    standing::Status,
+    analysis::{MembershipAnalysis, error_suffix},
+    judgement::{InvariantFinding, Judgement},
+    standing::MemberStatus,
 };
-use crate::words::{self, Clock, end_ns};
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// An interval in which one of two stopped members runs again.
-struct Case<'a> {
+struct RestartCase<'a> {
     started: &'a FaultRecord,
     down: &'a FaultRecord,
     /// When one was started again.
@@ -26,7 +26,7 @@ struct Case<'a> {
     until_ns: u64,
 }
 
-pub(super) fn restart_one_restores(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn restart_one_restores(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let cases = cases(analysis);
     if cases.is_empty() {
         return Judgement::not_applicable(
@@ -47,12 +47,12 @@ pub(super) fn restart_one_restores(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-fn cases<'a>(analysis: &Analysis<'a>) -> Vec<Case<'a>> {
+fn cases<'a>(analysis: &MembershipAnalysis<'a>) -> Vec<RestartCase<'a>> {
     let alone: Vec<&FaultRecord> = analysis
         .input
         .faults
         .iter()
-        .filter(|fault| fault.keeps_node_down && fault.took_hold() && fault.nodes.len() == 1)
+        .filter(|fault| fault.keeps_node_down && fault.took_effect() && fault.nodes.len() == 1)
         .collect();
     let mut cases = Vec::new();
     for started in &alone {
@@ -81,14 +81,14 @@ fn cases<'a>(analysis: &Analysis<'a>) -> Vec<Case<'a>> {
             let members: Vec<&str> = analysis
                 .roster
                 .ids()
-                .filter(|id| analysis.standing(*id, began_ns).status == Status::In)
+                .filter(|id| analysis.status_at(*id, began_ns).status == MemberStatus::In)
                 .map(|id| analysis.name(id))
                 .collect();
             let both = [&started.nodes[0], &down.nodes[0]];
             let of_members = both.iter().all(|node| members.contains(&node.as_str()));
             // In a cluster of two, one member is not a majority.
             if of_members && (3..=4).contains(&members.len()) {
-                cases.push(Case {
+                cases.push(RestartCase {
                     started,
                     down,
                     from_ns,
@@ -100,7 +100,7 @@ fn cases<'a>(analysis: &Analysis<'a>) -> Vec<Case<'a>> {
     cases
 }
 
-fn judge(analysis: &Analysis<'_>, case: &Case<'_>, judgement: &mut Judgement) {
+fn judge(analysis: &MembershipAnalysis<'_>, case: &RestartCase<'_>, judgement: &mut Judgement) {
     let (started, down) = (&case.started.nodes[0], &case.down.nodes[0]);
     let attempts: Vec<&Operation> = analysis
         .input
@@ -131,9 +131,9 @@ fn judge(analysis: &Analysis<'_>, case: &Case<'_>, judgement: &mut Judgement) {
         judgement.gaps.push(("not-tried", why));
         return;
     };
-    let clock = Clock::spanning([case.from_ns, end_ns(last)]);
+    let clock = TimeFormatter::spanning([case.from_ns, end_ns(last)]);
     judgement.add(
-        Finding::new(
+        InvariantFinding::new(
             "not-restored",
             format!("no write after {started} was started"),
             "Starting one member did not restore service.".to_owned(),
@@ -142,7 +142,7 @@ fn judge(analysis: &Analysis<'_>, case: &Case<'_>, judgement: &mut Judgement) {
                 clock.at(case.from_ns),
                 words::plural(attempts.len(), "write", "writes"),
                 clock.at(end_ns(last)),
-                because(last)
+                error_suffix(last)
             ),
         )
         .about(&[*last])

@@ -11,20 +11,20 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
-    membership::stripes::RoleSaid,
+    membership::stripes::CombinedRole,
     view::{Role, Source},
 };
 
 use super::{
-    analysis::{Analysis, Settled},
-    judgement::{Finding, Judgement, listed, nodes_of},
-    presence::lasting,
+    analysis::{MembershipAnalysis, SettledState},
+    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    presence::describe_interval,
     roster::Id,
-    standing::Status,
+    standing::MemberStatus,
 };
-use crate::words::Clock;
+use crate::words::TimeFormatter;
 
-pub(super) fn role_agreement(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn role_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let roles_given = analysis
         .readings
         .iter()
@@ -46,7 +46,11 @@ pub(super) fn role_agreement(analysis: &Analysis<'_>) -> Judgement {
     )
 }
 
-fn different_roles(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<Finding> {
+fn different_roles(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+    id: Id,
+) -> Option<InvariantFinding> {
     let mut by_role: BTreeMap<Role, Vec<usize>> = BTreeMap::new();
     let changed_ns = role_changed_ns(analysis, settled, id);
     for number in &settled.readings {
@@ -69,31 +73,31 @@ fn different_roles(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
         return None;
     }
     let name = analysis.name(id);
-    let said: Vec<String> = by_role
+    let variants: Vec<String> = by_role
         .iter()
         .map(|(role, numbers)| {
-            let places: Vec<String> = numbers
+            let copies: Vec<String> = numbers
                 .iter()
-                .map(|number| analysis.place_name(analysis.readings[*number].place))
+                .map(|number| analysis.copy_name(analysis.readings[*number].copy))
                 .collect();
-            format!("{} in {}", role.as_str(), listed(&places))
+            format!("{} in {}", role.as_str(), join_names(&copies))
         })
         .collect();
     let roles: Vec<&str> = by_role.keys().map(|role| role.as_str()).collect();
     let drawn = analysis
         .stripes(id)
         .and_then(|stripes| stripes.role_at(settled.until_ns))
-        .filter(|stretch| stretch.what == RoleSaid::Differ);
+        .filter(|stretch| stretch.value == CombinedRole::Differ);
     let since_ns = drawn.map_or(settled.since_ns, |stretch| stretch.from_ns);
     Some(
-        Finding::new(
+        InvariantFinding::new(
             "roles-differ",
             format!("{name} is {}", roles.join(" and ")),
             format!("{name} has two roles."),
             format!(
                 "{name} is {}, {}.",
-                said.join(", but "),
-                lasting(since_ns, settled.until_ns)
+                variants.join(", but "),
+                describe_interval(since_ns, settled.until_ns)
             ),
         )
         .between(since_ns, settled.until_ns)
@@ -101,13 +105,17 @@ fn different_roles(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
             .values()
             .flat_map(|numbers| nodes_of(analysis, numbers)))
         .on([name.to_owned()])
-        .led_by(analysis, settled.standings[id].cause.as_ref()),
+        .caused_by(analysis, settled.statuses[id].cause.as_ref()),
     )
 }
 
 /// The latest time at which raft may have changed the member to its current role. `None` if the live members
 /// never reported another role, or disagree.
-fn role_changed_ns(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Option<u64> {
+fn role_changed_ns(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+    id: Id,
+) -> Option<u64> {
     let of_raft = |number: &&usize| analysis.readings[**number].view.source == Source::Raft;
     let raft: Vec<usize> = settled.readings.iter().filter(of_raft).copied().collect();
     let role = |number: usize| {
@@ -119,25 +127,25 @@ fn role_changed_ns(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> Op
     if raft.iter().any(|number| role(*number) != Some(now)) {
         return None;
     }
-    let places: Vec<usize> = raft
+    let copies: Vec<usize> = raft
         .iter()
-        .map(|number| analysis.readings[*number].place)
+        .map(|number| analysis.readings[*number].copy)
         .collect();
     // The end of each raft reading, and whether it shows the current role.
-    let looks: Vec<(u64, bool)> = (0..analysis.readings.len())
-        .filter(|number| places.contains(&analysis.readings[*number].place))
+    let raft_readings: Vec<(u64, bool)> = (0..analysis.readings.len())
+        .filter(|number| copies.contains(&analysis.readings[*number].copy))
         .filter_map(|number| {
             let end_ns = analysis.readings[number].view.end_ns;
             (end_ns <= settled.until_ns).then_some((end_ns, role(number)? == now))
         })
         .collect();
-    let old = looks.iter().filter(|(_, is_now)| !is_now);
+    let old = raft_readings.iter().filter(|(_, is_now)| !is_now);
     let last_old_ns = old.map(|(end_ns, _)| *end_ns).max()?;
-    let new = looks.iter().map(|(end_ns, _)| *end_ns);
+    let new = raft_readings.iter().map(|(end_ns, _)| *end_ns);
     new.filter(|end_ns| *end_ns > last_old_ns).min()
 }
 
-pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let Some(target) = analysis.rules.max_voters else {
         return Judgement::not_applicable(
             "the target number of voters is not configured (workload_options.max_voters)",
@@ -156,7 +164,7 @@ pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
                 .roster
                 .ids()
                 .filter(|id| {
-                    settled.standings[*id].status == Status::In && !settled.live.contains(id)
+                    settled.statuses[*id].status == MemberStatus::In && !settled.live.contains(id)
                 })
                 .map(|id| analysis.name(id))
                 .collect();
@@ -173,14 +181,18 @@ pub(super) fn voter_target(analysis: &Analysis<'_>) -> Judgement {
         down.dedup();
         return Judgement::not_applicable(format!(
             "{} did not run, and a stopped node cannot be promoted",
-            listed(&down)
+            join_names(&down)
         ));
     }
     judgement.looked_at = judged;
     judgement
 }
 
-fn wrong_count(analysis: &Analysis<'_>, settled: &Settled<'_>, target: usize) -> Vec<Finding> {
+fn wrong_count(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+    target: usize,
+) -> Vec<InvariantFinding> {
     let mut findings = Vec::new();
     for number in &settled.readings {
         let reading = &analysis.readings[*number];
@@ -203,17 +215,17 @@ fn wrong_count(analysis: &Analysis<'_>, settled: &Settled<'_>, target: usize) ->
         if (fewest..=target).contains(&voters.len()) {
             continue;
         }
-        let clock = Clock::spanning([settled.since_ns, settled.until_ns]);
+        let clock = TimeFormatter::spanning([settled.since_ns, settled.until_ns]);
         findings.push(
-            Finding::new(
+            InvariantFinding::new(
                 "voter-count",
                 format!("{} voters of {} members instead of {wanted}", voters.len(), members.len()),
                 "The number of voters is wrong.".to_owned(),
                 format!(
                     "{} has {} members and the voters {}, from {} to {}; {} members should have {wanted} voters.",
-                    reading.view.place(),
+                    reading.view.describe_source(),
                     members.len(),
-                    listed(&voters),
+                    join_names(&voters),
                     clock.at(settled.since_ns),
                     clock.at(settled.until_ns),
                     members.len(),

@@ -25,7 +25,7 @@ pub(super) const MS_NS: u64 = 1_000_000;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Options {
+struct StoredMembershipOptions {
     settle_ms: Option<u64>,
     initial_members: Option<Vec<String>>,
     sources: Option<Vec<Source>>,
@@ -36,7 +36,7 @@ struct Options {
 
 /// The options with their defaults.
 #[derive(Debug)]
-pub(super) struct Rules {
+pub(super) struct MembershipRules {
     pub settle_ns: u64,
     pub initial_members: Option<Vec<String>>,
     /// The system's sources, in the order of [`Source::ALL`].
@@ -48,14 +48,14 @@ pub(super) struct Rules {
     pub problem: Option<String>,
 }
 
-impl Rules {
+impl MembershipRules {
     pub fn new(meta: &Meta, views: &[View]) -> Self {
         let (options, problem) = if meta.workload_options.is_null() {
-            (Options::default(), None)
+            (StoredMembershipOptions::default(), None)
         } else {
-            match serde_json::from_value::<Options>(meta.workload_options.clone()) {
+            match serde_json::from_value::<StoredMembershipOptions>(meta.workload_options.clone()) {
                 Ok(options) => (options, None),
-                Err(error) => (Options::default(), Some(error.to_string())),
+                Err(error) => (StoredMembershipOptions::default(), Some(error.to_string())),
             }
         };
         Self {

@@ -16,14 +16,14 @@ use harness_core::{
 };
 
 use super::{
-    analysis::{Analysis, Reading},
-    judgement::{Finding, Judgement, listed},
+    analysis::{MatchedView, MembershipAnalysis},
+    judgement::{InvariantFinding, Judgement, join_names},
     roster::Id,
     standing::Change,
 };
-use crate::words::{self, Clock};
+use crate::words::{self, TimeFormatter};
 
-pub(super) fn no_resurrection(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn no_resurrection(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let removes: Vec<&Change<'_>> = analysis
         .changes
         .all
@@ -51,7 +51,7 @@ pub(super) fn no_resurrection(analysis: &Analysis<'_>) -> Judgement {
             .push(("no-views", "no source was read".to_owned()));
     }
     for remove in removes {
-        for numbers in &analysis.by_place {
+        for numbers in &analysis.by_copy {
             if let Some(finding) = resurrection(analysis, remove, numbers) {
                 judgement.add(finding);
                 break;
@@ -61,7 +61,11 @@ pub(super) fn no_resurrection(analysis: &Analysis<'_>) -> Judgement {
     judgement
 }
 
-fn resurrection(analysis: &Analysis<'_>, remove: &Change<'_>, place: &[usize]) -> Option<Finding> {
+fn resurrection(
+    analysis: &MembershipAnalysis<'_>,
+    remove: &Change<'_>,
+    copy: &[usize],
+) -> Option<InvariantFinding> {
     let member = remove.member;
     let removed_ns = remove.end_ns();
     // The earliest time at which a join may have added it again.
@@ -77,8 +81,8 @@ fn resurrection(analysis: &Analysis<'_>, remove: &Change<'_>, place: &[usize]) -
         .map(|join| join.operation.invoked_ns)
         .min()
         .unwrap_or(u64::MAX);
-    let mut gone: Option<&Reading<'_>> = None;
-    for number in place {
+    let mut gone: Option<&MatchedView<'_>> = None;
+    for number in copy {
         let reading = &analysis.readings[*number];
         if reading.view.end_ns >= joined_ns {
             return None;
@@ -105,20 +109,20 @@ fn resurrection(analysis: &Analysis<'_>, remove: &Change<'_>, place: &[usize]) -
 }
 
 fn came_back(
-    analysis: &Analysis<'_>,
+    analysis: &MembershipAnalysis<'_>,
     remove: &Change<'_>,
-    gone: &Reading<'_>,
-    back: &Reading<'_>,
-) -> Finding {
+    gone: &MatchedView<'_>,
+    back: &MatchedView<'_>,
+) -> InvariantFinding {
     let name = analysis.name(remove.member);
-    let clock = Clock::spanning([gone.view.end_ns, back.view.end_ns]);
-    Finding::new(
+    let clock = TimeFormatter::spanning([gone.view.end_ns, back.view.end_ns]);
+    InvariantFinding::new(
         "resurrected",
         format!("{name} back in {} after its removal", back.view.source),
         format!("{name} reappeared after its removal."),
         format!(
             "{name} was gone from {} at {} and was back at {}, without a join.",
-            back.view.place(),
+            back.view.describe_source(),
             clock.at(gone.view.end_ns),
             clock.at(back.view.end_ns)
         ),
@@ -126,10 +130,10 @@ fn came_back(
     .between(gone.view.start_ns, back.view.end_ns)
     .since(back.view.end_ns)
     .on([name.to_owned(), back.view.node.to_string()])
-    .led_by(analysis, Some(remove))
+    .caused_by(analysis, Some(remove))
 }
 
-pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
+pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let accepted: Vec<&Change<'_>> = analysis
         .changes
         .all
@@ -168,7 +172,7 @@ pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
             let f = &change.operation.f;
             let member = analysis.name(change.member);
             judgement.add(
-                Finding::new(
+                InvariantFinding::new(
                     "quorum-given-away",
                     format!(
                         "{f} of {member} left {} of {} voters running",
@@ -178,14 +182,14 @@ pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
                     "An accepted change left no quorum.".to_owned(),
                     format!(
                         "After the change, {} lists the voters {}, of which {} did not run.",
-                        reading.view.place(),
-                        listed(&name(&voters)),
-                        listed(&name(&dead))
+                        reading.view.describe_source(),
+                        join_names(&name(&voters)),
+                        join_names(&name(&dead))
                     ),
                 )
                 .between(change.operation.invoked_ns, reading.view.end_ns)
                 .on(name(&voters))
-                .led_by(analysis, Some(change)),
+                .caused_by(analysis, Some(change)),
             );
         }
     }
@@ -203,7 +207,12 @@ pub(super) fn quorum_safety(analysis: &Analysis<'_>) -> Judgement {
 }
 
 /// Whether a faulted node ran again before the heal: the workload may remove, wipe and rejoin it.
-fn ran_again(analysis: &Analysis<'_>, fault: &FaultRecord, node: Id, until_ns: u64) -> bool {
+fn ran_again(
+    analysis: &MembershipAnalysis<'_>,
+    fault: &FaultRecord,
+    node: Id,
+    until_ns: u64,
+) -> bool {
     let Some(observed_ns) = fault.observed_ns else {
         return true;
     };
@@ -228,9 +237,9 @@ fn ran_again(analysis: &Analysis<'_>, fault: &FaultRecord, node: Id, until_ns: u
 
 /// The first reading of raft after a change and before the next one, and its voters.
 fn voters_after<'b, 'a>(
-    analysis: &'b Analysis<'a>,
+    analysis: &'b MembershipAnalysis<'a>,
     change: &Change<'_>,
-) -> Option<(&'b Reading<'a>, Vec<Id>)> {
+) -> Option<(&'b MatchedView<'a>, Vec<Id>)> {
     let after_ns = change.end_ns();
     let disturbed = analysis.changes.all.iter().any(|other| {
         other.operation.index != change.operation.index

@@ -7,23 +7,23 @@
 use harness_core::{
     history::Outcome,
     membership::{
-        standing::{Change, Status},
+        standing::{Change, MemberStatus},
         stripes::{Presence, Stripe, Stripes},
     },
     view::Source,
 };
 
 use super::{
-    analysis::{Analysis, Settled},
+    analysis::{MembershipAnalysis, SettledState},
     roster::Id,
 };
 
 /// When the member entered the state that it has in the settled window.
-pub(super) fn since(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> u64 {
+pub(super) fn since(analysis: &MembershipAnalysis<'_>, settled: &SettledState<'_>, id: Id) -> u64 {
     let at_ns = settled.until_ns;
     let changed_ns = analysis
         .stripes(id)
-        .and_then(|stripes| last_changed_ns(stripes, settled.standings[id].status, at_ns))
+        .and_then(|stripes| last_changed_ns(stripes, settled.statuses[id].status, at_ns))
         .unwrap_or(settled.since_ns);
     let took_effect = |change: &&Change<'_>| {
         change.operation.outcome != Outcome::Fail && change.operation.invoked_ns <= at_ns
@@ -35,8 +35,8 @@ pub(super) fn since(analysis: &Analysis<'_>, settled: &Settled<'_>, id: Id) -> u
     }
 }
 
-fn last_changed_ns(stripes: &Stripes, status: Status, at_ns: u64) -> Option<u64> {
-    let held = |stripe: &Stripe| stripe.at(at_ns).map(|stretch| stretch.what);
+fn last_changed_ns(stripes: &Stripes, status: MemberStatus, at_ns: u64) -> Option<u64> {
+    let held = |stripe: &Stripe| stripe.at(at_ns).map(|stretch| stretch.value);
     let (caches, others): (Vec<&Stripe>, Vec<&Stripe>) = stripes
         .sources
         .iter()
@@ -44,9 +44,9 @@ fn last_changed_ns(stripes: &Stripes, status: Status, at_ns: u64) -> Option<u64>
     let lists = |stripe: &&Stripe| matches!(held(stripe), Some(Presence::Everywhere));
     let lacks = |stripe: &&Stripe| matches!(held(stripe), Some(Presence::Nowhere));
     let right = match status {
-        Status::In => others.iter().all(lists),
-        Status::Out => others.iter().all(lacks),
-        Status::Open => others.iter().all(lists) || others.iter().all(lacks),
+        MemberStatus::In => others.iter().all(lists),
+        MemberStatus::Out => others.iter().all(lacks),
+        MemberStatus::Indeterminate => others.iter().all(lists) || others.iter().all(lacks),
     };
     let counted = others
         .iter()

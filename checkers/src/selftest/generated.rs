@@ -10,14 +10,14 @@ use harness_core::{
 use serde_json::json;
 
 use super::family::{Simulate, SimulatedRun};
-use crate::generate::{self, Parameters, Plant, Workload};
+use crate::generate::{self, GeneratedWorkload, Parameters, Plant};
 
 /// Operations of a generated history.
 const OPERATIONS: u64 = 150;
 const KEYS: u64 = 3;
 
 fn events(
-    workload: Workload,
+    workload: GeneratedWorkload,
     plants: &[Plant],
     seed: u64,
     bug: Option<usize>,
@@ -34,7 +34,7 @@ fn events(
 }
 
 /// Bug `n` is `plants[n]`.
-pub(crate) fn histories(workload: Workload, plants: &'static [Plant]) -> Simulate {
+pub(crate) fn histories(workload: GeneratedWorkload, plants: &'static [Plant]) -> Simulate {
     Box::new(move |seed, bug| {
         let (events, parameters) = events(workload, plants, seed, bug)?;
         Some(SimulatedRun::of_history(
@@ -48,7 +48,10 @@ pub(crate) fn histories(workload: Workload, plants: &'static [Plant]) -> Simulat
 }
 
 /// As [`histories`], but read from a Jepsen file whose clients have names instead of numbers.
-pub(crate) fn with_named_clients(workload: Workload, plants: &'static [Plant]) -> Simulate {
+pub(crate) fn with_named_clients(
+    workload: GeneratedWorkload,
+    plants: &'static [Plant],
+) -> Simulate {
     Box::new(move |seed, bug| {
         let mut text = String::new();
         for event in events(workload, plants, seed, bug)?.0 {

@@ -24,7 +24,7 @@ use family::{Family, Judge, SimulatedRun};
 
 /// The results of one checker for one bug, over all seeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Cell {
+pub struct SelftestCell {
     /// The judge's name.
     pub checker: String,
     /// Whether it must find the bug.
@@ -41,15 +41,15 @@ pub struct Cell {
 
 /// The results for one bug of a family, or for its clean histories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Line {
+pub struct SelftestLine {
     pub family: String,
     /// `None` for clean histories.
     pub bug: Option<String>,
     /// A cell for each checker of the family.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<SelftestCell>,
 }
 
-impl Line {
+impl SelftestLine {
     /// Whether every checker judged at least one history, and all results were as expected.
     #[must_use]
     pub fn is_right(&self) -> bool {
@@ -60,7 +60,7 @@ impl Line {
 }
 
 /// Maximum seeds tried per buggy history. Some seeds offer no chance to plant the bug.
-const SEEDS_A_HISTORY: u64 = 40;
+const SEEDS_PER_HISTORY: u64 = 40;
 /// Note kinds that explain an unknown verdict. A bug that expects only these must give `unknown`.
 const REASONS: [&str; 9] = [
     words::NOTHING_JUDGED,
@@ -93,7 +93,7 @@ pub fn untried() -> Vec<&'static str> {
 }
 
 /// Judges `clean` histories per family and `with_bug` per bug. Calls `after` with each line, in order.
-pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&Line)) -> Vec<Line> {
+pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&SelftestLine)) -> Vec<SelftestLine> {
     let families = families();
     let rows: Vec<(&Family, Option<usize>)> = families
         .iter()
@@ -109,11 +109,11 @@ pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&Line)) -> Vec<Line> {
     parallel::each(rows.len(), judge, after)
 }
 
-fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
-    let mut cells: Vec<Cell> = family
+fn line(family: &Family, bug: Option<usize>, seeds: u64) -> SelftestLine {
+    let mut cells: Vec<SelftestCell> = family
         .judges
         .iter()
-        .map(|judge| Cell {
+        .map(|judge| SelftestCell {
             checker: judge.name.clone(),
             must_find: expected(family, bug, &judge.name).is_some(),
             right: 0,
@@ -122,7 +122,7 @@ fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
             first_wrong: None,
         })
         .collect();
-    let made = (0..SEEDS_A_HISTORY * seeds)
+    let made = (0..SEEDS_PER_HISTORY * seeds)
         .filter_map(|seed| Some((seed, (family.make)(seed, bug)?)))
         .take(usize::try_from(seeds).unwrap_or(usize::MAX));
     for (seed, made) in made {
@@ -130,7 +130,7 @@ fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
         for ((cell, judge), result) in cells.iter_mut().zip(&family.judges).zip(results) {
             cell.of += 1;
             let expected = expected(family, bug, &judge.name);
-            match result.and_then(|result| judged(judge, &made, &result, expected)) {
+            match result.and_then(|result| compare_with_expected(judge, &made, &result, expected)) {
                 Ok(tried) => {
                     cell.right += 1;
                     cell.unverified += u64::from(!tried);
@@ -142,7 +142,7 @@ fn line(family: &Family, bug: Option<usize>, seeds: u64) -> Line {
             }
         }
     }
-    Line {
+    SelftestLine {
         family: family.name.to_owned(),
         bug: bug.map(|bug| family.bugs[bug].name.to_owned()),
         cells,
@@ -178,7 +178,7 @@ fn expected(family: &Family, bug: Option<usize>, checker: &str) -> Option<&'stat
 }
 
 /// Fails if the result is not as expected. Otherwise returns whether the verifier tried all witnesses.
-fn judged(
+fn compare_with_expected(
     judge: &Judge,
     made: &SimulatedRun,
     result: &CheckResult,
@@ -197,21 +197,21 @@ fn judged(
         };
     };
     let is_reason = |kind: &&str| REASONS.contains(kind);
-    let says = match !kinds.is_empty() && kinds.iter().all(is_reason) {
+    let expected_verdict = match !kinds.is_empty() && kinds.iter().all(is_reason) {
         true => Verdict::Unknown,
         false => Verdict::Invalid,
     };
-    if result.verdict != says {
+    if result.verdict != expected_verdict {
         return Err(format!(
             "not found: {}, {}",
             result.verdict.as_str(),
             result.summary
         ));
     }
-    if says == Verdict::Invalid {
-        is_this(result, kinds)?;
+    if expected_verdict == Verdict::Invalid {
+        expect_witness_kinds(result, kinds)?;
     } else {
-        is_for_this_reason(result, kinds)?;
+        expect_note_kinds(result, kinds)?;
     }
     let mut tried = true;
     for finding in made.with_input(|input| registry::verify(&judge.options, input, result)) {
@@ -225,7 +225,7 @@ fn judged(
 }
 
 /// Requires at least one witness, and only witnesses of these kinds.
-fn is_this(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
+fn expect_witness_kinds(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
     if result.witnesses.is_empty() {
         return Err("found without a witness".to_owned());
     }
@@ -242,7 +242,7 @@ fn is_this(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
 }
 
 /// Requires at least one error note, and only error notes of these kinds.
-fn is_for_this_reason(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
+fn expect_note_kinds(result: &CheckResult, kinds: &[&str]) -> Result<(), String> {
     let severe = |note: &&harness_core::verdict::Note| note.severity == Severity::Error;
     let mut reasons = result.notes.iter().filter(severe).peekable();
     if reasons.peek().is_none() {

@@ -20,14 +20,14 @@ const LOST_SHARE: f64 = 0.03;
 /// Fraction of unreliable requests that fail.
 const FAILED_SHARE: f64 = 0.03;
 
-pub(crate) struct Request {
+pub(crate) struct ObjectRequest {
     pub f: &'static str,
     pub input: Value,
     /// Whether the simulation may reject it or lose its answer.
     pub may_fail: bool,
 }
 
-impl Request {
+impl ObjectRequest {
     pub fn reliable(f: &'static str, input: Value) -> Self {
         Self {
             f,
@@ -59,7 +59,7 @@ impl BugSwitch {
 /// A sequential object, and the requests that clients send to it.
 pub(crate) trait SimulatedObject {
     /// `None`: this process has nothing to do now.
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, process: usize) -> Option<Request>;
+    fn next_request(&mut self, rng: &mut ChaCha8Rng, process: usize) -> Option<ObjectRequest>;
 
     /// Returns the answer, or the kind of error. `bug` fires only in the second half, for a request whose
     /// answer is recorded.
@@ -67,12 +67,12 @@ pub(crate) trait SimulatedObject {
         &mut self,
         rng: &mut ChaCha8Rng,
         process: usize,
-        request: &Request,
+        request: &ObjectRequest,
         bug: &mut BugSwitch,
     ) -> Result<Value, &'static str>;
 
     /// Requests that one process sends in turn after all others, until `None`.
-    fn final_request(&mut self, _number: usize, _bug: &mut BugSwitch) -> Option<Request> {
+    fn final_request(&mut self, _number: usize, _bug: &mut BugSwitch) -> Option<ObjectRequest> {
         None
     }
 }
@@ -91,8 +91,8 @@ pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
     })
 }
 
-struct Open {
-    request: Request,
+struct InFlightRequest {
+    request: ObjectRequest,
     answer: Option<(EventType, Value, Option<&'static str>)>,
 }
 
@@ -100,30 +100,30 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
     let mut rng = Seed(seed).stream("selftest").draw(0);
     let mut events: Vec<Event> = Vec::new();
     let mut names: Vec<u64> = (0..PROCESSES as u64).collect();
-    let mut open: Vec<Option<Open>> = (0..PROCESSES).map(|_| None).collect();
-    let (mut asked, mut time_ns, mut idle) = (0, 0_u64, 0);
+    let mut in_flight: Vec<Option<InFlightRequest>> = (0..PROCESSES).map(|_| None).collect();
+    let (mut invoked, mut time_ns, mut idle) = (0, 0_u64, 0);
     let mut next_name = PROCESSES as u64;
     // The history also ends when the object has no more requests.
-    while (asked < OPERATIONS && idle < OPERATIONS) || open.iter().any(Option::is_some) {
+    while (invoked < OPERATIONS && idle < OPERATIONS) || in_flight.iter().any(Option::is_some) {
         let at = rng.random_range(0..PROCESSES);
         time_ns += rng.random_range(1_000..40_000_u64);
-        let late = asked * 2 > OPERATIONS;
-        let event = match open[at].take() {
-            None if asked >= OPERATIONS => continue,
+        let late = invoked * 2 > OPERATIONS;
+        let event = match in_flight[at].take() {
+            None if invoked >= OPERATIONS => continue,
             None => {
                 let Some(request) = object.next_request(&mut rng, at) else {
                     idle += 1;
                     continue;
                 };
-                asked += 1;
+                invoked += 1;
                 let event = (EventType::Invoke, request.f, request.input.clone(), None);
-                open[at] = Some(Open {
+                in_flight[at] = Some(InFlightRequest {
                     request,
                     answer: None,
                 });
                 event
             }
-            Some(Open {
+            Some(InFlightRequest {
                 request,
                 answer: None,
             }) => {
@@ -142,13 +142,13 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
                         Err(kind) => (EventType::Fail, request.input.clone(), Some(kind)),
                     }
                 };
-                open[at] = Some(Open {
+                in_flight[at] = Some(InFlightRequest {
                     request,
                     answer: Some(answer),
                 });
                 continue;
             }
-            Some(Open {
+            Some(InFlightRequest {
                 request,
                 answer: Some((kind, value, error)),
             }) => (kind, request.f, value, error),

@@ -17,7 +17,7 @@ const NODES: usize = 5;
 const TIMEOUT_MS: u64 = 2_000;
 /// Interval between attempts on a node.
 const EVERY_MS: u64 = 100;
-const TAKES_MS: u64 = 20;
+const ATTEMPT_MS: u64 = 20;
 /// When the last fault was healed, milliseconds.
 const HEALED_MS: u64 = 5_000;
 const MS: u64 = 1_000_000;
@@ -28,20 +28,23 @@ fn name(node: usize) -> String {
 
 /// A node that does not serve in time after healing.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Serves {
+enum FailedRecovery {
     Never,
     Late,
 }
 
 /// Generates attempts on each node until it serves. The `broken` node serves late or never.
-fn attempts(rng: &mut ChaCha8Rng, broken: Option<(usize, Serves)>) -> Option<(History, Meta)> {
+fn attempts(
+    rng: &mut ChaCha8Rng,
+    broken: Option<(usize, FailedRecovery)>,
+) -> Option<(History, Meta)> {
     let mut attempts = Vec::new();
     for node in 0..NODES {
         // Leave time for one more interval and for the attempt itself.
-        let soon = rng.random_range(0..TIMEOUT_MS - EVERY_MS - TAKES_MS);
+        let soon = rng.random_range(0..TIMEOUT_MS - EVERY_MS - ATTEMPT_MS);
         let serves_ms = match broken {
-            Some((at, Serves::Never)) if at == node => None,
-            Some((at, Serves::Late)) if at == node => Some(TIMEOUT_MS + soon),
+            Some((at, FailedRecovery::Never)) if at == node => None,
+            Some((at, FailedRecovery::Late)) if at == node => Some(TIMEOUT_MS + soon),
             _ => Some(soon),
         };
         let mut at_ms = rng.random_range(1..EVERY_MS);
@@ -52,7 +55,7 @@ fn attempts(rng: &mut ChaCha8Rng, broken: Option<(usize, Serves)>) -> Option<(Hi
                 true => EventType::Ok,
                 false => EventType::Fail,
             };
-            attempts.push((HEALED_MS + at_ms + TAKES_MS, node, end));
+            attempts.push((HEALED_MS + at_ms + ATTEMPT_MS, node, end));
             if serves || at_ms > TIMEOUT_MS && serves_ms.is_none() {
                 break;
             }
@@ -101,7 +104,7 @@ pub(crate) fn availability() -> Family {
         make: Box::new(|seed, bug| {
             let mut rng = Seed(seed).stream("selftest availability").draw(0);
             let broken = bug.map(|bug| {
-                let serves = [Serves::Never, Serves::Late][bug];
+                let serves = [FailedRecovery::Never, FailedRecovery::Late][bug];
                 (rng.random_range(0..NODES), serves)
             });
             let (history, meta) = attempts(&mut rng, broken)?;
@@ -145,7 +148,7 @@ pub(crate) fn gaps() -> Family {
         make: Box::new(|seed, bug| {
             let mut rng = Seed(seed).stream("selftest completeness").draw(0);
             let at = rng.random_range(0..NODES);
-            let silent = matches!(bug, Some(0 | 2)).then_some((at, Serves::Never));
+            let silent = matches!(bug, Some(0 | 2)).then_some((at, FailedRecovery::Never));
             let (history, mut meta) = attempts(&mut rng, silent)?;
             let phase = |name: &str, start_ms: u64, end_ms: u64| Phase {
                 name: name.to_owned(),
@@ -155,7 +158,7 @@ pub(crate) fn gaps() -> Family {
             meta.phases = vec![
                 phase("load", 0, HEALED_MS),
                 phase("recover", HEALED_MS, COLLECTED_MS),
-                phase("collect", COLLECTED_MS, COLLECTED_MS + TAKES_MS),
+                phase("collect", COLLECTED_MS, COLLECTED_MS + ATTEMPT_MS),
             ];
             meta.time_limit_s = HEALED_MS as f64 / 1000.0;
             meta.nodes = (0..NODES)
@@ -223,7 +226,7 @@ fn outage(from_ns: u64, until_ns: Option<u64>) -> Outage {
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
 /// SIGILL, SIGABRT, SIGBUS and SIGSEGV.
-const OWN: [i32; 4] = [4, 6, 7, 11];
+const CRASH_SIGNALS: [i32; 4] = [4, 6, 7, 11];
 
 fn exit(rng: &mut ChaCha8Rng, signal: Option<i32>, code: Option<i32>) -> ProcessExit {
     ProcessExit {
@@ -272,7 +275,7 @@ pub(crate) fn crashes() -> Family {
                 })
                 .collect();
             let broken = &mut nodes[rng.random_range(0..NODES)];
-            let own = OWN.choose(&mut rng).copied();
+            let own = CRASH_SIGNALS.choose(&mut rng).copied();
             match bug {
                 Some(0) => broken.exits.push(exit(&mut rng, own, None)),
                 Some(1) => {

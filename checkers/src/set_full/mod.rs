@@ -34,13 +34,13 @@ use serde_json::json;
 
 use crate::{
     descriptor::{Alias, CheckerInfo, option_names, parse_options},
-    generate::{Plant, Workload},
-    keyed::{self, Role, Shape},
+    generate::{GeneratedWorkload, Plant},
+    keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{Bug, Family, Judge},
         generated,
     },
-    txn::atoms::{Atom, Atoms, QuickMap},
+    txn::atoms::{Atoms, QuickMap, ValueAtom},
     verify::{self, Verifier},
     words,
 };
@@ -101,8 +101,8 @@ impl SetFull {
 
 const NONE: u32 = u32::MAX;
 
-struct Element<'a> {
-    value: Atom,
+struct SetElement<'a> {
+    value: ValueAtom,
     /// The last acknowledged add, else the last indeterminate one, else a failed one.
     add: Option<&'a Operation>,
     all_failed: bool,
@@ -119,7 +119,7 @@ struct Element<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-enum Fate {
+enum ElementOutcome {
     Lost,
     FailedPresent,
     Unexpected,
@@ -129,16 +129,16 @@ enum Fate {
 }
 
 #[derive(Default)]
-struct Looked<'a> {
-    elements: Vec<Element<'a>>,
+struct SetAnalysis<'a> {
+    elements: Vec<SetElement<'a>>,
     /// Maps a value to its index in `elements`.
-    places: QuickMap<u64, u32>,
+    indices: QuickMap<u64, u32>,
     atoms: Atoms,
     reads: Vec<&'a Operation>,
     /// Reads whose result is not a list.
-    odd: Vec<&'a Operation>,
+    malformed: Vec<&'a Operation>,
     /// Reads of null.
-    silent: usize,
+    null_reads: usize,
 }
 
 impl Checker for SetFull {
@@ -148,9 +148,9 @@ impl Checker for SetFull {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let role = |f: &str| match f {
-            f if f == self.options.add => Role::Gives(Shape::Anything),
-            f if f == self.options.read => Role::Asks(Shape::Collection),
-            _ => Role::Other,
+            f if f == self.options.add => ValueRole::Argument(ValueShape::Anything),
+            f if f == self.options.read => ValueRole::Returns(ValueShape::Collection),
+            _ => ValueRole::Other,
         };
         keyed::judge(input, budget, role, |input, budget| {
             self.check_one(input, budget)
@@ -160,8 +160,8 @@ impl Checker for SetFull {
 
 impl SetFull {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let looked = match self.look(&input.history.operations, budget) {
-            Ok(looked) => looked,
+        let analysis = match self.analyze(&input.history.operations, budget) {
+            Ok(analysis) => analysis,
             Err(limit) => {
                 return CheckResult::new(
                     self.name(),
@@ -170,27 +170,32 @@ impl SetFull {
                 );
             }
         };
-        let mut result = self.judge(&looked);
-        if let Some(first) = looked.odd.first() {
-            words::unreadable(&mut result, looked.odd.len(), first, "a list of elements");
+        let mut result = self.judge(&analysis);
+        if let Some(first) = analysis.malformed.first() {
+            words::unreadable(
+                &mut result,
+                analysis.malformed.len(),
+                first,
+                "a list of elements",
+            );
         } else if result.verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
         words::finish(result)
     }
 
-    fn look<'a>(
+    fn analyze<'a>(
         &self,
         operations: &'a [Operation],
         budget: &dyn Budget,
-    ) -> Result<Looked<'a>, Exhausted> {
-        let mut looked = Looked::default();
+    ) -> Result<SetAnalysis<'a>, Exhausted> {
+        let mut analysis = SetAnalysis::default();
         let mut read = Vec::new();
         for operation in operations {
             if *operation.f == *self.options.add {
-                looked.add(operation);
-                if looked.elements.len().is_multiple_of(SPEND_EVERY) {
-                    budget.spend(looked.memory_bytes())?;
+                analysis.add(operation);
+                if analysis.elements.len().is_multiple_of(SPEND_EVERY) {
+                    budget.spend(analysis.memory_bytes())?;
                 }
             } else if *operation.f == *self.options.read && operation.outcome == Outcome::Ok {
                 read.push(operation);
@@ -198,23 +203,23 @@ impl SetFull {
         }
         let mut found = Vec::new();
         for operation in read {
-            match looked.atoms.read_list(&operation.output, &mut found) {
-                Some(()) => looked.read(operation, &found),
-                None if operation.output.read().is_null() => looked.silent += 1,
-                None => looked.odd.push(operation),
+            match analysis.atoms.read_list(&operation.output, &mut found) {
+                Some(()) => analysis.read(operation, &found),
+                None if operation.output.read().is_null() => analysis.null_reads += 1,
+                None => analysis.malformed.push(operation),
             }
-            budget.spend(looked.memory_bytes())?;
+            budget.spend(analysis.memory_bytes())?;
         }
-        looked.absences();
-        Ok(looked)
+        analysis.absences();
+        Ok(analysis)
     }
 
-    fn judge(&self, looked: &Looked<'_>) -> CheckResult {
-        let mut fates: Vec<(Fate, usize)> = Vec::with_capacity(looked.elements.len());
+    fn judge(&self, analysis: &SetAnalysis<'_>) -> CheckResult {
+        let mut fates: Vec<(ElementOutcome, usize)> = Vec::with_capacity(analysis.elements.len());
         let (mut stale, mut duplicated) = (Vec::new(), Vec::new());
-        for (at, element) in looked.elements.iter().enumerate() {
-            let fate = fate(element, &looked.reads);
-            if fate == Fate::Stable && element.last_stale != NONE {
+        for (at, element) in analysis.elements.iter().enumerate() {
+            let fate = fate(element, &analysis.reads);
+            if fate == ElementOutcome::Stable && element.last_stale != NONE {
                 stale.push(at);
             }
             if element.duplicated_in != NONE {
@@ -222,7 +227,7 @@ impl SetFull {
             }
             fates.push((fate, at));
         }
-        let of = |wanted: Fate| -> Vec<usize> {
+        let of = |wanted: ElementOutcome| -> Vec<usize> {
             fates
                 .iter()
                 .filter(|(fate, _)| *fate == wanted)
@@ -230,27 +235,27 @@ impl SetFull {
                 .collect()
         };
         let (lost, failed, unexpected, never, stable) = (
-            of(Fate::Lost),
-            of(Fate::FailedPresent),
-            of(Fate::Unexpected),
-            of(Fate::NeverRead),
-            of(Fate::Stable),
+            of(ElementOutcome::Lost),
+            of(ElementOutcome::FailedPresent),
+            of(ElementOutcome::Unexpected),
+            of(ElementOutcome::NeverRead),
+            of(ElementOutcome::Stable),
         );
-        let last_known = looked
+        let last_known = analysis
             .elements
             .iter()
             .filter(|element| element.acknowledged)
             .filter_map(|element| element.add.and_then(|add| add.completed_index))
             .max();
         let final_read =
-            last_known.is_none_or(|known| looked.reads.iter().any(|read| read.index > known));
+            last_known.is_none_or(|known| analysis.reads.iter().any(|read| read.index > known));
         let stale_counts = self.options.linearizable && !stale.is_empty();
         let broken = !lost.is_empty()
             || !failed.is_empty()
             || !unexpected.is_empty()
             || !duplicated.is_empty()
             || stale_counts;
-        let acknowledged = looked
+        let acknowledged = analysis
             .elements
             .iter()
             .filter(|element| element.acknowledged)
@@ -275,7 +280,7 @@ impl SetFull {
             (Verdict::Invalid, format!("{} of {of}", parts.join(", ")))
         } else if acknowledged == 0 {
             (Verdict::Unknown, "no add was acknowledged".to_owned())
-        } else if looked.reads.is_empty() || !final_read {
+        } else if analysis.reads.is_empty() || !final_read {
             (
                 Verdict::Unknown,
                 "no read succeeded after the last acknowledged add: a loss could not be seen"
@@ -291,23 +296,23 @@ impl SetFull {
                         "acknowledged element",
                         "acknowledged elements"
                     ),
-                    words::plural(looked.reads.len(), "read", "reads")
+                    words::plural(analysis.reads.len(), "read", "reads")
                 ),
             )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
-        result.looked_at = (looked.reads.len() + looked.elements.len()) as u64;
-        self.tell(
+        result.looked_at = (analysis.reads.len() + analysis.elements.len()) as u64;
+        self.report(
             &mut result,
-            looked,
+            analysis,
             [&lost, &failed, &unexpected, &duplicated, &stale, &never],
         );
-        let latencies = stale_latencies_ms(looked, &stale);
+        let latencies = stale_latencies_ms(analysis, &stale);
         result.figures = [
             (
                 "attempt_count",
                 json!(
-                    looked
+                    analysis
                         .elements
                         .iter()
                         .filter(|element| element.add.is_some())
@@ -322,7 +327,7 @@ impl SetFull {
             ("duplicated_count", json!(duplicated.len())),
             ("failed_present_count", json!(failed.len())),
             ("unexpected_count", json!(unexpected.len())),
-            ("read_count", json!(looked.reads.len())),
+            ("read_count", json!(analysis.reads.len())),
             ("stale_max_ms", json!(latencies)),
         ]
         .into_iter()
@@ -331,7 +336,12 @@ impl SetFull {
         result
     }
 
-    fn tell(&self, result: &mut CheckResult, looked: &Looked<'_>, kinds: [&Vec<usize>; 6]) {
+    fn report(
+        &self,
+        result: &mut CheckResult,
+        analysis: &SetAnalysis<'_>,
+        kinds: [&Vec<usize>; 6],
+    ) {
         let [lost, failed, unexpected, duplicated, stale, never] = kinds;
         let stale_severity = if self.options.linearizable {
             Severity::Error
@@ -383,7 +393,7 @@ impl SetFull {
             let listed: Vec<String> = elements
                 .iter()
                 .take(LISTED)
-                .map(|at| looked.show(*at))
+                .map(|at| analysis.show(*at))
                 .collect();
             let more = if elements.len() > LISTED { ", …" } else { "" };
             result.notes.push(words::note(
@@ -399,17 +409,17 @@ impl SetFull {
                 let witnesses = elements
                     .iter()
                     .take(WITNESSES_PER_KIND)
-                    .filter_map(|at| witness(kind, looked, *at));
+                    .filter_map(|at| witness(kind, analysis, *at));
                 result.witnesses.extend(witnesses);
             }
         }
-        if looked.silent > 0 {
+        if analysis.null_reads > 0 {
             result.notes.push(words::note(
                 "odd-read",
                 Severity::Warning,
                 format!(
                     "{} gave no list and were not judged",
-                    words::plural(looked.silent, "read", "reads")
+                    words::plural(analysis.null_reads, "read", "reads")
                 ),
             ));
         }
@@ -423,21 +433,21 @@ fn earlier(known: Option<u64>, index: Option<u64>) -> Option<u64> {
     }
 }
 
-impl<'a> Looked<'a> {
+impl<'a> SetAnalysis<'a> {
     fn memory_bytes(&self) -> u64 {
-        let places = self.places.capacity() * size_of::<(u64, u32)>();
-        (self.elements.len() * size_of::<Element<'_>>() + places) as u64
+        let index_bytes = self.indices.capacity() * size_of::<(u64, u32)>();
+        (self.elements.len() * size_of::<SetElement<'_>>() + index_bytes) as u64
     }
 
     fn show(&self, at: usize) -> String {
         words::show(&self.atoms.value(self.elements[at].value))
     }
 
-    fn element(&mut self, value: Atom) -> &mut Element<'a> {
+    fn element(&mut self, value: ValueAtom) -> &mut SetElement<'a> {
         let next = self.elements.len();
-        let at = *self.places.entry(value.word()).or_insert(next as u32) as usize;
+        let at = *self.indices.entry(value.word()).or_insert(next as u32) as usize;
         if at == next {
-            self.elements.push(Element {
+            self.elements.push(SetElement {
                 value,
                 add: None,
                 all_failed: false,
@@ -478,7 +488,7 @@ impl<'a> Looked<'a> {
         }
     }
 
-    fn read(&mut self, operation: &'a Operation, found: &[Atom]) {
+    fn read(&mut self, operation: &'a Operation, found: &[ValueAtom]) {
         let number = self.reads.len() as u32;
         self.reads.push(operation);
         for value in found {
@@ -504,7 +514,7 @@ impl<'a> Looked<'a> {
             let number = number as u32;
             self.atoms.read_list(&read.output, &mut found);
             for value in &found {
-                if let Some(at) = self.places.get(&value.word()) {
+                if let Some(at) = self.indices.get(&value.word()) {
                     present[*at as usize] = number;
                 }
             }
@@ -528,7 +538,7 @@ impl<'a> Looked<'a> {
     }
 }
 
-fn fate(element: &Element<'_>, reads: &[&Operation]) -> Fate {
+fn fate(element: &SetElement<'_>, reads: &[&Operation]) -> ElementOutcome {
     let present = element.last_present != NONE;
     if present {
         // A read may only contain elements whose add was invoked before the read completed.
@@ -536,40 +546,40 @@ fn fate(element: &Element<'_>, reads: &[&Operation]) -> Fate {
             .completed_index
             .unwrap_or(u64::MAX);
         match element.add {
-            None => return Fate::Unexpected,
-            Some(_) if element.all_failed => return Fate::FailedPresent,
+            None => return ElementOutcome::Unexpected,
+            Some(_) if element.all_failed => return ElementOutcome::FailedPresent,
             Some(_) if element.first_try.is_some_and(|tried| tried > end) => {
-                return Fate::Unexpected;
+                return ElementOutcome::Unexpected;
             }
             Some(_) => {}
         }
     }
     if present && (element.last_absent == NONE || element.last_absent < element.last_present) {
-        return Fate::Stable;
+        return ElementOutcome::Stable;
     }
     let known_before_absent = element.last_absent != NONE
         && element
             .known
             .is_some_and(|known| known < reads[element.last_absent as usize].index);
     if known_before_absent {
-        return Fate::Lost;
+        return ElementOutcome::Lost;
     }
     if element.acknowledged || present {
-        Fate::NeverRead
+        ElementOutcome::NeverRead
     } else {
-        Fate::Absent
+        ElementOutcome::Absent
     }
 }
 
 /// The longest time from the completion of an add to the invocation of a read that lacks its element.
-fn stale_latencies_ms(looked: &Looked<'_>, stale: &[usize]) -> f64 {
+fn stale_latencies_ms(analysis: &SetAnalysis<'_>, stale: &[usize]) -> f64 {
     let longest = stale
         .iter()
         .filter_map(|at| {
-            let element = &looked.elements[*at];
+            let element = &analysis.elements[*at];
             let from = element.add?.completed_ns?;
             Some(
-                looked.reads[element.last_stale as usize]
+                analysis.reads[element.last_stale as usize]
                     .invoked_ns
                     .saturating_sub(from),
             )
@@ -592,7 +602,7 @@ fn planted_bugs() -> Family {
         judges,
         bugs,
         generated::histories(
-            Workload::Set,
+            GeneratedWorkload::Set,
             &[Plant::LostElement, Plant::DuplicateElement],
         ),
     )

@@ -2,14 +2,14 @@
 
 use harness_core::{history::Operation, verdict::Witness};
 
-use super::Looked;
-use crate::words::{self, Clock, end_ns};
+use super::SetAnalysis;
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// The story of a lost, stale, duplicated, failed or unexpected element.
-pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witness> {
-    let read = |number: u32| looked.reads.get(number as usize).copied();
-    let element = &looked.elements[at];
-    let value = looked.show(at);
+pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Option<Witness> {
+    let read = |number: u32| analysis.reads.get(number as usize).copied();
+    let element = &analysis.elements[at];
+    let value = analysis.show(at);
     let add = element.add;
     let missing = match kind {
         "stale" => read(element.last_stale),
@@ -18,8 +18,11 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
     match kind {
         "lost" | "stale" => {
             let missing = missing?;
-            let clock =
-                Clock::spanning([missing.invoked_ns, end_ns(missing), add.map_or(0, end_ns)]);
+            let clock = TimeFormatter::spanning([
+                missing.invoked_ns,
+                end_ns(missing),
+                add.map_or(0, end_ns),
+            ]);
             let known = match add {
                 Some(add) if element.acknowledged => format!(
                     "Process {}{} added {value}, acknowledged at {}",
@@ -65,7 +68,7 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
         }
         "duplicated" => {
             let twice = read(element.duplicated_in)?;
-            let clock = Clock::spanning([twice.invoked_ns, end_ns(twice)]);
+            let clock = TimeFormatter::spanning([twice.invoked_ns, end_ns(twice)]);
             let story = format!(
                 "Process {}{} read {value} more than once in the read that ended at {}.",
                 twice.process,
@@ -84,7 +87,7 @@ pub(super) fn witness(kind: &str, looked: &Looked<'_>, at: usize) -> Option<Witn
         }
         _ => {
             let seen = read(element.first_present)?;
-            let clock = Clock::spanning([seen.invoked_ns, end_ns(seen)]);
+            let clock = TimeFormatter::spanning([seen.invoked_ns, end_ns(seen)]);
             let why = match add {
                 Some(add) if element.all_failed => format!(
                     "process {} had tried to add it, and that add failed",

@@ -5,18 +5,18 @@ use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
     anomaly::{Anomaly, Order},
-    cycles::{self, Cycles, Found},
-    explain::{self, Evidence, Righted, Versions},
+    cycles::{self, Cycles, FoundCycle},
+    explain::{self, DisplayCycle, OrderEvidence, VersionInfo},
     findings::Findings,
-    graph::{self, Edges, Graph, Kinds},
+    graph::{self, EdgeKinds, Edges, Graph},
     initial::Initial,
-    input::{Shape, Transactions},
-    list_faults,
+    input::{DataType, Transactions},
+    list_anomalies,
     lists::Lists,
     model::Model,
-    register_faults,
+    register_anomalies,
     registers::Registers,
-    settle, sight, unread,
+    settle, unread, visibility,
     weak::adapter::{self, AnomalySearch},
 };
 use crate::parallel;
@@ -32,18 +32,18 @@ pub(super) struct Analysis {
     /// The assumed initial register values, as a message.
     pub assumed: Option<String>,
     /// Why the analysis is inconclusive.
-    pub open: Option<String>,
+    pub undecided: Option<String>,
 }
 
 impl Analysis {
     /// Whether something was found that the model forbids.
-    pub fn is_broken(&self, model: Model) -> bool {
+    pub fn violates(&self, model: Model) -> bool {
         let mut kinds = self.findings.counts();
         kinds.any(|(anomaly, _)| model.forbids(anomaly))
     }
 
     /// All anomalies that were found or could not be excluded.
-    fn worst(&self) -> Vec<Anomaly> {
+    fn possible_anomalies(&self) -> Vec<Anomaly> {
         let kinds = self.findings.counts().map(|(kind, _)| kind);
         kinds.chain(self.cycles.undecided()).collect()
     }
@@ -51,7 +51,7 @@ impl Analysis {
     /// Whether the model holds for certain.
     pub fn proves(&self, model: Model) -> bool {
         let in_order = self.unread.is_none();
-        model.holds(&self.worst(), self.decided, in_order) && self.open.is_none()
+        model.holds(&self.possible_anomalies(), self.decided, in_order) && self.undecided.is_none()
     }
 
     /// The last resort for large register histories: the algorithms of `weak-isolation`.
@@ -62,23 +62,25 @@ impl Analysis {
         threads: usize,
         budget: &dyn Budget,
     ) {
-        let Some(nearest) = model.by_sight() else {
+        let Some(nearest) = model.visibility_model() else {
             return;
         };
         // Its absence implies that of the other kinds that the model forbids.
-        let Some(anomaly) = sight::kinds(nearest).last() else {
+        let Some(anomaly) = visibility::kinds(nearest).last() else {
             return;
         };
         match adapter::find(anomaly, registers, threads, budget) {
             Ok(AnomalySearch::Absent) if nearest.implies(model) => {
-                (self.decided, self.open) = (Some(nearest), None);
+                (self.decided, self.undecided) = (Some(nearest), None);
             }
             Ok(AnomalySearch::Found(witness)) if model.forbids(anomaly) => {
                 self.findings.add(anomaly, || *witness);
-                self.open = None;
+                self.undecided = None;
             }
             Ok(_) => {}
-            Err(limit) => self.open = Some(format!("{limit} while looking for a commit order")),
+            Err(limit) => {
+                self.undecided = Some(format!("{limit} while looking for a commit order"))
+            }
         }
     }
 }
@@ -91,8 +93,8 @@ pub(super) fn analyze(
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
     match txns.shape {
-        Shape::Lists => analyze_lists(Lists::new(txns), model, threads, budget),
-        Shape::Registers => {
+        DataType::Lists => analyze_lists(Lists::new(txns), model, threads, budget),
+        DataType::Registers => {
             analyze_registers(Registers::new(txns, initial), model, threads, budget)
         }
     }
@@ -105,25 +107,25 @@ fn analyze_lists(
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
     let orders = &model.orders();
-    let known = Known {
+    let known = DependencyInput {
         txns: &lists.txns,
         took_effect: &lists.took_effect,
         data: &|edges: &mut Edges| lists.edges(edges),
         versions: &lists,
         threads,
     };
-    let faults = |findings: &mut Findings| list_faults::find(&lists, findings);
+    let faults = |findings: &mut Findings| list_anomalies::find(&lists, findings);
     let mut analysis = known.analyze(&faults, orders, budget)?;
-    if analysis.is_broken(model) {
+    if analysis.violates(model) {
         return Ok(analysis);
     }
-    if !model.holds(&analysis.worst(), None, false) {
+    if !model.holds(&analysis.possible_anomalies(), None, false) {
         match known.unread(&lists, model, (orders, &analysis), budget)? {
-            Unread::Fits => {}
-            Unread::Open(why) => analysis.unread = Some(why),
-            Unread::Broken(pair) => {
-                let told = || explain::neither_first(&lists.txns, &pair, &lists);
-                analysis.findings.add(pair.anomaly, told);
+            UnreadOrder::Fits => {}
+            UnreadOrder::Undecided(why) => analysis.unread = Some(why),
+            UnreadOrder::Broken(pair) => {
+                let witness = || explain::neither_first(&lists.txns, &pair, &lists);
+                analysis.findings.add(pair.anomaly, witness);
                 return Ok(analysis);
             }
         }
@@ -131,8 +133,8 @@ fn analyze_lists(
     if !analysis.proves(model) {
         let singles = analysis.cycles.with_single();
         let findings = &mut analysis.findings;
-        let sight = sight::decide(&lists, model, &singles, findings, budget)?;
-        (analysis.decided, analysis.open) = (sight.decided, sight.open);
+        let sight = visibility::decide(&lists, model, &singles, findings, budget)?;
+        (analysis.decided, analysis.undecided) = (sight.decided, sight.undecided);
     }
     Ok(analysis)
 }
@@ -144,29 +146,29 @@ fn analyze_registers(
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
     let orders = &model.orders();
-    let known = Known {
+    let known = DependencyInput {
         txns: &registers.txns,
         took_effect: &registers.took_effect,
         data: &|edges: &mut Edges| registers.edges(edges),
         versions: &registers,
         threads,
     };
-    let faults = |findings: &mut Findings| register_faults::find(&registers, findings);
+    let faults = |findings: &mut Findings| register_anomalies::find(&registers, findings);
     let mut analysis = known.analyze(&faults, orders, budget)?;
-    if !analysis.is_broken(model) {
+    if !analysis.violates(model) {
         let findings = &mut analysis.findings;
         let settled = settle::decide(&registers, model, findings, budget)?;
-        (analysis.decided, analysis.open) = (settled.decided, settled.open);
+        (analysis.decided, analysis.undecided) = (settled.decided, settled.undecided);
     }
     analysis.assumed = registers.initial.assumption(&registers.txns);
-    let undecided = !analysis.is_broken(model) && !analysis.proves(model);
+    let undecided = !analysis.violates(model) && !analysis.proves(model);
     if undecided && settle::skipped_commits(&registers, model) {
         analysis.decide_by_sessions(registers, model, threads, budget);
     }
     Ok(analysis)
 }
 
-impl Versions for Lists {
+impl VersionInfo for Lists {
     fn verb(&self) -> &'static str {
         "appended"
     }
@@ -175,12 +177,12 @@ impl Versions for Lists {
         "an old state"
     }
 
-    fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
+    fn reason(&self, from: u32, to: u32, kind: EdgeKinds) -> Option<(usize, usize)> {
         self.reason(from, to, kind)
     }
 }
 
-impl Versions for Registers {
+impl VersionInfo for Registers {
     fn verb(&self) -> &'static str {
         "wrote"
     }
@@ -189,40 +191,40 @@ impl Versions for Registers {
         "an old value"
     }
 
-    fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
+    fn reason(&self, from: u32, to: u32, kind: EdgeKinds) -> Option<(usize, usize)> {
         self.reason(from, to, kind)
     }
 
-    fn evidence(&self, first: usize, second: usize, kind: Kinds) -> Option<Evidence> {
+    fn evidence(&self, first: usize, second: usize, kind: EdgeKinds) -> Option<OrderEvidence> {
         self.evidence(first, second, kind)
     }
 
-    fn righted(&self, found: &Found) -> Righted {
-        self.righted(found)
+    fn display_cycle(&self, found: &FoundCycle) -> DisplayCycle {
+        self.display_cycle(found)
     }
 }
 
 /// The result of ordering the unread appends.
-enum Unread {
+enum UnreadOrder {
     /// Some order has no forbidden cycle.
     Fits,
     /// Every order has a forbidden cycle.
     Broken(unread::NeitherFirst),
     /// Not known, for this reason.
-    Open(String),
+    Undecided(String),
 }
 
 /// The inputs of the cycle search, common to lists and registers.
-struct Known<'a> {
+struct DependencyInput<'a> {
     txns: &'a Transactions,
     took_effect: &'a [bool],
     /// Adds the ww, wr and rw edges.
     data: &'a dyn Fn(&mut Edges),
-    versions: &'a dyn Versions,
+    versions: &'a dyn VersionInfo,
     threads: usize,
 }
 
-impl Known<'_> {
+impl DependencyInput<'_> {
     /// Searches for cycles while `faults` finds the non-cycle anomalies.
     fn analyze(
         &self,
@@ -232,7 +234,7 @@ impl Known<'_> {
     ) -> Result<Analysis, Exhausted> {
         let txns = self.txns;
         // The two are independent. Merging in a fixed order keeps the result deterministic.
-        let (faulty, circles) = parallel::both(
+        let (faulty, searched) = parallel::both(
             self.threads,
             || {
                 let mut findings = Findings::default();
@@ -245,7 +247,7 @@ impl Known<'_> {
                     .map(|cycles| (cycles, graph.edge_count()))
             },
         );
-        let (mut findings, (cycles, edges)) = (faulty, circles?);
+        let (mut findings, (cycles, edges)) = (faulty, searched?);
         for found in &cycles.found {
             findings.add(found.anomaly, || explain::cycle(txns, found, self.versions));
         }
@@ -256,7 +258,7 @@ impl Known<'_> {
             unread: None,
             decided: None,
             assumed: None,
-            open: None,
+            undecided: None,
         })
     }
 
@@ -267,29 +269,29 @@ impl Known<'_> {
         model: Model,
         (orders, analysis): (&[Order], &Analysis),
         budget: &dyn Budget,
-    ) -> Result<Unread, Exhausted> {
+    ) -> Result<UnreadOrder, Exhausted> {
         let together = unread::together(lists, &analysis.cycles.all());
         if together.is_empty() {
-            return Ok(Unread::Fits);
+            return Ok(UnreadOrder::Fits);
         }
         for tried in 0..unread::TRIES {
             let graph = self.graph(orders, &unread::ordered(self.txns, &together, tried));
-            let circles = cycles::search(&graph, self.txns.len(), orders, budget)?;
-            let kinds = circles.found.iter().map(|found| found.anomaly);
-            let mut worst: Vec<Anomaly> = kinds.chain(circles.undecided()).collect();
+            let searched = cycles::search(&graph, self.txns.len(), orders, budget)?;
+            let kinds = searched.found.iter().map(|found| found.anomaly);
+            let mut worst: Vec<Anomaly> = kinds.chain(searched.undecided()).collect();
             worst.extend(analysis.findings.counts().map(|(kind, _)| kind));
             if model.holds(&worst, None, true) {
-                return Ok(Unread::Fits);
+                return Ok(UnreadOrder::Fits);
             }
         }
         if model.needs_order() {
             let graph = self.graph(orders, &[]);
-            let asked = (self.txns, model, orders);
-            if let Some(pair) = unread::neither_first(&graph, &together, asked, budget)? {
-                return Ok(Unread::Broken(pair));
+            let query = (self.txns, model, orders);
+            if let Some(pair) = unread::neither_first(&graph, &together, query, budget)? {
+                return Ok(UnreadOrder::Broken(pair));
             }
         }
-        Ok(unread::why(self.txns, &together).map_or(Unread::Fits, Unread::Open))
+        Ok(unread::why(self.txns, &together).map_or(UnreadOrder::Fits, UnreadOrder::Undecided))
     }
 
     /// The dependency graph, with an extra ww edge for each pair in `before`.

@@ -5,12 +5,13 @@
 //! one anti-dependency and needs real-time edges.
 
 use super::graph::{
-    Kinds, PASS, PROCESS, REALTIME, RW, RW_PROCESS, RW_REALTIME, WR, WW, WW_PROCESS, WW_REALTIME,
+    EdgeKinds, PASS, PROCESS, REALTIME, RW, RW_PROCESS, RW_REALTIME, WR, WW, WW_PROCESS,
+    WW_REALTIME,
 };
 
 /// Adya's classes of cycles, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Cycle {
+pub(super) enum CycleClass {
     /// Only ww edges.
     G0,
     /// Only ww and wr edges.
@@ -45,7 +46,7 @@ impl Order {
     pub const ALL: [Self; 3] = [Self::Plain, Self::Process, Self::Realtime];
 
     /// The edges that may be used besides the data's, in every cycle.
-    fn extra(self) -> Kinds {
+    fn extra(self) -> EdgeKinds {
         match self {
             Self::Plain => 0,
             Self::Process => PROCESS,
@@ -54,7 +55,7 @@ impl Order {
     }
 
     /// Every kind of anti-dependency that holds under this order.
-    pub fn anti(self) -> Kinds {
+    pub fn anti(self) -> EdgeKinds {
         match self {
             Self::Plain => RW,
             Self::Process => RW | RW_PROCESS,
@@ -63,7 +64,7 @@ impl Order {
     }
 }
 
-impl Cycle {
+impl CycleClass {
     pub const ALL: [Self; 5] = [
         Self::G0,
         Self::G1c,
@@ -73,7 +74,7 @@ impl Cycle {
     ];
 
     /// The kinds of edges that such a cycle is made of, without anti-dependencies.
-    pub fn base(self, order: Order) -> Kinds {
+    pub fn base(self, order: Order) -> EdgeKinds {
         let inferred = match order {
             Order::Plain => 0,
             Order::Process => WW_PROCESS,
@@ -128,7 +129,7 @@ pub(super) enum Anomaly {
     FracturedRead(Order),
     /// A transaction missed a write that causally precedes it.
     CausalityViolation(Order),
-    Cycle(Order, Cycle),
+    Cycle(Order, CycleClass),
     /// Whatever the order of versions, there is a cycle with one anti-dependency at most.
     NoViewOrder(Order),
     /// Whatever the order of versions, there is a cycle without two adjacent anti-dependencies.
@@ -161,11 +162,11 @@ impl Anomaly {
             Self::Cycle(order, cycle) => (order, cycle),
         };
         let base = match cycle {
-            Cycle::G0 => "G0",
-            Cycle::G1c => "G1c",
-            Cycle::GSingle => "G-single",
-            Cycle::GNonadjacent => "G-nonadjacent",
-            Cycle::G2Item => "G2-item",
+            CycleClass::G0 => "G0",
+            CycleClass::G1c => "G1c",
+            CycleClass::GSingle => "G-single",
+            CycleClass::GNonadjacent => "G-nonadjacent",
+            CycleClass::G2Item => "G2-item",
         };
         format!("{base}{}", order.suffix())
     }
@@ -210,33 +211,35 @@ impl Anomaly {
                 | Self::CausalityViolation(order)
                 | Self::NoViewOrder(order),
                 Self::Cycle(weaker, wider),
-            ) => order <= weaker && Cycle::GSingle.implies(wider),
+            ) => order <= weaker && CycleClass::GSingle.implies(wider),
             (Self::NoSnapshotOrder(order), Self::Cycle(weaker, wider)) => {
-                order <= weaker && Cycle::GNonadjacent.implies(wider)
+                order <= weaker && CycleClass::GNonadjacent.implies(wider)
             }
             (Self::NoSerialOrder(order), Self::Cycle(weaker, wider)) => {
-                order <= weaker && Cycle::G2Item.implies(wider)
+                order <= weaker && CycleClass::G2Item.implies(wider)
             }
             _ => self == other,
         }
     }
 }
 
-fn cycle_title(order: Order, cycle: Cycle) -> &'static str {
+fn cycle_title(order: Order, cycle: CycleClass) -> &'static str {
     match (order, cycle) {
-        (Order::Plain, Cycle::G0) => "Writes of several transactions are interleaved.",
-        (Order::Plain, Cycle::G1c) => "Transactions saw each other's work in a cycle.",
-        (Order::Plain, Cycle::GSingle) => "Saw one part of another's work and missed the other.",
-        (Order::Plain, Cycle::GNonadjacent) => {
+        (Order::Plain, CycleClass::G0) => "Writes of several transactions are interleaved.",
+        (Order::Plain, CycleClass::G1c) => "Transactions saw each other's work in a cycle.",
+        (Order::Plain, CycleClass::GSingle) => {
+            "Saw one part of another's work and missed the other."
+        }
+        (Order::Plain, CycleClass::GNonadjacent) => {
             "Transactions saw each other's work in part, in a cycle."
         }
-        (Order::Plain, Cycle::G2Item) => "Transactions missed each other's writes.",
-        (Order::Process, Cycle::G0) => "A process's writes took effect in the wrong order.",
-        (Order::Process, Cycle::G1c) => "A process saw its own later work too early.",
+        (Order::Plain, CycleClass::G2Item) => "Transactions missed each other's writes.",
+        (Order::Process, CycleClass::G0) => "A process's writes took effect in the wrong order.",
+        (Order::Process, CycleClass::G1c) => "A process saw its own later work too early.",
         (Order::Process, _) => "A process did not see what it had already seen or done.",
-        (Order::Realtime, Cycle::G0) => "Writes took effect in the wrong order.",
-        (Order::Realtime, Cycle::G1c) => "Saw a write before it was invoked.",
-        (Order::Realtime, Cycle::GSingle) => {
+        (Order::Realtime, CycleClass::G0) => "Writes took effect in the wrong order.",
+        (Order::Realtime, CycleClass::G1c) => "Saw a write before it was invoked.",
+        (Order::Realtime, CycleClass::GSingle) => {
             "A read missed a write that had already been finished."
         }
         (Order::Realtime, _) => "Reads missed writes that had already been finished.",

@@ -12,14 +12,14 @@ use super::graph::node;
 
 /// A value that can be compared quickly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Atom(u64);
+pub(crate) struct ValueAtom(u64);
 
 /// Integers in `-NUMBER_LIMIT..NUMBER_LIMIT` are stored inline.
 const NUMBER_LIMIT: i64 = 1 << 61;
 /// Words from here on are indices into the intern table.
 const OTHERS: u64 = 1 << 62;
 
-impl Atom {
+impl ValueAtom {
     pub const NULL: Self = Self(u64::MAX);
 
     /// A whole number, if it is not too large.
@@ -44,12 +44,12 @@ impl Atom {
     /// Translates the atom to another intern table. `known` maps old table indices to new atoms.
     pub fn renamed(self, known: &[Self]) -> Self {
         match self.0.checked_sub(OTHERS).map(usize::try_from) {
-            Some(Ok(place)) => known.get(place).copied().unwrap_or(self),
+            Some(Ok(index)) => known.get(index).copied().unwrap_or(self),
             _ => self,
         }
     }
 
-    /// From [`Atom::word`].
+    /// From [`ValueAtom::word`].
     pub fn of_word(word: u64) -> Self {
         Self(word)
     }
@@ -58,33 +58,33 @@ impl Atom {
 /// The intern table for values that are not stored inline.
 #[derive(Default)]
 pub(crate) struct Atoms {
-    places: HashMap<String, u32>,
+    indices: HashMap<String, u32>,
     others: Vec<Value>,
 }
 
 impl Atoms {
     /// The atom of a value: equal values have equal ones.
-    pub fn intern(&mut self, value: &Value) -> Atom {
+    pub fn intern(&mut self, value: &Value) -> ValueAtom {
         if value.is_null() {
-            return Atom::NULL;
+            return ValueAtom::NULL;
         }
-        if let Some(atom) = value.as_i64().and_then(Atom::number) {
+        if let Some(atom) = value.as_i64().and_then(ValueAtom::number) {
             return atom;
         }
         let next = node(self.others.len());
-        let place = *self.places.entry(value.to_string()).or_insert(next);
-        if place == next {
+        let index = *self.indices.entry(value.to_string()).or_insert(next);
+        if index == next {
             self.others.push(value.clone());
         }
-        Atom(OTHERS + u64::from(place))
+        ValueAtom(OTHERS + u64::from(index))
     }
 
     /// Parses and interns the value at the cursor.
-    pub fn read(&mut self, cursor: &mut Cursor<'_>) -> Option<Atom> {
+    pub fn read(&mut self, cursor: &mut Cursor<'_>) -> Option<ValueAtom> {
         let first = cursor.peek()?;
         if first.is_ascii_digit() || first == b'-' {
             let mut tried = cursor.clone();
-            if let Some(atom) = tried.integer().and_then(Atom::number) {
+            if let Some(atom) = tried.integer().and_then(ValueAtom::number) {
                 *cursor = tried;
                 return Some(atom);
             }
@@ -92,13 +92,13 @@ impl Atoms {
         Some(self.intern(&cursor.value()?))
     }
 
-    pub fn lazy(&mut self, value: &LazyValue) -> Atom {
+    pub fn lazy(&mut self, value: &LazyValue) -> ValueAtom {
         let scanned = value.scan(|cursor| self.read(cursor));
         scanned.unwrap_or_else(|| self.intern(&value.read()))
     }
 
     /// Replaces the contents of `into` with the list's atoms. `None` if the value is not a list.
-    pub fn read_list(&mut self, list: &LazyValue, into: &mut Vec<Atom>) -> Option<()> {
+    pub fn read_list(&mut self, list: &LazyValue, into: &mut Vec<ValueAtom>) -> Option<()> {
         into.clear();
         let scanned = list.scan(|cursor| {
             cursor.eat(b'[')?;
@@ -120,13 +120,15 @@ impl Atoms {
         self.others.iter()
     }
 
-    pub fn value(&self, atom: Atom) -> Value {
+    pub fn value(&self, atom: ValueAtom) -> Value {
         match atom {
-            Atom::NULL => Value::Null,
-            Atom(word) if word < OTHERS => Value::from((word as i64).wrapping_sub(NUMBER_LIMIT)),
-            Atom(word) => {
-                let place = usize::try_from(word - OTHERS).unwrap_or(usize::MAX);
-                self.others.get(place).cloned().unwrap_or_default()
+            ValueAtom::NULL => Value::Null,
+            ValueAtom(word) if word < OTHERS => {
+                Value::from((word as i64).wrapping_sub(NUMBER_LIMIT))
+            }
+            ValueAtom(word) => {
+                let index = usize::try_from(word - OTHERS).unwrap_or(usize::MAX);
+                self.others.get(index).cloned().unwrap_or_default()
             }
         }
     }
@@ -140,9 +142,9 @@ pub(crate) fn mixed(word: u64) -> u64 {
 
 /// A fast unkeyed hasher for words. Hostile input can degrade a lookup to a linear scan.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Quick(u64);
+pub(crate) struct QuickHasher(u64);
 
-impl Hasher for Quick {
+impl Hasher for QuickHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -162,7 +164,7 @@ impl Hasher for Quick {
     }
 }
 
-pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<Quick>>;
+pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<QuickHasher>>;
 
 #[cfg(test)]
 mod tests {
@@ -171,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_come_back_and_are_told_apart() {
+    fn values_round_trip_and_stay_distinct() {
         let values = [
             json!(null),
             json!(0),
@@ -189,11 +191,11 @@ mod tests {
             json!(true),
         ];
         let mut atoms = Atoms::default();
-        let made: Vec<Atom> = values.iter().map(|value| atoms.intern(value)).collect();
-        for (place, value) in values.iter().enumerate() {
-            assert_eq!(atoms.value(made[place]), *value);
-            assert_eq!(atoms.intern(value), made[place]);
-            assert_eq!(made.iter().filter(|atom| **atom == made[place]).count(), 1);
+        let made: Vec<ValueAtom> = values.iter().map(|value| atoms.intern(value)).collect();
+        for (index, value) in values.iter().enumerate() {
+            assert_eq!(atoms.value(made[index]), *value);
+            assert_eq!(atoms.intern(value), made[index]);
+            assert_eq!(made.iter().filter(|atom| **atom == made[index]).count(), 1);
         }
     }
 }

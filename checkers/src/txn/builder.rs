@@ -15,9 +15,9 @@ use std::sync::Arc;
 use harness_core::{event::Process, history::Outcome};
 
 use super::{
-    atoms::{Atom, Atoms, QuickMap},
+    atoms::{Atoms, QuickMap, ValueAtom},
     graph::node,
-    input::{NONE, Shape, Transactions, WRITE_BIT, Write, Writers},
+    input::{DataType, NONE, Transactions, TxnWrite, WRITE_BIT, Writers},
 };
 
 /// Chains of a key that a read is compared with.
@@ -26,7 +26,7 @@ const CHAINS_TRIED_LIMIT: usize = 4;
 /// Integer keys below this are looked up in an array instead of a hash map.
 const SMALL_KEYS: usize = 1 << 16;
 
-pub(super) struct Begun<'a> {
+pub(super) struct TxnInvocation<'a> {
     pub index: u64,
     pub invoked_ns: u64,
     pub process: Process,
@@ -34,21 +34,21 @@ pub(super) struct Begun<'a> {
 }
 
 /// A list whose prefixes were read.
-struct Chain {
-    elements: Vec<Atom>,
+struct ReadChain {
+    elements: Vec<ValueAtom>,
     /// The next chain of the key, or [`NONE`].
     next: u32,
 }
 
 /// Peak memory of a check, columns included. Calibrated on 600,000 transactions of 1 to 6 steps.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cost {
+pub(super) struct MemoryCost {
     pub txn_bytes: usize,
     pub step_bytes: usize,
 }
 
-pub(super) struct Builder {
-    pub shape: Shape,
+pub(super) struct TxnBuilder {
+    pub shape: DataType,
     pub atoms: Atoms,
     txns: Transactions,
     /// By transaction: how many steps it has.
@@ -57,13 +57,13 @@ pub(super) struct Builder {
     keys: QuickMap<u64, u32>,
     /// Ids of small integer keys, or [`NONE`].
     small_keys: Vec<u32>,
-    chains: Vec<Chain>,
+    chains: Vec<ReadChain>,
     /// By key: its first chain.
     first_chain: Vec<u32>,
 }
 
-impl Builder {
-    pub fn new(shape: Shape) -> Self {
+impl TxnBuilder {
+    pub fn new(shape: DataType) -> Self {
         Self {
             shape,
             atoms: Atoms::default(),
@@ -78,7 +78,7 @@ impl Builder {
     }
 
     /// Estimated memory for checking the transactions added so far.
-    pub fn judging_bytes(&self, cost: Cost) -> u64 {
+    pub fn judging_bytes(&self, cost: MemoryCost) -> u64 {
         (self.txns.len() * cost.txn_bytes + self.txns.step_count() * cost.step_bytes) as u64
     }
 
@@ -89,20 +89,20 @@ impl Builder {
             return NONE;
         };
         let next = node(self.txns.processes.len());
-        let place = *self.processes.entry(number).or_insert(next);
-        if place == next {
+        let position = *self.processes.entry(number).or_insert(next);
+        if position == next {
             self.txns.processes.push(process);
         }
-        place
+        position
     }
 
     /// Adds a transaction and returns its id. It is indeterminate until `end` is called.
-    pub fn begin(&mut self, begun: &Begun<'_>) -> u32 {
+    pub fn begin(&mut self, begun: &TxnInvocation<'_>) -> u32 {
         let process = self.process(begun.process);
         let known = &mut self.txns.nodes;
         let on = begun.node.map_or(NONE, |name| {
-            let place = known.iter().position(|other| other == name);
-            node(place.unwrap_or_else(|| {
+            let position = known.iter().position(|other| other == name);
+            node(position.unwrap_or_else(|| {
                 known.push(Arc::clone(name));
                 known.len() - 1
             }))
@@ -141,63 +141,63 @@ impl Builder {
     }
 
     /// The number of malformed transactions.
-    pub fn odd_count(&self) -> usize {
-        self.txns.odd.len()
+    pub fn malformed_count(&self) -> usize {
+        self.txns.malformed.len()
     }
 
     /// Adds a file position to the last malformed transaction's error.
-    pub fn locate_odd(&mut self, (line, column): (usize, usize)) {
-        if let Some((_, detail)) = self.txns.odd.last_mut() {
+    pub fn locate_malformed(&mut self, (line, column): (usize, usize)) {
+        if let Some((_, detail)) = self.txns.malformed.last_mut() {
             *detail = format!("line {line}, column {column}: {detail}");
         }
     }
 
     /// Records a malformed transaction.
-    pub fn odd(&mut self, txn: u32, detail: String) {
-        self.txns.odd.push((txn, detail));
+    pub fn malformed(&mut self, txn: u32, detail: String) {
+        self.txns.malformed.push((txn, detail));
     }
 
-    fn key(&mut self, key: Atom) -> u32 {
+    fn key(&mut self, key: ValueAtom) -> u32 {
         let next = node(self.txns.keys.len());
-        let place = match key.small(SMALL_KEYS) {
+        let position = match key.small(SMALL_KEYS) {
             None => *self.keys.entry(key.word()).or_insert(next),
             Some(small) => {
                 if small >= self.small_keys.len() {
                     self.small_keys.resize(small + 1, NONE);
                 }
-                let place = &mut self.small_keys[small];
-                if *place == NONE {
-                    *place = next;
+                let position = &mut self.small_keys[small];
+                if *position == NONE {
+                    *position = next;
                 }
-                *place
+                *position
             }
         };
-        if place == next {
+        if position == next {
             self.txns.keys.push(key);
             self.first_chain.push(NONE);
         }
-        place
+        position
     }
 
     /// A write or an append.
-    pub fn write(&mut self, key: Atom, element: Atom) {
+    pub fn write(&mut self, key: ValueAtom, element: ValueAtom) {
         let key = self.key(key);
         self.txns.step_key.push(key | WRITE_BIT);
         self.txns.step_what.push(element.word());
     }
 
     /// A read of a register.
-    pub fn read(&mut self, key: Atom, value: Atom) {
+    pub fn read(&mut self, key: ValueAtom, value: ValueAtom) {
         let key = self.key(key);
         self.txns.step_key.push(key);
         self.txns.step_what.push(value.word());
     }
 
     /// Adds a list read; `None` if it returned null.
-    pub fn read_list(&mut self, key: Atom, elements: Option<&[Atom]>) {
+    pub fn read_list(&mut self, key: ValueAtom, elements: Option<&[ValueAtom]>) {
         let key = self.key(key);
         let what = match elements {
-            None => Atom::NULL.word(),
+            None => ValueAtom::NULL.word(),
             Some(elements) => {
                 u64::from(self.chain(key, elements)) << 32 | u64::from(node(elements.len()))
             }
@@ -207,7 +207,7 @@ impl Builder {
     }
 
     /// Finds, extends or creates a chain with this prefix.
-    fn chain(&mut self, key: u32, elements: &[Atom]) -> u32 {
+    fn chain(&mut self, key: u32, elements: &[ValueAtom]) -> u32 {
         let first = self.first_chain[key as usize];
         let mut at = first;
         for _ in 0..CHAINS_TRIED_LIMIT {
@@ -227,7 +227,7 @@ impl Builder {
         }
         // Keep the first chain at the head: most reads match it.
         let fresh = node(self.chains.len());
-        let mut chain = Chain {
+        let mut chain = ReadChain {
             elements: elements.to_vec(),
             next: NONE,
         };
@@ -253,7 +253,7 @@ impl Builder {
             .map(|chain| chain.elements.into_boxed_slice())
             .collect();
         txns.atoms = self.atoms;
-        txns.odd.sort_by_key(|(txn, _)| *txn);
+        txns.malformed.sort_by_key(|(txn, _)| *txn);
         txns
     }
 
@@ -269,9 +269,9 @@ impl Builder {
             let mut keys = Vec::with_capacity(txns.step_key.len());
             let mut whats = Vec::with_capacity(txns.step_what.len());
             for (start, count) in txns.start.iter().zip(&self.count) {
-                let places = *start as usize..(start + count) as usize;
-                keys.extend_from_slice(&txns.step_key[places.clone()]);
-                whats.extend_from_slice(&txns.step_what[places]);
+                let positions = *start as usize..(start + count) as usize;
+                keys.extend_from_slice(&txns.step_key[positions.clone()]);
+                whats.extend_from_slice(&txns.step_what[positions]);
             }
             (txns.step_key, txns.step_what) = (keys, whats);
         }
@@ -310,17 +310,17 @@ pub(super) fn find_writes(txns: &mut Transactions) {
         start[key + 1] += start[key];
     }
     let mut next = start.clone();
-    let mut writes = vec![Write::default(); start.last().map_or(0, |end| *end as usize)];
-    for (txn, places) in txns.each() {
-        for place in places {
-            let step = txns.step(place);
+    let mut writes = vec![TxnWrite::default(); start.last().map_or(0, |end| *end as usize)];
+    for (txn, positions) in txns.each() {
+        for position in positions {
+            let step = txns.step(position);
             if step.write {
                 let slot = &mut next[step.key as usize];
-                writes[*slot as usize] = Write {
+                writes[*slot as usize] = TxnWrite {
                     key: step.key,
                     element: step.atom(),
                     txn,
-                    step: node(place),
+                    step: node(position),
                     overwritten: false,
                 };
                 *slot += 1;

@@ -1,7 +1,7 @@
 //! Decides read atomic and causal consistency on registers by looking for a commit order.
 //!
 //! Follows Biswas and Enea (OOPSLA 2019). Unlike in [`super::weak`], session order counts only in the
-//! `strong-session-` models, as for lists ([`super::sight`], which also defines the anomalies).
+//! `strong-session-` models, as for lists ([`super::visibility`], which also defines the anomalies).
 //!
 //! Suppose T3 read x from T1, and T2 also wrote x. If T2 is visible to T3 (by one wr edge, or for causal by a
 //! path of them), T2 must commit before T1. Initial values commit first. The model holds exactly if these
@@ -19,15 +19,15 @@ use harness_core::{
 
 use super::{
     anomaly::Anomaly,
-    findings::{Findings, edge, equals, knew_of, name, witness},
+    findings::{Findings, edge, equals, explain_commit_edge, name, witness},
     graph::{ALL, Graph, PROCESS, WR, WW, node},
     input::NONE,
     model::Model,
-    registers::{INITIAL, Read, Registers},
+    registers::{ExternalRead, INITIAL, Registers},
     scc::components,
-    sight,
     versions::TRANSACTIONS_LIMIT,
-    weak::{Reason, circle},
+    visibility,
+    weak::{WeakReason, short_cycle},
 };
 
 /// Adds violations to `findings` and returns the visibility model that was decided. `None` if no such model
@@ -39,11 +39,14 @@ pub(super) fn decide(
     budget: &dyn Budget,
 ) -> Result<Option<Model>, Exhausted> {
     let count = registers.took_effect.iter().filter(|took| **took).count();
-    let Some(decided) = model.by_sight().filter(|_| count <= TRANSACTIONS_LIMIT) else {
+    let Some(decided) = model
+        .visibility_model()
+        .filter(|_| count <= TRANSACTIONS_LIMIT)
+    else {
         return Ok(None);
     };
     let mut known: Vec<Anomaly> = Vec::new();
-    for anomaly in sight::kinds(decided) {
+    for anomaly in visibility::kinds(decided) {
         if known.iter().any(|found| found.implies(anomaly)) {
             continue;
         }
@@ -51,9 +54,9 @@ pub(super) fn decide(
         let Some(commits) = Commits::new(registers, anomaly) else {
             return Ok(None);
         };
-        if let Some(steps) = commits.broken() {
+        if let Some(steps) = commits.find_cycle() {
             known.push(anomaly);
-            findings.add(anomaly, || tell(registers, anomaly, &steps));
+            findings.add(anomaly, || cycle_witness(registers, anomaly, &steps));
         }
     }
     Ok(Some(decided))
@@ -61,21 +64,21 @@ pub(super) fn decide(
 
 /// Why one transaction must precede another.
 #[derive(Clone, Copy)]
-enum Why {
+enum CommitReason {
     Session,
     /// The second read what the first wrote.
     Read,
     /// This read observed the second's write although the first was visible to it.
-    Commit(Read),
+    Commit(ExternalRead),
     /// The first read the initial value and so missed the second's write.
-    Missed(Read),
+    Missed(ExternalRead),
 }
 
 #[derive(Clone, Copy)]
-struct Step {
+struct CommitEdge {
     from: u32,
     to: u32,
-    why: Why,
+    why: CommitReason,
 }
 
 /// The visibility relation.
@@ -121,7 +124,7 @@ impl<'r> Commits<'r> {
                 }
             }
         }
-        if sight::with_sessions(anomaly) {
+        if visibility::with_sessions(anomaly) {
             let mut last = vec![NONE; registers.txns.processes.len()];
             for (number, txn) in (0_u32..).zip(&commits.txns) {
                 let process = registers.txns.process[*txn as usize] as usize;
@@ -137,12 +140,12 @@ impl<'r> Commits<'r> {
         commits.find_known(direct).then_some(commits)
     }
 
-    fn base(&self) -> impl Iterator<Item = (u32, u32, Why)> + '_ {
+    fn base(&self) -> impl Iterator<Item = (u32, u32, CommitReason)> + '_ {
         (0..node(self.txns.len())).flat_map(|to| {
             let saw = self.saw[to as usize].iter();
-            let saw = saw.map(move |from| (*from, to, Why::Read));
+            let saw = saw.map(move |from| (*from, to, CommitReason::Read));
             let previous = self.previous[to as usize];
-            let previous = (previous != NONE).then_some((previous, to, Why::Session));
+            let previous = (previous != NONE).then_some((previous, to, CommitReason::Session));
             saw.chain(previous)
         })
     }
@@ -196,9 +199,9 @@ impl<'r> Commits<'r> {
     }
 
     /// Finds a cycle in the commit order constraints.
-    fn broken(&self) -> Option<Vec<Step>> {
+    fn find_cycle(&self) -> Option<Vec<CommitEdge>> {
         let registers = self.registers;
-        let mut demanded: BTreeMap<(u32, u32), Read> = BTreeMap::new();
+        let mut demanded: BTreeMap<(u32, u32), ExternalRead> = BTreeMap::new();
         for read in &registers.reads {
             let (reader, initial) = (self.number[read.txn as usize], read.saw == INITIAL);
             if reader == NONE || !(initial || registers.is_version(read.saw)) {
@@ -221,7 +224,7 @@ impl<'r> Commits<'r> {
         }
         let graph = Graph::build(self.txns.len(), |edges| {
             for (from, to, why) in self.base() {
-                let kind = if matches!(why, Why::Read) {
+                let kind = if matches!(why, CommitReason::Read) {
                     WR
                 } else {
                     PROCESS
@@ -232,21 +235,21 @@ impl<'r> Commits<'r> {
                 edges.add(*from, *to, WW);
             }
         });
-        let steps = circle(&graph)?.into_iter().map(|edge| Step {
+        let steps = short_cycle(&graph)?.into_iter().map(|edge| CommitEdge {
             from: edge.from,
             to: edge.to,
             why: match (edge.reason, demanded.get(&(edge.from, edge.to))) {
-                (Reason::Read, _) => Why::Read,
-                (Reason::Commit, Some(read)) => Why::Commit(*read),
-                (Reason::Session | Reason::Commit, _) => Why::Session,
+                (WeakReason::Read, _) => CommitReason::Read,
+                (WeakReason::Commit, Some(read)) => CommitReason::Commit(*read),
+                (WeakReason::Session | WeakReason::Commit, _) => CommitReason::Session,
             },
         });
         Some(self.outside(steps))
     }
 
-    fn outside(&self, steps: impl Iterator<Item = Step>) -> Vec<Step> {
+    fn outside(&self, steps: impl Iterator<Item = CommitEdge>) -> Vec<CommitEdge> {
         let txn = |number: u32| self.txns[number as usize];
-        let outside = steps.map(|step| Step {
+        let outside = steps.map(|step| CommitEdge {
             from: txn(step.from),
             to: txn(step.to),
             why: step.why,
@@ -255,8 +258,8 @@ impl<'r> Commits<'r> {
     }
 
     /// The shortest cycle from `reader` to the visible transaction that it missed, and back.
-    fn missed(&self, read: Read, reader: u32, known: u32) -> Vec<Step> {
-        let mut onward: Vec<Option<Step>> = vec![None; self.txns.len()];
+    fn missed(&self, read: ExternalRead, reader: u32, known: u32) -> Vec<CommitEdge> {
+        let mut onward: Vec<Option<CommitEdge>> = vec![None; self.txns.len()];
         let mut open = VecDeque::from([reader]);
         while let Some(to) = open
             .pop_front()
@@ -267,20 +270,22 @@ impl<'r> Commits<'r> {
                 self.previous.get(*at as usize).copied()
             });
             let previous = previous.take_while(|at| *at != NONE);
-            let previous = previous.map(|from| (from, Why::Session));
-            let saw = self.saw[to as usize].iter().map(|from| (*from, Why::Read));
+            let previous = previous.map(|from| (from, CommitReason::Session));
+            let saw = self.saw[to as usize]
+                .iter()
+                .map(|from| (*from, CommitReason::Read));
             for (from, why) in saw.chain(previous) {
                 let slot = &mut onward[from as usize];
                 if slot.is_none() && from != reader {
-                    *slot = Some(Step { from, to, why });
+                    *slot = Some(CommitEdge { from, to, why });
                     open.push_back(from);
                 }
             }
         }
-        let mut steps = vec![Step {
+        let mut steps = vec![CommitEdge {
             from: reader,
             to: known,
-            why: Why::Missed(read),
+            why: CommitReason::Missed(read),
         }];
         let mut at = known;
         while let Some(step) = onward[at as usize].filter(|_| at != reader) {
@@ -298,11 +303,11 @@ fn merge(into: &mut [u64], more: &[u64]) {
 }
 
 /// Builds the witness of a cycle. The stale reader is the culprit.
-fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
+fn cycle_witness(registers: &Registers, anomaly: Anomaly, steps: &[CommitEdge]) -> Witness {
     let txns = &registers.txns;
-    let reader = |step: &Step| match step.why {
-        Why::Commit(read) | Why::Missed(read) => Some(read.txn),
-        Why::Session | Why::Read => None,
+    let reader = |step: &CommitEdge| match step.why {
+        CommitReason::Commit(read) | CommitReason::Missed(read) => Some(read.txn),
+        CommitReason::Session | CommitReason::Read => None,
     };
     let readers: Vec<u32> = steps.iter().filter_map(reader).collect();
     let numbers: Vec<u32> = readers
@@ -312,7 +317,7 @@ fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
         .collect();
     let edges: Vec<Edge> = steps
         .iter()
-        .map(|step| edge(txns, step.from, step.to, because(registers, *step)))
+        .map(|step| edge(txns, step.from, step.to, explain_edge(registers, *step)))
         .collect();
     let mut witness = witness(anomaly, txns, &numbers, |operations, _| {
         let reasons: Vec<&str> = edges.iter().map(|edge| &*edge.words).collect();
@@ -322,7 +327,7 @@ fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
         match steps.first().map(|step| step.why) {
             None => "A dependency cycle exists, but the search for a short one reached its limit."
                 .to_owned(),
-            Some(Why::Missed(_)) => format!(
+            Some(CommitReason::Missed(_)) => format!(
                 "{}. But {}. So {culprit} missed a write that it depends on.",
                 reasons[0],
                 reasons[1..].join("; ")
@@ -337,24 +342,24 @@ fn tell(registers: &Registers, anomaly: Anomaly, steps: &[Step]) -> Witness {
     witness
 }
 
-fn because(registers: &Registers, step: Step) -> String {
+fn explain_edge(registers: &Registers, step: CommitEdge) -> String {
     let txns = &registers.txns;
     let operation = |txn: u32| txns.operation(txn);
     let (from, to) = (name(&operation(step.from)), name(&operation(step.to)));
-    let shown = |place: usize| equals(&txns.key(txns.step(place).key), &txns.value(place));
+    let shown = |position: usize| equals(&txns.key(txns.step(position).key), &txns.value(position));
     let wrote = |txn: u32, key: u32| {
-        let last = txns.places(txn).rev().find(|place| {
-            let step = txns.step(*place);
+        let last = txns.step_range(txn).rev().find(|position| {
+            let step = txns.step(*position);
             step.write && step.key == key
         });
         last.map_or_else(String::new, shown)
     };
     match step.why {
-        Why::Session => format!(
+        CommitReason::Session => format!(
             "Process {} did {from} before {to}",
             operation(step.from).process
         ),
-        Why::Read => {
+        CommitReason::Read => {
             let saw = registers.reads.iter().find(|read| {
                 read.txn == step.to
                     && registers.is_version(read.saw)
@@ -363,12 +368,12 @@ fn because(registers: &Registers, step: Step) -> String {
             let read = saw.map_or_else(String::new, |read| shown(read.step as usize));
             format!("{to} read {read}, which {from} wrote")
         }
-        Why::Commit(read) => knew_of(
+        CommitReason::Commit(read) => explain_commit_edge(
             &name(&operation(read.txn)),
             (&shown(read.step as usize), &to),
             (&from, &wrote(step.from, read.key)),
         ),
-        Why::Missed(read) => format!(
+        CommitReason::Missed(read) => format!(
             "{from} read {} and missed {}, which {to} wrote",
             shown(read.step as usize),
             wrote(step.to, read.key)

@@ -34,7 +34,7 @@ impl Transactional {
         let anomalies: Vec<Anomaly> = counts.iter().map(|(anomaly, _)| *anomaly).collect();
         let (not, also_not) = model::ruled_out(&anomalies);
         let forbidden = |anomaly: Anomaly| self.model.forbids(anomaly);
-        let verdict = if analysis.is_broken(self.model) {
+        let verdict = if analysis.violates(self.model) {
             Verdict::Invalid
         } else if analysis.proves(self.model) {
             Verdict::Valid
@@ -50,7 +50,7 @@ impl Transactional {
             &mut result,
             &counts,
             &not,
-            analysis.open.or(analysis.unread),
+            analysis.undecided.or(analysis.unread),
         );
         if let Some(assumed) = &analysis.assumed {
             initial::name_assumption(&mut result, assumed);

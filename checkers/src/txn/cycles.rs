@@ -19,17 +19,17 @@
 use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
-    anomaly::{Anomaly, Cycle, Order},
-    graph::{ALL, Graph, Kinds, PASS, node},
-    paths::{self, Step},
+    anomaly::{Anomaly, CycleClass, Order},
+    graph::{ALL, EdgeKinds, Graph, PASS, node},
+    paths::{self, PathEdge},
     scc::{Components, components},
     single::{self, Single},
 };
 
-pub(super) struct Found {
+pub(super) struct FoundCycle {
     pub anomaly: Anomaly,
     /// Its edges in order, each from the end of the one before; empty if the search for a short one gave up.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PathEdge>,
     /// Transactions of the component that it lies in.
     pub among: Vec<u32>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Found {
 #[derive(Default)]
 pub(super) struct Cycles {
     /// One for each kind in each component.
-    pub found: Vec<Found>,
+    pub found: Vec<FoundCycle>,
     /// Number of components.
     pub components: usize,
     /// Transactions in the largest component.
@@ -56,15 +56,15 @@ impl Cycles {
     /// The components in which there is, or may be, a cycle with one anti-dependency.
     pub fn with_single(&self) -> Vec<&[u32]> {
         self.among(|anomaly| match anomaly {
-            Anomaly::Cycle(_, Cycle::GSingle) => true,
-            Anomaly::Cycle(_, Cycle::GNonadjacent) => self.singles_undecided,
+            Anomaly::Cycle(_, CycleClass::GSingle) => true,
+            Anomaly::Cycle(_, CycleClass::GNonadjacent) => self.singles_undecided,
             _ => false,
         })
     }
 
     /// G-single, if it could not be excluded: more models forbid it than G-nonadjacent.
     pub fn undecided(&self) -> Option<Anomaly> {
-        let single = Anomaly::Cycle(Order::Plain, Cycle::GSingle);
+        let single = Anomaly::Cycle(Order::Plain, CycleClass::GSingle);
         self.singles_undecided.then_some(single)
     }
 
@@ -78,7 +78,7 @@ impl Cycles {
 }
 
 /// A component, with renumbered nodes.
-struct Part {
+struct Subgraph {
     graph: Graph,
     /// Nodes of the whole graph.
     nodes: Vec<u32>,
@@ -96,18 +96,18 @@ pub(super) fn search(
     budget.spend(graph.memory_bytes())?;
     let mut cycles = Cycles::default();
     let groups = groups(graph, orders);
-    let mut place = vec![u32::MAX; graph.len()];
+    let mut scratch = vec![u32::MAX; graph.len()];
     cycles.components = groups.len();
     for nodes in groups {
         budget.spend(2 * graph.memory_bytes())?;
         let real = nodes.partition_point(|at| (*at as usize) < transactions);
         cycles.largest = cycles.largest.max(real);
-        let part = Part {
-            graph: graph.part(&nodes, &mut place),
+        let part = Subgraph {
+            graph: graph.part(&nodes, &mut scratch),
             transactions: node(real),
             nodes,
         };
-        part.climb(orders, &mut cycles, budget)?;
+        part.classify(orders, &mut cycles, budget)?;
     }
     Ok(cycles)
 }
@@ -115,16 +115,16 @@ pub(super) fn search(
 /// Nodes of each component by the data and these orders.
 pub(super) fn groups(graph: &Graph, orders: &[Order]) -> Vec<Vec<u32>> {
     let kinds = orders.iter().fold(0, |kinds, order| {
-        kinds | Cycle::G2Item.base(*order) | order.anti()
+        kinds | CycleClass::G2Item.base(*order) | order.anti()
     });
     let mut groups = components(graph, kinds).groups();
     groups.sort_by_key(|group| group[0]);
     groups
 }
 
-impl Part {
+impl Subgraph {
     /// Searches for each class of cycle, most severe first.
-    fn climb(
+    fn classify(
         &self,
         orders: &[Order],
         cycles: &mut Cycles,
@@ -132,15 +132,15 @@ impl Part {
     ) -> Result<(), Exhausted> {
         let mut known: Vec<Anomaly> = Vec::new();
         for order in orders.iter().copied() {
-            for cycle in Cycle::ALL {
+            for cycle in CycleClass::ALL {
                 let anomaly = Anomaly::Cycle(order, cycle);
                 if known.iter().any(|found| found.implies(anomaly)) {
                     continue;
                 }
                 budget.spend(self.graph.memory_bytes())?;
                 let steps = match cycle {
-                    Cycle::G0 | Cycle::G1c => self.writes_and_reads(cycle.base(order)),
-                    Cycle::GSingle => {
+                    CycleClass::G0 | CycleClass::G1c => self.writes_and_reads(cycle.base(order)),
+                    CycleClass::GSingle => {
                         match single::search(&self.graph, cycle.base(order), order.anti(), budget)?
                         {
                             Single::Found(steps) => Some(steps),
@@ -151,14 +151,14 @@ impl Part {
                             }
                         }
                     }
-                    Cycle::GNonadjacent => self.nonadjacent(order, &known),
-                    Cycle::G2Item => self.any(order),
+                    CycleClass::GNonadjacent => self.nonadjacent(order, &known),
+                    CycleClass::G2Item => self.any(order),
                 };
                 if let Some(steps) = steps {
                     known.push(anomaly);
-                    cycles.found.push(Found {
+                    cycles.found.push(FoundCycle {
                         anomaly,
-                        steps: self.outside(&steps),
+                        steps: self.to_global(&steps),
                         among: self.nodes[..self.transactions as usize].to_vec(),
                     });
                 }
@@ -167,10 +167,10 @@ impl Part {
         Ok(())
     }
 
-    fn outside(&self, steps: &[Step]) -> Vec<Step> {
+    fn to_global(&self, steps: &[PathEdge]) -> Vec<PathEdge> {
         paths::between_transactions(steps, self.transactions)
             .into_iter()
-            .map(|step| Step {
+            .map(|step| PathEdge {
                 from: self.nodes[step.from as usize],
                 to: self.nodes[step.to as usize],
                 kind: step.kind,
@@ -178,7 +178,7 @@ impl Part {
             .collect()
     }
 
-    fn writes_and_reads(&self, kinds: Kinds) -> Option<Vec<Step>> {
+    fn writes_and_reads(&self, kinds: EdgeKinds) -> Option<Vec<PathEdge>> {
         let parts = components(&self.graph, kinds);
         let smallest = parts.groups().into_iter().min_by_key(Vec::len)?;
         let inside = |from, to| parts.together(from, to);
@@ -191,11 +191,11 @@ impl Part {
 
     /// Cycles without adjacent anti-dependencies. If there are worse ones, that closed walk may be one of
     /// them.
-    fn nonadjacent(&self, order: Order, known: &[Anomaly]) -> Option<Vec<Step>> {
-        let worse = known
-            .iter()
-            .any(|found| matches!(found, Anomaly::Cycle(_, cycle) if *cycle < Cycle::GNonadjacent));
-        let (base, anti) = (Cycle::GNonadjacent.base(order), order.anti());
+    fn nonadjacent(&self, order: Order, known: &[Anomaly]) -> Option<Vec<PathEdge>> {
+        let worse = known.iter().any(
+            |found| matches!(found, Anomaly::Cycle(_, cycle) if *cycle < CycleClass::GNonadjacent),
+        );
+        let (base, anti) = (CycleClass::GNonadjacent.base(order), order.anti());
         let size = node(self.graph.len());
         let product = Graph::build(2 * self.graph.len(), |edges| {
             for from in 0..size {
@@ -222,10 +222,10 @@ impl Part {
         }
         let inside = |from, to| parts.together(from, to);
         let walk = paths::shortest_through(&product, ALL, starts.into_iter(), &inside);
-        let steps: Vec<Step> = walk
+        let steps: Vec<PathEdge> = walk
             .unwrap_or_default()
             .into_iter()
-            .map(|step| Step {
+            .map(|step| PathEdge {
                 from: step.from % size,
                 to: step.to % size,
                 kind: step.kind,
@@ -238,21 +238,21 @@ impl Part {
         Some(cycle)
     }
 
-    fn any(&self, order: Order) -> Option<Vec<Step>> {
-        let kinds = Cycle::G2Item.base(order) | order.anti();
+    fn any(&self, order: Order) -> Option<Vec<PathEdge>> {
+        let kinds = CycleClass::G2Item.base(order) | order.anti();
         let parts = components(&self.graph, kinds);
         let mut anti = Vec::new();
         for from in 0..node(self.graph.len()) {
             for (to, kind) in self.graph.edges(from) {
                 if kind & order.anti() != 0 && parts.together(from, to) {
-                    anti.push(Step { from, to, kind });
+                    anti.push(PathEdge { from, to, kind });
                 }
             }
         }
         if anti.is_empty() {
             return None;
         }
-        let inside = |_: &Step, from, to| parts.together(from, to);
+        let inside = |_: &PathEdge, from, to| parts.together(from, to);
         Some(paths::shortest_closing(&self.graph, kinds, &anti, &inside).unwrap_or_default())
     }
 }

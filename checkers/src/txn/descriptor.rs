@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{
     DEFAULT_MODEL, Options, Transactional,
-    input::Shape,
+    input::DataType,
     model::Model,
     models,
     weak::{self, WeakIsolation},
@@ -58,14 +58,14 @@ fn make_lists(name: &'static str, options: &Value) -> MakeResult {
     if options.initial.is_some() {
         return Err("initial is an option of registers; lists start empty".to_owned());
     }
-    make(name, Shape::Lists, options)
+    make(name, DataType::Lists, options)
 }
 
 fn make_registers(name: &'static str, options: &Value) -> MakeResult {
-    make(name, Shape::Registers, parse_options(options)?)
+    make(name, DataType::Registers, parse_options(options)?)
 }
 
-fn make(name: &'static str, shape: Shape, options: Options) -> MakeResult {
+fn make(name: &'static str, shape: DataType, options: Options) -> MakeResult {
     let model = options.model.as_deref().unwrap_or(DEFAULT_MODEL);
     Ok(Box::new(Transactional {
         name,

@@ -8,23 +8,23 @@ use harness_core::{
 };
 
 use super::{
-    anomaly::{Anomaly, Cycle, Order},
-    cycles::Found,
-    findings::{clock, edge, equals, key, name, shown, who},
+    anomaly::{Anomaly, CycleClass, Order},
+    cycles::FoundCycle,
+    findings::{clock, describe_txn, edge, equals, key, name, shown},
     graph::{
-        ANY_RW, Kinds, PROCESS, REALTIME, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME,
+        ANY_RW, EdgeKinds, PROCESS, REALTIME, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME,
     },
     input::Transactions,
-    paths::Step,
+    paths::PathEdge,
     unread::NeitherFirst,
 };
-use crate::words::{self, Clock, end_ns};
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// Transactions of a component that are shown if no short cycle was found.
 const AMONG_SHOWN: usize = 20;
 
 /// Version information that lists and registers provide for explanations.
-pub(super) trait Versions: Sync {
+pub(super) trait VersionInfo: Sync {
     /// The verb for a write, such as "appended".
     fn verb(&self) -> &'static str;
 
@@ -32,20 +32,20 @@ pub(super) trait Versions: Sync {
     fn shows(&self) -> &'static str;
 
     /// The indices of the two steps that cause an edge.
-    fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)>;
+    fn reason(&self, from: u32, to: u32, kind: EdgeKinds) -> Option<(usize, usize)>;
 
     /// Why the version at the second of these steps is newer, where that is inferred.
-    fn evidence(&self, _first: usize, _second: usize, _kind: Kinds) -> Option<Evidence> {
+    fn evidence(&self, _first: usize, _second: usize, _kind: EdgeKinds) -> Option<OrderEvidence> {
         None
     }
 
     /// Chooses the cycle to display and identifies its stale reader.
-    fn righted(&self, found: &Found) -> Righted {
+    fn display_cycle(&self, found: &FoundCycle) -> DisplayCycle {
         let old = match is_old_read(found.anomaly) {
-            true => Old::WhoMissed,
-            false => Old::Nobody,
+            true => StaleReader::RwSource,
+            false => StaleReader::Unknown,
         };
-        Righted {
+        DisplayCycle {
             steps: found.steps.clone(),
             old,
         }
@@ -53,67 +53,67 @@ pub(super) trait Versions: Sync {
 }
 
 /// A cycle prepared for display.
-pub(super) struct Righted {
-    pub steps: Vec<Step>,
-    pub old: Old,
+pub(super) struct DisplayCycle {
+    pub steps: Vec<PathEdge>,
+    pub old: StaleReader,
 }
 
 /// Which transaction of a witness made a stale read.
 #[derive(Clone, Copy)]
-pub(super) enum Old {
-    Nobody,
+pub(super) enum StaleReader {
+    Unknown,
     /// The source of the anti-dependency.
-    WhoMissed,
+    RwSource,
     /// A transaction outside the cycle whose read causes this edge.
-    Behind(Step, u32),
+    Outside(PathEdge, u32),
 }
 
 /// A transaction that read or wrote a version.
-pub(super) struct Touch {
+pub(super) struct VersionAccess {
     pub txn: u32,
     /// It wrote it; otherwise it read it.
     pub wrote: bool,
 }
 
 /// Two accesses that order two versions.
-pub(super) struct Evidence {
-    pub before: Touch,
-    pub after: Touch,
+pub(super) struct OrderEvidence {
+    pub before: VersionAccess,
+    pub after: VersionAccess,
     /// The first had ended before the second began; otherwise one process did both.
     pub realtime: bool,
 }
 
 /// Formats transaction names. In a story, the first mention adds the process and, for `timed`, the time.
-struct Names {
-    clock: Clock,
-    told: Option<BTreeSet<u64>>,
+struct TxnNames {
+    clock: TimeFormatter,
+    introduced: Option<BTreeSet<u64>>,
     timed: Option<u64>,
 }
 
-impl Names {
-    fn plain(clock: Clock) -> Self {
+impl TxnNames {
+    fn plain(clock: TimeFormatter) -> Self {
         Self {
             clock,
-            told: None,
+            introduced: None,
             timed: None,
         }
     }
 
-    fn introducing(clock: Clock, timed: Option<u64>) -> Self {
+    fn introducing(clock: TimeFormatter, timed: Option<u64>) -> Self {
         Self {
             clock,
-            told: Some(BTreeSet::new()),
+            introduced: Some(BTreeSet::new()),
             timed,
         }
     }
 
     fn of(&mut self, operation: &Operation) -> String {
         let first = self
-            .told
+            .introduced
             .as_mut()
-            .is_some_and(|told| told.insert(operation.index));
+            .is_some_and(|explained| explained.insert(operation.index));
         match first {
-            true if Some(operation.index) == self.timed => who(operation, self.clock),
+            true if Some(operation.index) == self.timed => describe_txn(operation, self.clock),
             true => format!(
                 "{} (process {}{})",
                 name(operation),
@@ -125,15 +125,19 @@ impl Names {
     }
 }
 
-pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions) -> Witness {
+pub(super) fn cycle(
+    txns: &Transactions,
+    found: &FoundCycle,
+    versions: &dyn VersionInfo,
+) -> Witness {
     if found.steps.is_empty() {
         return without_steps(txns, found);
     }
-    let Righted { steps, old } = versions.righted(found);
+    let DisplayCycle { steps, old } = versions.display_cycle(found);
     let steps = from_earliest(&steps);
-    let circle: Vec<Operation> = steps.iter().map(|step| txns.operation(step.from)).collect();
-    let mut shown = circle.clone();
-    for txn in beside(&steps, versions) {
+    let members: Vec<Operation> = steps.iter().map(|step| txns.operation(step.from)).collect();
+    let mut shown = members.clone();
+    for txn in evidence_txns(&steps, versions) {
         let operation = txns.operation(txn);
         if !shown.iter().any(|known| known.index == operation.index) {
             shown.push(operation);
@@ -144,33 +148,33 @@ pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions)
     let edges: Vec<Edge> = steps
         .iter()
         .map(|step| {
-            let words = because(txns, *step, versions, &mut Names::plain(clock));
+            let words = explain_edge(txns, *step, versions, &mut TxnNames::plain(clock));
             edge(txns, step.from, step.to, words)
         })
         .collect();
     // The culprit is the reader of an rw edge, else of a wr edge, else the first transaction.
-    let place = steps
+    let position = steps
         .iter()
         .position(|step| step.kind & ANY_RW != 0)
         .or_else(|| steps.iter().position(|step| step.kind & WR != 0))
         .unwrap_or(0);
     let (blamed, culprit) = match old {
-        Old::Behind(step, txn) => (step, txn),
-        _ if steps[place].kind & WR != 0 => (steps[place], steps[place].to),
-        _ => (steps[place], steps[place].from),
+        StaleReader::Outside(step, txn) => (step, txn),
+        _ if steps[position].kind & WR != 0 => (steps[position], steps[position].to),
+        _ => (steps[position], steps[position].from),
     };
     let culprit = txns.operation(culprit);
-    let old = !matches!(old, Old::Nobody);
+    let old = !matches!(old, StaleReader::Unknown);
     let with_times = steps.len() == 2 && steps.iter().any(|step| step.kind & REALTIME != 0);
     let timed = (!with_times).then_some(culprit.index);
-    let story = Story {
+    let story = CycleStory {
         txns,
         versions,
-        circle: &circle,
+        members: &members,
         culprit: &culprit,
-        names: Names::introducing(clock, timed),
+        names: TxnNames::introducing(clock, timed),
     }
-    .tell(&steps, blamed, (found.anomaly, old));
+    .render(&steps, blamed, (found.anomaly, old));
     let mut witness = words::witness(
         &found.anomaly.name(),
         found.anomaly.title(),
@@ -183,18 +187,19 @@ pub(super) fn cycle(txns: &Transactions, found: &Found, versions: &dyn Versions)
 }
 
 /// The transactions that prove the inferred version orders of these edges.
-fn beside(steps: &[Step], versions: &dyn Versions) -> Vec<u32> {
-    let evidence = |step: &Step| {
+fn evidence_txns(steps: &[PathEdge], versions: &dyn VersionInfo) -> Vec<u32> {
+    let evidence = |step: &PathEdge| {
         let (first, second) = versions.reason(step.from, step.to, step.kind)?;
         versions.evidence(first, second, step.kind)
     };
-    let told = steps.iter().filter_map(evidence);
-    told.flat_map(|evidence| [evidence.before.txn, evidence.after.txn])
+    let explained = steps.iter().filter_map(evidence);
+    explained
+        .flat_map(|evidence| [evidence.before.txn, evidence.after.txn])
         .collect()
 }
 
 /// Rotates the cycle to start at the earliest invocation.
-fn from_earliest(steps: &[Step]) -> Vec<Step> {
+fn from_earliest(steps: &[PathEdge]) -> Vec<PathEdge> {
     let first = (0..steps.len())
         .min_by_key(|at| steps[*at].from)
         .unwrap_or(0);
@@ -202,18 +207,23 @@ fn from_earliest(steps: &[Step]) -> Vec<Step> {
 }
 
 /// Builds the text of a cycle's witness.
-struct Story<'a> {
+struct CycleStory<'a> {
     txns: &'a Transactions,
-    versions: &'a dyn Versions,
-    circle: &'a [Operation],
+    versions: &'a dyn VersionInfo,
+    members: &'a [Operation],
     culprit: &'a Operation,
-    names: Names,
+    names: TxnNames,
 }
 
-impl Story<'_> {
-    fn tell(mut self, steps: &[Step], blamed: Step, (anomaly, old): (Anomaly, bool)) -> String {
-        let reason = |story: &mut Self, step: Step| {
-            because(story.txns, step, story.versions, &mut story.names)
+impl CycleStory<'_> {
+    fn render(
+        mut self,
+        steps: &[PathEdge],
+        blamed: PathEdge,
+        (anomaly, old): (Anomaly, bool),
+    ) -> String {
+        let reason = |story: &mut Self, step: PathEdge| {
+            explain_edge(story.txns, step, story.versions, &mut story.names)
         };
         if matches!(
             anomaly,
@@ -246,8 +256,8 @@ impl Story<'_> {
             );
         }
         let reason = reason(&mut self, blamed);
-        let circle = self.circle.iter().chain(self.circle.first());
-        let names: Vec<String> = circle.map(|operation| self.names.of(operation)).collect();
+        let members = self.members.iter().chain(self.members.first());
+        let names: Vec<String> = members.map(|operation| self.names.of(operation)).collect();
         format!(
             "{reason}. The dependencies {} form a cycle: no order of these transactions explains their reads. {} {}.",
             names.join(" → "),
@@ -264,7 +274,12 @@ impl Story<'_> {
     }
 }
 
-fn because(txns: &Transactions, step: Step, versions: &dyn Versions, names: &mut Names) -> String {
+fn explain_edge(
+    txns: &Transactions,
+    step: PathEdge,
+    versions: &dyn VersionInfo,
+    names: &mut TxnNames,
+) -> String {
     let (from, to) = (txns.operation(step.from), txns.operation(step.to));
     if step.kind & REALTIME != 0 {
         let clock = names.clock;
@@ -327,12 +342,12 @@ fn because(txns: &Transactions, step: Step, versions: &dyn Versions, names: &mut
 /// Why the second version is newer than the first, if that does not follow from what was read.
 fn newer(
     txns: &Transactions,
-    step: Step,
+    step: PathEdge,
     (first, second): (usize, usize),
-    versions: &dyn Versions,
-    names: &mut Names,
+    versions: &dyn VersionInfo,
+    names: &mut TxnNames,
 ) -> String {
-    let Some(Evidence {
+    let Some(OrderEvidence {
         before,
         after,
         realtime,
@@ -345,7 +360,7 @@ fn newer(
         }
         .to_owned();
     };
-    let verb = |touch: &Touch| if touch.wrote { versions.verb() } else { "read" };
+    let verb = |touch: &VersionAccess| if touch.wrote { versions.verb() } else { "read" };
     let (old, new) = (shown(&txns.value(first)), shown(&txns.value(second)));
     let begin = match step.kind & ANY_RW {
         0 => ": ",
@@ -375,7 +390,7 @@ fn newer(
 pub(super) fn neither_first(
     txns: &Transactions,
     pair: &NeitherFirst,
-    versions: &dyn Versions,
+    versions: &dyn VersionInfo,
 ) -> Witness {
     // The proof needs every one of these transactions.
     let others = pair.among.iter().filter(|txn| !pair.txns.contains(txn));
@@ -383,14 +398,17 @@ pub(super) fn neither_first(
     let shown: Vec<Operation> = shown.map(|txn| txns.operation(*txn)).collect();
     let operations: Vec<&Operation> = shown.iter().collect();
     let clock = clock(&operations);
-    let told = |step: &Step| because(txns, *step, versions, &mut Names::plain(clock));
+    let explained =
+        |step: &PathEdge| explain_edge(txns, *step, versions, &mut TxnNames::plain(clock));
     let edges: Vec<Edge> = pair
         .steps
         .iter()
-        .map(|step| edge(txns, step.from, step.to, told(step)))
+        .map(|step| edge(txns, step.from, step.to, explained(step)))
         .collect();
     let reasons: Vec<&str> = edges.iter().map(|edge| &*edge.words).collect();
-    let [first, second] = pair.txns.map(|txn| who(&txns.operation(txn), clock));
+    let [first, second] = pair
+        .txns
+        .map(|txn| describe_txn(&txns.operation(txn), clock));
     let mut story = format!(
         "{first} and {second} both {} to {}, and neither can have been first",
         versions.verb(),
@@ -413,7 +431,7 @@ pub(super) fn neither_first(
 }
 
 /// The cycle exists, but no short one was found.
-fn without_steps(txns: &Transactions, found: &Found) -> Witness {
+fn without_steps(txns: &Transactions, found: &FoundCycle) -> Witness {
     let operations: Vec<Operation> = found
         .among
         .iter()
@@ -436,10 +454,10 @@ fn without_steps(txns: &Transactions, found: &Found) -> Witness {
 
 /// Whether the anomaly is a G-single that needs process or real-time order.
 fn is_old_read(anomaly: Anomaly) -> bool {
-    matches!(anomaly, Anomaly::Cycle(order, Cycle::GSingle) if order != Order::Plain)
+    matches!(anomaly, Anomaly::Cycle(order, CycleClass::GSingle) if order != Order::Plain)
 }
 
 /// Whether stale reads can explain the cycle: it needs real time and has an anti-dependency.
 pub(super) fn is_stale_read(anomaly: Anomaly) -> bool {
-    matches!(anomaly, Anomaly::Cycle(Order::Realtime, cycle) if cycle >= Cycle::GSingle)
+    matches!(anomaly, Anomaly::Cycle(Order::Realtime, cycle) if cycle >= CycleClass::GSingle)
 }

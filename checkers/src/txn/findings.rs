@@ -12,7 +12,7 @@ use harness_core::{
 use serde_json::Value;
 
 use super::{anomaly::Anomaly, input::Transactions};
-use crate::words::{self, Clock, end_ns};
+use crate::words::{self, TimeFormatter, end_ns};
 
 /// Witnesses of one kind.
 pub(super) const WITNESSES_PER_KIND: usize = 2;
@@ -58,11 +58,11 @@ impl Findings {
     pub fn witnesses(&mut self, first: impl Fn(Anomaly) -> bool) -> Vec<Witness> {
         let mut all = Vec::new();
         for (anomaly, (_, witnesses)) in std::mem::take(&mut self.kinds) {
-            for (place, witness) in witnesses.into_iter().enumerate() {
-                all.push((!first(anomaly), place, anomaly, witness));
+            for (position, witness) in witnesses.into_iter().enumerate() {
+                all.push((!first(anomaly), position, anomaly, witness));
             }
         }
-        all.sort_by_key(|(late, place, anomaly, _)| (*late, *place, *anomaly));
+        all.sort_by_key(|(late, position, anomaly, _)| (*late, *position, *anomaly));
         all.into_iter().map(|(.., witness)| witness).collect()
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn name(operation: &Operation) -> String {
 }
 
 /// `T48 (process 3 on n1, 12.40 s)`.
-pub(super) fn who(operation: &Operation, clock: Clock) -> String {
+pub(super) fn describe_txn(operation: &Operation, clock: TimeFormatter) -> String {
     format!(
         "{} (process {}{}, {})",
         name(operation),
@@ -119,8 +119,8 @@ pub(super) fn equals(of_key: &Value, value: &Value) -> String {
     }
 }
 
-pub(super) fn clock(operations: &[&Operation]) -> Clock {
-    Clock::spanning(
+pub(super) fn clock(operations: &[&Operation]) -> TimeFormatter {
+    TimeFormatter::spanning(
         operations
             .iter()
             .flat_map(|operation| [operation.invoked_ns, end_ns(operation)]),
@@ -132,7 +132,7 @@ pub(super) fn witness(
     anomaly: Anomaly,
     txns: &Transactions,
     numbers: &[u32],
-    story: impl FnOnce(&[&Operation], Clock) -> String,
+    story: impl FnOnce(&[&Operation], TimeFormatter) -> String,
 ) -> Witness {
     witness_of(&anomaly.name(), anomaly.title(), txns, numbers, story)
 }
@@ -143,7 +143,7 @@ pub(super) fn witness_of(
     title: &str,
     txns: &Transactions,
     numbers: &[u32],
-    story: impl FnOnce(&[&Operation], Clock) -> String,
+    story: impl FnOnce(&[&Operation], TimeFormatter) -> String,
 ) -> Witness {
     let mut different: Vec<Operation> = Vec::new();
     for number in numbers {
@@ -154,17 +154,17 @@ pub(super) fn witness_of(
     }
     let operations: Vec<&Operation> = different.iter().collect();
     let clock = clock(&operations);
-    let told = story(&operations, clock);
+    let text = story(&operations, clock);
     let culprits: Vec<u64> = operations
         .iter()
         .take(1)
         .map(|culprit| culprit.index)
         .collect();
-    words::witness(kind, title, told, &operations, &culprits)
+    words::witness(kind, title, text, &operations, &culprits)
 }
 
 /// Explains a commit order edge: `reader` read from `from` although the writer `known` was visible to it.
-pub(super) fn knew_of(
+pub(super) fn explain_commit_edge(
     reader: &str,
     (read, from): (&str, &str),
     (known, wrote): (&str, &str),

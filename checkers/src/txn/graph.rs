@@ -21,21 +21,21 @@
 use std::ops::Range;
 
 /// A set of kinds of edges.
-pub(super) type Kinds = u16;
+pub(super) type EdgeKinds = u16;
 
-pub(super) const WW: Kinds = 1;
-pub(super) const WR: Kinds = 1 << 1;
-pub(super) const RW: Kinds = 1 << 2;
-pub(super) const PROCESS: Kinds = 1 << 3;
-pub(super) const REALTIME: Kinds = 1 << 4;
-pub(super) const PASS: Kinds = 1 << 5;
-pub(super) const WW_PROCESS: Kinds = 1 << 6;
-pub(super) const RW_PROCESS: Kinds = 1 << 7;
-pub(super) const WW_REALTIME: Kinds = 1 << 8;
-pub(super) const RW_REALTIME: Kinds = 1 << 9;
+pub(super) const WW: EdgeKinds = 1;
+pub(super) const WR: EdgeKinds = 1 << 1;
+pub(super) const RW: EdgeKinds = 1 << 2;
+pub(super) const PROCESS: EdgeKinds = 1 << 3;
+pub(super) const REALTIME: EdgeKinds = 1 << 4;
+pub(super) const PASS: EdgeKinds = 1 << 5;
+pub(super) const WW_PROCESS: EdgeKinds = 1 << 6;
+pub(super) const RW_PROCESS: EdgeKinds = 1 << 7;
+pub(super) const WW_REALTIME: EdgeKinds = 1 << 8;
+pub(super) const RW_REALTIME: EdgeKinds = 1 << 9;
 /// Every kind of anti-dependency.
-pub(super) const ANY_RW: Kinds = RW | RW_PROCESS | RW_REALTIME;
-pub(super) const ALL: Kinds = Kinds::MAX;
+pub(super) const ANY_RW: EdgeKinds = RW | RW_PROCESS | RW_REALTIME;
+pub(super) const ALL: EdgeKinds = EdgeKinds::MAX;
 
 /// Targets up to which a [`Fan`] is not worth inner nodes.
 const FAN_DIRECT_LIMIT: usize = 4;
@@ -43,24 +43,24 @@ const FAN_DIRECT_LIMIT: usize = 4;
 /// Receives the edges while a [`Graph`] is built.
 pub(super) struct Edges {
     nodes: u32,
-    pass: Pass,
+    pass: BuildPass,
 }
 
-enum Pass {
+enum BuildPass {
     /// By node: how many edges leave it.
     Count(Vec<u32>),
     /// `next` is each node's next free index in `to` and `kind`.
-    Place {
+    Fill {
         next: Vec<u32>,
         to: Vec<u32>,
-        kind: Vec<Kinds>,
+        kind: Vec<EdgeKinds>,
     },
 }
 
 impl Edges {
     /// Adds a helper node.
     pub fn helper(&mut self) -> u32 {
-        if let Pass::Count(degree) = &mut self.pass {
+        if let BuildPass::Count(degree) = &mut self.pass {
             degree.push(0);
         }
         self.nodes += 1;
@@ -69,13 +69,13 @@ impl Edges {
 
     /// Adds an edge, ignoring self-loops.
     #[inline]
-    pub fn add(&mut self, from: u32, to: u32, kind: Kinds) {
+    pub fn add(&mut self, from: u32, to: u32, kind: EdgeKinds) {
         if from == to {
             return;
         }
         match &mut self.pass {
-            Pass::Count(degree) => degree[from as usize] += 1,
-            Pass::Place {
+            BuildPass::Count(degree) => degree[from as usize] += 1,
+            BuildPass::Fill {
                 next,
                 to: targets,
                 kind: kinds,
@@ -92,7 +92,7 @@ impl Edges {
 pub(super) struct Graph {
     start: Vec<u32>,
     to: Vec<u32>,
-    kind: Vec<Kinds>,
+    kind: Vec<EdgeKinds>,
 }
 
 impl Graph {
@@ -100,12 +100,12 @@ impl Graph {
     pub fn build(nodes: usize, mut emit: impl FnMut(&mut Edges)) -> Self {
         let mut counted = Edges {
             nodes: node(nodes),
-            pass: Pass::Count(vec![0; nodes]),
+            pass: BuildPass::Count(vec![0; nodes]),
         };
         emit(&mut counted);
         let mut start = match counted.pass {
-            Pass::Count(degree) => degree,
-            Pass::Place { next, .. } => next,
+            BuildPass::Count(degree) => degree,
+            BuildPass::Fill { next, .. } => next,
         };
         let mut sum = 0;
         for slot in &mut start {
@@ -114,7 +114,7 @@ impl Graph {
         start.push(sum);
         let mut placed = Edges {
             nodes: node(nodes),
-            pass: Pass::Place {
+            pass: BuildPass::Fill {
                 next: start.clone(),
                 to: vec![0; sum as usize],
                 kind: vec![0; sum as usize],
@@ -122,8 +122,8 @@ impl Graph {
         };
         emit(&mut placed);
         match placed.pass {
-            Pass::Place { to, kind, .. } => Self { start, to, kind },
-            Pass::Count(_) => Self {
+            BuildPass::Fill { to, kind, .. } => Self { start, to, kind },
+            BuildPass::Count(_) => Self {
                 start,
                 to: Vec::new(),
                 kind: Vec::new(),
@@ -146,23 +146,23 @@ impl Graph {
     }
 
     /// Target and kind of the edge at this index.
-    pub fn edge(&self, at: usize) -> (u32, Kinds) {
+    pub fn edge(&self, at: usize) -> (u32, EdgeKinds) {
         (self.to[at], self.kind[at])
     }
 
-    pub fn edges(&self, node: u32) -> impl Iterator<Item = (u32, Kinds)> + '_ {
+    pub fn edges(&self, node: u32) -> impl Iterator<Item = (u32, EdgeKinds)> + '_ {
         self.row(node).map(|at| self.edge(at))
     }
 
     pub fn memory_bytes(&self) -> u64 {
-        (self.start.len() * 4 + self.to.len() * (4 + size_of::<Kinds>())) as u64
+        (self.start.len() * 4 + self.to.len() * (4 + size_of::<EdgeKinds>())) as u64
     }
 
     /// The subgraph induced by `nodes`, renumbered in that order. The last argument is scratch space that
     /// holds `u32::MAX` for every node, before and after the call.
-    pub fn part(&self, nodes: &[u32], place: &mut [u32]) -> Self {
+    pub fn part(&self, nodes: &[u32], index: &mut [u32]) -> Self {
         for (number, node) in (0_u32..).zip(nodes) {
-            place[*node as usize] = number;
+            index[*node as usize] = number;
         }
         let mut part = Self {
             start: vec![0],
@@ -171,15 +171,15 @@ impl Graph {
         };
         for node in nodes {
             for (to, kind) in self.edges(*node) {
-                if place[to as usize] != u32::MAX {
-                    part.to.push(place[to as usize]);
+                if index[to as usize] != u32::MAX {
+                    part.to.push(index[to as usize]);
                     part.kind.push(kind);
                 }
             }
             part.start.push(self::node(part.to.len()));
         }
         for node in nodes {
-            place[*node as usize] = u32::MAX;
+            index[*node as usize] = u32::MAX;
         }
         part
     }
@@ -212,9 +212,9 @@ impl Fan {
             targets,
             first: Some(first),
         };
-        for place in 1..size {
-            for child in [2 * place, 2 * place + 1] {
-                edges.add(fan.at(first, place), fan.at(first, child), PASS);
+        for index in 1..size {
+            for child in [2 * index, 2 * index + 1] {
+                edges.add(fan.at(first, index), fan.at(first, child), PASS);
             }
         }
         fan
@@ -224,15 +224,15 @@ impl Fan {
         &self.targets
     }
 
-    fn at(&self, first: u32, place: usize) -> u32 {
-        match place.checked_sub(self.targets.len()) {
+    fn at(&self, first: u32, index: usize) -> u32 {
+        match index.checked_sub(self.targets.len()) {
             Some(leaf) => self.targets[leaf],
-            None => first + node(place) - 1,
+            None => first + node(index) - 1,
         }
     }
 
     /// Edges from `from` to every target in the range.
-    pub fn link(&self, edges: &mut Edges, from: u32, kind: Kinds, range: Range<usize>) {
+    pub fn link(&self, edges: &mut Edges, from: u32, kind: EdgeKinds, range: Range<usize>) {
         let Some(first) = self.first else {
             for target in &self.targets[range] {
                 edges.add(from, *target, kind);
@@ -260,7 +260,7 @@ impl Fan {
         &self,
         edges: &mut Edges,
         from: u32,
-        kind: Kinds,
+        kind: EdgeKinds,
         range: Range<usize>,
         holes: &[usize],
     ) {
@@ -276,8 +276,8 @@ impl Fan {
 }
 
 /// Converts an index to `u32`, saturating.
-pub(super) fn node(place: usize) -> u32 {
-    u32::try_from(place).unwrap_or(u32::MAX)
+pub(super) fn node(index: usize) -> u32 {
+    u32::try_from(index).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

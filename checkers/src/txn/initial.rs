@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
 use super::{
-    atoms::Atom,
+    atoms::ValueAtom,
     findings::{key as key_name, shown},
     graph::node,
     input::Transactions,
@@ -24,14 +24,14 @@ use crate::words;
 
 /// The configured initial values.
 #[derive(Clone, Debug, Default)]
-pub(super) enum Given {
+pub(super) enum InitialOption {
     #[default]
     Nothing,
     All(Value),
     Each(Map<String, Value>),
 }
 
-impl Given {
+impl InitialOption {
     /// From the `initial` option. Runs of the harness default to null.
     pub fn new(option: Option<&Value>, is_run: bool) -> Self {
         match option {
@@ -65,34 +65,37 @@ pub(super) fn option<'de, D: Deserializer<'de>>(
 #[derive(Default)]
 pub(super) struct Initial {
     /// By key; may be empty if all are null.
-    first: Vec<Atom>,
+    first: Vec<ValueAtom>,
     /// By key: whether the value was configured. May be empty if none was.
-    said: Vec<bool>,
+    configured: Vec<bool>,
     /// Keys whose initial value is assumed.
     assumed: Vec<u32>,
 }
 
 impl Initial {
-    pub fn new(given: &Given, txns: &mut Transactions) -> Self {
+    pub fn new(given: &InitialOption, txns: &mut Transactions) -> Self {
         let mut initial = Self::default();
-        if matches!(given, Given::Nothing) {
+        if matches!(given, InitialOption::Nothing) {
             return initial;
         }
         for key in 0..node(txns.keys.len()) {
             let value = given.of(&txns.key(key));
-            initial.said.push(value.is_some());
-            let atom = value.map_or(Atom::NULL, |value| txns.atoms.intern(value));
+            initial.configured.push(value.is_some());
+            let atom = value.map_or(ValueAtom::NULL, |value| txns.atoms.intern(value));
             initial.first.push(atom);
         }
         initial
     }
 
-    pub fn of(&self, key: u32) -> Atom {
-        self.first.get(key as usize).copied().unwrap_or(Atom::NULL)
+    pub fn of(&self, key: u32) -> ValueAtom {
+        self.first
+            .get(key as usize)
+            .copied()
+            .unwrap_or(ValueAtom::NULL)
     }
 
     pub fn is_null(&self) -> bool {
-        self.first.iter().all(|atom| *atom == Atom::NULL)
+        self.first.iter().all(|atom| *atom == ValueAtom::NULL)
     }
 
     /// An error message if a write repeats its key's initial value, which makes reads ambiguous.
@@ -100,13 +103,13 @@ impl Initial {
         if self.is_null() {
             return None;
         }
-        let again = |(_, step): &(usize, super::input::Step)| {
+        let again = |(_, step): &(usize, super::input::MicroOp)| {
             step.write && step.atom() == self.of(step.key)
         };
-        let (place, step) = txns.steps().find(again)?;
+        let (position, step) = txns.steps().find(again)?;
         Some(format!(
             "{} is the initial value of {} and was written there again, so reads are ambiguous",
-            shown(&txns.value(place)),
+            shown(&txns.value(position)),
             key_name(&txns.key(step.key))
         ))
     }
@@ -114,31 +117,31 @@ impl Initial {
     /// Infers unconfigured initial values from reads of unwritten values. Returns whether it inferred any.
     pub fn assume(&mut self, txns: &Transactions, unwritten: impl Fn(usize) -> bool) -> bool {
         // The first unwritten value of each key; `None` if null was read.
-        let mut found: BTreeMap<u32, Option<Atom>> = BTreeMap::new();
-        for (txn, places) in txns.each() {
+        let mut found: BTreeMap<u32, Option<ValueAtom>> = BTreeMap::new();
+        for (txn, positions) in txns.each() {
             if txns.outcome(txn) != Outcome::Ok {
                 continue;
             }
-            for place in places.clone() {
-                let step = txns.step(place);
-                let said = self.said.get(step.key as usize) == Some(&true);
+            for position in positions.clone() {
+                let step = txns.step(position);
+                let configured = self.configured.get(step.key as usize) == Some(&true);
                 let own = |earlier: usize| {
                     let earlier = txns.step(earlier);
                     earlier.write && earlier.key == step.key
                 };
-                if step.write || said || (places.start..place).any(own) {
+                if step.write || configured || (positions.start..position).any(own) {
                     continue;
                 }
-                if step.atom() == Atom::NULL {
+                if step.atom() == ValueAtom::NULL {
                     found.insert(step.key, None);
-                } else if unwritten(place) {
+                } else if unwritten(position) {
                     found.entry(step.key).or_insert(Some(step.atom()));
                 }
             }
         }
         for (key, atom) in found {
             let Some(atom) = atom else { continue };
-            self.first.resize(txns.keys.len(), Atom::NULL);
+            self.first.resize(txns.keys.len(), ValueAtom::NULL);
             self.first[key as usize] = atom;
             self.assumed.push(key);
         }

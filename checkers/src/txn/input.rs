@@ -15,7 +15,7 @@ use harness_core::{
 use serde_json::Value;
 
 use super::{
-    atoms::{Atom, Atoms, QuickMap, mixed},
+    atoms::{Atoms, QuickMap, ValueAtom, mixed},
     graph::{Edges, PASS, PROCESS, REALTIME, node},
 };
 
@@ -26,7 +26,7 @@ pub(super) const WRITE_BIT: u32 = 1 << 31;
 
 /// The data type of the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum DataType {
     /// Lists: `append`, and reads of a whole list.
     Lists,
     /// Registers: `w`, and reads of a value.
@@ -35,22 +35,22 @@ pub(super) enum Shape {
 
 /// A micro-operation.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct MicroOp {
     pub key: u32,
     /// Whether it writes (or appends); otherwise it reads.
     pub write: bool,
     what: u64,
 }
 
-impl Step {
+impl MicroOp {
     /// The value written, appended, or read from a register.
-    pub fn atom(&self) -> Atom {
-        Atom::of_word(self.what)
+    pub fn atom(&self) -> ValueAtom {
+        ValueAtom::of_word(self.what)
     }
 
     /// The length of a list read.
     pub fn length(&self) -> usize {
-        match self.what == Atom::NULL.word() {
+        match self.what == ValueAtom::NULL.word() {
             true => 0,
             false => (self.what & u64::from(u32::MAX)) as usize,
         }
@@ -58,15 +58,15 @@ impl Step {
 
     /// The chain that a list read is a prefix of; `None` if it returned null.
     pub fn chain(&self) -> Option<usize> {
-        (self.what != Atom::NULL.word()).then_some((self.what >> 32) as usize)
+        (self.what != ValueAtom::NULL.word()).then_some((self.what >> 32) as usize)
     }
 }
 
 /// Something that a transaction wrote to a key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Write {
+pub(super) struct TxnWrite {
     pub key: u32,
-    pub element: Atom,
+    pub element: ValueAtom,
     pub txn: u32,
     /// Index among all steps.
     pub step: u32,
@@ -74,11 +74,11 @@ pub(super) struct Write {
     pub overwritten: bool,
 }
 
-impl Default for Write {
+impl Default for TxnWrite {
     fn default() -> Self {
         Self {
             key: NONE,
-            element: Atom::NULL,
+            element: ValueAtom::NULL,
             txn: NONE,
             step: NONE,
             overwritten: false,
@@ -108,23 +108,23 @@ pub(super) struct Transactions {
     /// By step: the word of an atom, or chain and length of a list that was read.
     pub step_what: Vec<u64>,
     /// Every list read is a prefix of one of these.
-    pub chains: Vec<Box<[Atom]>>,
+    pub chains: Vec<Box<[ValueAtom]>>,
     /// Keys by number.
-    pub keys: Vec<Atom>,
+    pub keys: Vec<ValueAtom>,
     pub atoms: Atoms,
     /// All writes, by key and transaction. [`super::builder::find_writes`] fills this and the next two
     /// fields.
-    pub writes: Vec<Write>,
+    pub writes: Vec<TxnWrite>,
     /// By key: the index of its first write.
     pub writes_start: Vec<u32>,
     pub writers: Writers,
     /// Malformed transactions with their errors.
-    pub odd: Vec<(u32, String)>,
-    pub shape: Shape,
+    pub malformed: Vec<(u32, String)>,
+    pub shape: DataType,
 }
 
 impl Transactions {
-    pub fn empty(shape: Shape) -> Self {
+    pub fn empty(shape: DataType) -> Self {
         Self {
             index: Vec::new(),
             completed_index: Vec::new(),
@@ -144,7 +144,7 @@ impl Transactions {
             writes: Vec::new(),
             writes_start: Vec::new(),
             writers: Writers::default(),
-            odd: Vec::new(),
+            malformed: Vec::new(),
             shape,
         }
     }
@@ -157,12 +157,12 @@ impl Transactions {
         self.step_key.len()
     }
 
-    pub fn step(&self, place: usize) -> Step {
-        let key = self.step_key[place];
-        Step {
+    pub fn step(&self, position: usize) -> MicroOp {
+        let key = self.step_key[position];
+        MicroOp {
             key: key & !WRITE_BIT,
             write: key & WRITE_BIT != 0,
-            what: self.step_what[place],
+            what: self.step_what[position],
         }
     }
 
@@ -172,13 +172,13 @@ impl Transactions {
     }
 
     /// All steps with their indices.
-    pub fn steps(&self) -> impl Iterator<Item = (usize, Step)> + '_ {
-        (0..self.step_count()).map(|place| (place, self.step(place)))
+    pub fn steps(&self) -> impl Iterator<Item = (usize, MicroOp)> + '_ {
+        (0..self.step_count()).map(|position| (position, self.step(position)))
     }
 
     /// The elements of a list read; empty for a write or a null.
-    pub fn list(&self, place: usize) -> &[Atom] {
-        let step = self.step(place);
+    pub fn list(&self, position: usize) -> &[ValueAtom] {
+        let step = self.step(position);
         match step.chain() {
             Some(chain) if !step.write => &self.chains[chain][..step.length()],
             _ => &[],
@@ -186,15 +186,15 @@ impl Transactions {
     }
 
     /// The value that a step wrote or read.
-    pub fn value(&self, place: usize) -> Value {
-        let step = self.step(place);
-        if step.write || self.shape == Shape::Registers || step.chain().is_none() {
+    pub fn value(&self, position: usize) -> Value {
+        let step = self.step(position);
+        if step.write || self.shape == DataType::Registers || step.chain().is_none() {
             return self.atoms.value(step.atom());
         }
-        self.values(self.list(place)).into()
+        self.values(self.list(position)).into()
     }
 
-    pub fn values(&self, atoms: &[Atom]) -> Vec<Value> {
+    pub fn values(&self, atoms: &[ValueAtom]) -> Vec<Value> {
         atoms.iter().map(|atom| self.atoms.value(*atom)).collect()
     }
 
@@ -202,7 +202,7 @@ impl Transactions {
         self.atoms.value(self.keys[key as usize])
     }
 
-    pub fn places(&self, txn: u32) -> Range<usize> {
+    pub fn step_range(&self, txn: u32) -> Range<usize> {
         self.start[txn as usize] as usize..self.start[txn as usize + 1] as usize
     }
 
@@ -234,7 +234,7 @@ impl Transactions {
 
     /// Each transaction with the indices of its steps.
     pub fn each(&self) -> impl Iterator<Item = (u32, Range<usize>)> + '_ {
-        (0..node(self.len())).map(|txn| (txn, self.places(txn)))
+        (0..node(self.len())).map(|txn| (txn, self.step_range(txn)))
     }
 
     /// The indices of a key's writes.
@@ -243,13 +243,13 @@ impl Transactions {
     }
 
     /// The first write of `element` to `key`.
-    pub fn writer(&self, key: u32, element: Atom) -> Option<u32> {
+    pub fn writer(&self, key: u32, element: ValueAtom) -> Option<u32> {
         self.writers
             .find(&self.writes, self.writes_of(key), element)
     }
 
     /// Pairs of writes of one value to one key, sorted by the second.
-    pub fn repeated(&self) -> Vec<(&Write, &Write)> {
+    pub fn repeated(&self) -> Vec<(&TxnWrite, &TxnWrite)> {
         let pairs = self.writers.repeated.iter();
         let mut pairs: Vec<_> = pairs
             .map(|(first, second)| {
@@ -333,7 +333,7 @@ pub(super) struct Writers {
 
 impl Writers {
     /// `writes` must be sorted by key, and `start` holds each key's offset.
-    pub fn new(writes: &[Write], start: &[u32]) -> Self {
+    pub fn new(writes: &[TxnWrite], start: &[u32]) -> Self {
         let mut writers = Self {
             slots: vec![NONE; 2 * writes.len()],
             repeated: Vec::new(),
@@ -352,7 +352,7 @@ impl Writers {
     }
 
     /// The slot that holds the write of `element`, or the free slot for it.
-    fn slot(&self, writes: &[Write], range: &Range<usize>, element: Atom) -> usize {
+    fn slot(&self, writes: &[TxnWrite], range: &Range<usize>, element: ValueAtom) -> usize {
         let (begin, end) = (2 * range.start, 2 * range.end);
         let spread = u128::from(mixed(element.word())) * ((end - begin) as u128);
         let mut slot = begin + (spread >> 64) as usize;
@@ -368,7 +368,7 @@ impl Writers {
         }
     }
 
-    fn find(&self, writes: &[Write], range: Range<usize>, element: Atom) -> Option<u32> {
+    fn find(&self, writes: &[TxnWrite], range: Range<usize>, element: ValueAtom) -> Option<u32> {
         if range.is_empty() {
             return None;
         }

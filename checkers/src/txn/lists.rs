@@ -15,7 +15,7 @@
 use harness_core::history::Outcome;
 
 use super::{
-    graph::{ANY_RW, Edges, Fan, Kinds, RW, WR, WW, node},
+    graph::{ANY_RW, EdgeKinds, Edges, Fan, RW, WR, WW, node},
     input::{NONE, Transactions},
 };
 
@@ -36,7 +36,7 @@ pub(super) struct Lists {
     /// By step: the write whose element it read last, or that it made; or [`NONE`].
     pub last: Vec<u32>,
     /// By read step: whether it is not a prefix of the longest read, or the longest has duplicates.
-    pub odd: Vec<bool>,
+    pub irregular: Vec<bool>,
     /// By key: the first read that contradicts the longest, or [`NONE`].
     pub contradicted: Vec<u32>,
     /// By transaction: whether it is known to have taken effect.
@@ -54,29 +54,29 @@ impl Lists {
             longest: vec![NONE; keys],
             version: vec![NONE; steps],
             last: vec![NONE; steps],
-            odd: vec![false; steps],
+            irregular: vec![false; steps],
             contradicted: vec![NONE; keys],
             took_effect: Vec::new(),
             txns,
         };
         lists.find_longest();
         let doubled = lists.find_orders();
-        lists.place_reads(&doubled);
+        lists.locate_reads(&doubled);
         lists.find_effective();
         lists
     }
 
     fn find_longest(&mut self) {
         let mut best = vec![0; self.longest.len()];
-        for (place, step) in self.txns.steps() {
+        for (index, step) in self.txns.steps() {
             let best = &mut best[step.key as usize];
             if !step.write && step.length() > *best {
                 *best = step.length();
-                self.longest[step.key as usize] = node(place);
+                self.longest[step.key as usize] = node(index);
             }
         }
-        for (place, write) in self.txns.writes.iter().enumerate() {
-            self.last[write.step as usize] = node(place);
+        for (index, write) in self.txns.writes.iter().enumerate() {
+            self.last[write.step as usize] = node(index);
         }
     }
 
@@ -106,16 +106,16 @@ impl Lists {
         doubled
     }
 
-    fn place_reads(&mut self, doubled: &[bool]) {
+    fn locate_reads(&mut self, doubled: &[bool]) {
         // By chain: the length of its common prefix with the longest read, computed on first use.
         let mut common = vec![NONE; self.txns.chains.len()];
-        for (place, step) in self.txns.steps() {
+        for (index, step) in self.txns.steps() {
             if step.write {
                 continue;
             }
             let key = step.key as usize;
             let Some(chain) = step.chain().filter(|_| step.length() > 0) else {
-                self.version[place] = 0;
+                self.version[index] = 0;
                 continue;
             };
             if common[chain] == NONE {
@@ -125,19 +125,19 @@ impl Lists {
             }
             let prefix = step.length() <= common[chain] as usize;
             if !prefix && self.contradicted[key] == NONE {
-                self.contradicted[key] = node(place);
+                self.contradicted[key] = node(index);
             }
-            self.odd[place] = !prefix || doubled[key];
-            if self.odd[place] {
-                let last = self.txns.list(place)[step.length() - 1];
+            self.irregular[index] = !prefix || doubled[key];
+            if self.irregular[index] {
+                let last = self.txns.list(index)[step.length() - 1];
                 if let Some(write) = self.txns.writer(step.key, last) {
-                    self.last[place] = write;
+                    self.last[index] = write;
                     let position = self.position[write as usize];
-                    self.version[place] = if position == NONE { NONE } else { position + 1 };
+                    self.version[index] = if position == NONE { NONE } else { position + 1 };
                 }
             } else {
-                self.version[place] = node(step.length());
-                self.last[place] = self.order_of(step.key)[step.length() - 1];
+                self.version[index] = node(step.length());
+                self.last[index] = self.order_of(step.key)[step.length() - 1];
             }
         }
     }
@@ -148,9 +148,9 @@ impl Lists {
         for (write, position) in txns.writes.iter().zip(&self.position) {
             seen[write.txn as usize] |= *position != NONE;
         }
-        for (place, step) in txns.steps() {
-            if self.odd[place] {
-                for element in txns.list(place) {
+        for (index, step) in txns.steps() {
+            if self.irregular[index] {
+                for element in txns.list(index) {
                     if let Some(write) = txns.writer(step.key, *element) {
                         seen[txns.writes[write as usize].txn as usize] = true;
                     }
@@ -201,11 +201,11 @@ impl Lists {
         for key in 0..keys {
             let (begin, order) = (self.order_start[key as usize], self.order_of(key));
             let mut after = NONE;
-            for place in (0..order.len()).rev() {
-                if self.writer(order[place]).is_some() {
-                    after = begin + node(place);
+            for index in (0..order.len()).rev() {
+                if self.writer(order[index]).is_some() {
+                    after = begin + node(index);
                 }
-                next[begin as usize + place] = after;
+                next[begin as usize + index] = after;
             }
             let mut before = None;
             for txn in order.iter().filter_map(|write| self.writer(*write)) {
@@ -220,21 +220,21 @@ impl Lists {
             }
             tails.push(tail);
         }
-        for (txn, places) in self.txns.each() {
-            for place in places {
-                let step = self.txns.step(place);
+        for (txn, indices) in self.txns.each() {
+            for index in indices {
+                let step = self.txns.step(index);
                 if step.write {
                     continue;
                 }
-                if let Some(writer) = self.writer(self.last[place]) {
+                if let Some(writer) = self.writer(self.last[index]) {
                     edges.add(writer, txn, WR);
                 }
-                if self.version[place] == NONE {
+                if self.version[index] == NONE {
                     continue;
                 }
                 let order = self.order_of(step.key);
-                let at = self.order_start[step.key as usize] + self.version[place];
-                let missed = if (self.version[place] as usize) < order.len() {
+                let at = self.order_start[step.key as usize] + self.version[index];
+                let missed = if (self.version[index] as usize) < order.len() {
                     next[at as usize]
                 } else {
                     NONE
@@ -249,17 +249,17 @@ impl Lists {
     }
 
     /// The steps of `from` and `to` that cause this edge. Prefers neighbours in the version order.
-    pub fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
+    pub fn reason(&self, from: u32, to: u32, kind: EdgeKinds) -> Option<(usize, usize)> {
         let find = |near: bool| {
-            let both = |a| self.txns.places(to).map(move |b| (a, b));
-            let mut pairs = self.txns.places(from).flat_map(both);
+            let both = |a| self.txns.step_range(to).map(move |b| (a, b));
+            let mut pairs = self.txns.step_range(from).flat_map(both);
             pairs.find(|(a, b)| self.explains(*a, *b, kind, near))
         };
         find(true).or_else(|| find(false))
     }
 
     /// Whether two steps make an edge of this kind, between neighbours in the order of their key or any two.
-    fn explains(&self, a: usize, b: usize, kind: Kinds, near: bool) -> bool {
+    fn explains(&self, a: usize, b: usize, kind: EdgeKinds, near: bool) -> bool {
         let (first, second) = (self.txns.step(a), self.txns.step(b));
         if first.key != second.key {
             return false;
@@ -268,7 +268,9 @@ impl Lists {
             (true, true) if kind & WW != 0 => near && self.neighbours(self.last[a], self.last[b]),
             (true, false) if kind & WR != 0 => match near {
                 true => self.last[b] != NONE && self.last[a] == self.last[b],
-                false => !self.odd[b] && self.position[self.last[a] as usize] < self.version[b],
+                false => {
+                    !self.irregular[b] && self.position[self.last[a] as usize] < self.version[b]
+                }
             },
             (false, true) if kind & ANY_RW != 0 && self.version[a] != NONE => match near {
                 true => self.first_from(first.key, self.version[a], self.last[b]),
@@ -295,7 +297,7 @@ impl Lists {
 }
 
 /// Edges to all targets but `from` itself.
-fn link_others(fan: &Fan, edges: &mut Edges, from: u32, kind: Kinds) {
+fn link_others(fan: &Fan, edges: &mut Edges, from: u32, kind: EdgeKinds) {
     let hole = fan.targets().binary_search(&from);
     let holes: &[usize] = hole.as_ref().map_or(&[], std::slice::from_ref);
     fan.link_except(edges, from, kind, 0..fan.targets().len(), holes);

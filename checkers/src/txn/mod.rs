@@ -11,10 +11,10 @@
 //! The edges of a cycle determine which consistency models forbid it. The stages:
 //!
 //! 1. `take`, `builder`, `input`: parse the history into columns. A repeated write makes the verdict unknown.
-//! 2. `lists` or `registers`: infer version orders and dependencies. `list_faults` and `register_faults` find
+//! 2. `lists` or `registers`: infer version orders and dependencies. `list_anomalies` and `register_anomalies` find
 //!    the non-cycle anomalies.
 //! 3. `cycles`: find and classify cycles. `explain` and `stale` build their witnesses.
-//! 4. `sight` (lists) or `commits` (registers): decide read atomic and causal where cycles do not.
+//! 4. `visibility` (lists) or `commits` (registers): decide read atomic and causal where cycles do not.
 //! 5. `model`: derive the consistency models that the anomalies rule out.
 //!
 //! An `ok` transaction took effect and a failed one did not. An indeterminate one counts if a write of it was
@@ -39,21 +39,21 @@ mod findings;
 mod graph;
 mod initial;
 mod input;
-mod list_faults;
+mod list_anomalies;
 mod lists;
 mod model;
 mod paths;
-mod register_faults;
+mod register_anomalies;
 mod registers;
 mod scc;
 mod serial;
 mod settle;
-mod sight;
 mod single;
 mod stale;
 mod take;
 mod unread;
 mod versions;
+mod visibility;
 pub mod weak;
 
 use std::collections::BTreeMap;
@@ -68,14 +68,14 @@ use serde_json::{Value, json};
 
 use crate::words;
 use analysis::{Analysis, analyze};
-use builder::{Cost, find_writes};
-use initial::{Given, Initial};
-use input::{Shape, Transactions};
+use builder::{MemoryCost, find_writes};
+use initial::{Initial, InitialOption};
+use input::{DataType, Transactions};
 use model::Model;
 
 const DEFAULT_MODEL: &str = "strict-serializable";
 /// The maximum number of malformed transactions or repeated writes to report.
-const ODD_SHOWN: usize = 5;
+const EXAMPLES_SHOWN: usize = 5;
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -99,19 +99,19 @@ pub fn models() -> Vec<&'static str> {
 #[derive(Clone, Debug)]
 pub struct Transactional {
     name: &'static str,
-    shape: Shape,
+    shape: DataType,
     model: Model,
     explanation_for_realtime: Option<String>,
     initial: Option<Value>,
 }
 
-impl Shape {
-    fn cost(self) -> Cost {
+impl DataType {
+    fn cost(self) -> MemoryCost {
         let (txn_bytes, step_bytes) = match self {
             Self::Lists => (100, 70),
             Self::Registers => (190, 155),
         };
-        Cost {
+        MemoryCost {
             txn_bytes,
             step_bytes,
         }
@@ -157,8 +157,11 @@ impl Transactional {
     ) -> CheckResult {
         find_writes(&mut txns);
         let initial = match self.shape {
-            Shape::Lists => Initial::default(),
-            Shape::Registers => Initial::new(&Given::new(self.initial.as_ref(), is_run), &mut txns),
+            DataType::Lists => Initial::default(),
+            DataType::Registers => Initial::new(
+                &InitialOption::new(self.initial.as_ref(), is_run),
+                &mut txns,
+            ),
         };
         let mut figures = counts(&txns);
         let looked_at = txns.len() as u64;
@@ -213,12 +216,12 @@ fn unusable(
     txns: &Transactions,
     initial: &Initial,
 ) -> Option<(String, Vec<(&'static str, String)>)> {
-    if let Some((_, first)) = txns.odd.first() {
-        let notes = txns.odd.iter().take(ODD_SHOWN);
+    if let Some((_, first)) = txns.malformed.first() {
+        let notes = txns.malformed.iter().take(EXAMPLES_SHOWN);
         return Some((
             format!(
                 "{} cannot be parsed: {first}",
-                words::plural(txns.odd.len(), "transaction", "transactions")
+                words::plural(txns.malformed.len(), "transaction", "transactions")
             ),
             notes
                 .map(|(txn, detail)| {
@@ -230,15 +233,15 @@ fn unusable(
     }
     let repeated = txns.repeated();
     if let Some((first, _)) = repeated.first() {
-        let shown = |write: &input::Write| {
+        let shown = |write: &input::TxnWrite| {
             format!(
                 "{} to {}",
                 findings::shown(&txns.atoms.value(write.element)),
                 findings::key(&txns.key(write.key))
             )
         };
-        let notes = repeated.iter().take(ODD_SHOWN).map(|(a, b)| {
-            let index = |write: &input::Write| txns.index[write.txn as usize];
+        let notes = repeated.iter().take(EXAMPLES_SHOWN).map(|(a, b)| {
+            let index = |write: &input::TxnWrite| txns.index[write.txn as usize];
             let text = format!(
                 "operations {} and {} both wrote {}",
                 index(a),
@@ -262,7 +265,7 @@ fn unusable(
     let succeeded = txns
         .each()
         .filter(|(txn, _)| txns.outcome(*txn) == Outcome::Ok);
-    if succeeded.into_iter().any(|(_, places)| !places.is_empty()) {
+    if succeeded.into_iter().any(|(_, steps)| !steps.is_empty()) {
         return None;
     }
     let why = match txns.outcome.contains(&Outcome::Ok) {
@@ -271,7 +274,7 @@ fn unusable(
     };
     let told = match txns.len() {
         0 => "no client operation is a transaction (kind txn)".to_owned(),
-        _ => words::outcomes_told(txns.outcome.iter().copied(), 0),
+        _ => words::describe_outcomes(txns.outcome.iter().copied(), 0),
     };
     Some((why.to_owned(), vec![(words::NOTHING_JUDGED, told)]))
 }

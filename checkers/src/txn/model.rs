@@ -22,13 +22,13 @@
 //! Bernardi and Gotsman. The levels of [`super::weak`] include sessions, as in Biswas and Enea (OOPSLA 2019):
 //! its `causal` is `strong-session-causal` here.
 
-use super::anomaly::{Anomaly, Cycle, Order};
+use super::anomaly::{Anomaly, CycleClass, Order};
 
 /// An index into `ROWS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Model(usize);
 
-struct Row {
+struct ModelRow {
     name: &'static str,
     implies: &'static [&'static str],
     forbids: &'static [Anomaly],
@@ -38,33 +38,33 @@ const fn row(
     name: &'static str,
     implies: &'static [&'static str],
     forbids: &'static [Anomaly],
-) -> Row {
-    Row {
+) -> ModelRow {
+    ModelRow {
         name,
         implies,
         forbids,
     }
 }
 
-const fn plain(cycle: Cycle) -> Anomaly {
+const fn plain(cycle: CycleClass) -> Anomaly {
     Anomaly::Cycle(Order::Plain, cycle)
 }
 
-const fn process(cycle: Cycle) -> Anomaly {
+const fn process(cycle: CycleClass) -> Anomaly {
     Anomaly::Cycle(Order::Process, cycle)
 }
 
-const fn realtime(cycle: Cycle) -> Anomaly {
+const fn realtime(cycle: CycleClass) -> Anomaly {
     Anomaly::Cycle(Order::Realtime, cycle)
 }
 
 /// Weak before strong.
-static ROWS: [Row; 27] = [
+static ROWS: [ModelRow; 27] = [
     row(
         "read-uncommitted",
         &[],
         &[
-            plain(Cycle::G0),
+            plain(CycleClass::G0),
             Anomaly::DuplicateElements,
             Anomaly::UnwrittenRead,
         ],
@@ -75,7 +75,7 @@ static ROWS: [Row; 27] = [
         &[
             Anomaly::G1a,
             Anomaly::G1b,
-            plain(Cycle::G1c),
+            plain(CycleClass::G1c),
             Anomaly::IncompatibleOrder,
             Anomaly::CyclicVersions,
             Anomaly::DirtyUpdate,
@@ -93,14 +93,14 @@ static ROWS: [Row; 27] = [
     row(
         "consistent-view",
         &["cursor-stability", "monotonic-view"],
-        &[plain(Cycle::GSingle)],
+        &[plain(CycleClass::GSingle)],
     ),
     row("forward-consistent-view", &["consistent-view"], &[]),
     row("update-serializable", &["forward-consistent-view"], &[]),
     row(
         "repeatable-read",
         &["cursor-stability", "monotonic-atomic-view"],
-        &[plain(Cycle::G2Item), Anomaly::LostUpdate],
+        &[plain(CycleClass::G2Item), Anomaly::LostUpdate],
     ),
     row(
         "read-atomic",
@@ -132,7 +132,7 @@ static ROWS: [Row; 27] = [
             "parallel-snapshot-isolation",
             "prefix",
         ],
-        &[plain(Cycle::GNonadjacent)],
+        &[plain(CycleClass::GNonadjacent)],
     ),
     row(
         "serializable",
@@ -146,12 +146,12 @@ static ROWS: [Row; 27] = [
     row(
         "strong-session-read-uncommitted",
         &["read-uncommitted"],
-        &[process(Cycle::G0)],
+        &[process(CycleClass::G0)],
     ),
     row(
         "strong-session-read-committed",
         &["read-committed", "strong-session-read-uncommitted"],
-        &[process(Cycle::G1c)],
+        &[process(CycleClass::G1c)],
     ),
     row(
         "strong-session-read-atomic",
@@ -166,32 +166,32 @@ static ROWS: [Row; 27] = [
     row(
         "strong-session-snapshot-isolation",
         &["snapshot-isolation", "strong-session-causal"],
-        &[process(Cycle::GNonadjacent)],
+        &[process(CycleClass::GNonadjacent)],
     ),
     row(
         "strong-session-serializable",
         &["serializable", "strong-session-snapshot-isolation"],
-        &[process(Cycle::G2Item)],
+        &[process(CycleClass::G2Item)],
     ),
     row(
         "strong-read-uncommitted",
         &["strong-session-read-uncommitted"],
-        &[realtime(Cycle::G0)],
+        &[realtime(CycleClass::G0)],
     ),
     row(
         "strong-read-committed",
         &["strong-session-read-committed", "strong-read-uncommitted"],
-        &[realtime(Cycle::G1c)],
+        &[realtime(CycleClass::G1c)],
     ),
     row(
         "strong-snapshot-isolation",
         &["strong-session-snapshot-isolation", "strong-read-committed"],
-        &[realtime(Cycle::GNonadjacent)],
+        &[realtime(CycleClass::GNonadjacent)],
     ),
     row(
         "strict-serializable",
         &["strong-session-serializable", "strong-snapshot-isolation"],
-        &[realtime(Cycle::G2Item)],
+        &[realtime(CycleClass::G2Item)],
     ),
 ];
 
@@ -206,7 +206,7 @@ const ALIASES: [(&str, &str); 4] = [
 ];
 
 /// Visibility models, weak before strong. [`super::sight`] and [`super::commits`] decide them.
-const BY_SIGHT: [&str; 4] = [
+const VISIBILITY_MODELS: [&str; 4] = [
     "read-atomic",
     "causal",
     "strong-session-read-atomic",
@@ -263,14 +263,19 @@ impl Model {
     pub fn needs_order(self) -> bool {
         let forbids = |order, cycle| self.forbids(Anomaly::Cycle(order, cycle));
         Order::ALL.into_iter().any(|order| {
-            let some = forbids(order, Cycle::GSingle) || forbids(order, Cycle::GNonadjacent);
-            some && !forbids(order, Cycle::G2Item)
+            let some =
+                forbids(order, CycleClass::GSingle) || forbids(order, CycleClass::GNonadjacent);
+            some && !forbids(order, CycleClass::G2Item)
         })
     }
 
     /// The nearest visibility model: the strongest that this one implies, else the weakest that implies it.
-    pub fn by_sight(self) -> Option<Self> {
-        let all = || BY_SIGHT.iter().filter_map(|name| Self::named(name));
+    pub fn visibility_model(self) -> Option<Self> {
+        let all = || {
+            VISIBILITY_MODELS
+                .iter()
+                .filter_map(|name| Self::named(name))
+        };
         let implied = all().rfind(|model| self.implies(*model));
         implied.or_else(|| all().find(|model| model.implies(self)))
     }
@@ -292,7 +297,7 @@ impl Model {
     /// The orders under which this model forbids some cycle.
     pub fn orders(self) -> Vec<Order> {
         let needs = |order: Order| {
-            Cycle::ALL
+            CycleClass::ALL
                 .into_iter()
                 .any(|cycle| self.forbids(Anomaly::Cycle(order, cycle)))
         };
@@ -337,10 +342,10 @@ mod tests {
 
     #[test]
     fn every_name_that_a_model_implies_exists_and_stands_before_it() {
-        for (place, row) in ROWS.iter().enumerate() {
+        for (index, row) in ROWS.iter().enumerate() {
             for name in row.implies {
                 assert!(
-                    Model::named(name).is_some_and(|model| model.0 < place),
+                    Model::named(name).is_some_and(|model| model.0 < index),
                     "{name}"
                 );
             }
@@ -367,10 +372,10 @@ mod tests {
     }
 
     #[test]
-    fn what_anomalies_rule_out() {
+    fn anomalies_rule_out_models() {
         let table: [(&[Anomaly], &[&str]); 11] = [
             (&[], &[]),
-            (&[plain(Cycle::G0)], &["read-uncommitted"]),
+            (&[plain(CycleClass::G0)], &["read-uncommitted"]),
             (&[Anomaly::G1a], &["read-committed"]),
             (&[Anomaly::Internal], &["read-atomic"]),
             (
@@ -378,10 +383,10 @@ mod tests {
                 &["cursor-stability", "update-atomic"],
             ),
             (
-                &[plain(Cycle::GSingle)],
+                &[plain(CycleClass::GSingle)],
                 &["consistent-view", "repeatable-read"],
             ),
-            (&[plain(Cycle::G2Item)], &["repeatable-read"]),
+            (&[plain(CycleClass::G2Item)], &["repeatable-read"]),
             (
                 &[Anomaly::FracturedRead(Order::Plain)],
                 &["consistent-view", "read-atomic", "repeatable-read"],
@@ -390,14 +395,17 @@ mod tests {
                 &[Anomaly::CausalityViolation(Order::Process)],
                 &["strong-session-causal"],
             ),
-            (&[realtime(Cycle::GSingle)], &["strong-snapshot-isolation"]),
-            (&[realtime(Cycle::G2Item)], &["strict-serializable"]),
+            (
+                &[realtime(CycleClass::GSingle)],
+                &["strong-snapshot-isolation"],
+            ),
+            (&[realtime(CycleClass::G2Item)], &["strict-serializable"]),
         ];
         for (anomalies, expected) in table {
             assert_eq!(ruled_out(anomalies).0, expected, "{anomalies:?}");
         }
         assert_eq!(
-            ruled_out(&[process(Cycle::GSingle)]),
+            ruled_out(&[process(CycleClass::GSingle)]),
             (
                 vec!["strong-session-snapshot-isolation"],
                 vec![
@@ -410,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn who_needs_the_order_of_writes() {
+    fn models_that_need_the_version_order() {
         for (name, needs) in [
             ("read-committed", false),
             ("consistent-view", true),
@@ -423,13 +431,13 @@ mod tests {
             let model = Model::named(name);
             assert_eq!(model.map(Model::needs_order), Some(needs), "{name}");
             // The version order is unknown.
-            let holds = model.map(|model| model.holds(&[plain(Cycle::G2Item)], None, false));
+            let holds = model.map(|model| model.holds(&[plain(CycleClass::G2Item)], None, false));
             assert_eq!(holds, Some(name == "read-committed"), "{name}");
         }
     }
 
     #[test]
-    fn who_saw_whom_decides_models_on_either_side() {
+    fn visibility_decides_weaker_and_stronger_models() {
         for (name, decided) in [
             ("monotonic-atomic-view", Some("read-atomic")),
             ("read-atomic", Some("read-atomic")),
@@ -441,10 +449,10 @@ mod tests {
             ),
             ("monotonic-view", None),
         ] {
-            let found = Model::named(name).and_then(Model::by_sight);
+            let found = Model::named(name).and_then(Model::visibility_model);
             assert_eq!(found.map(Model::name), decided, "{name}");
         }
-        let single = [plain(Cycle::GSingle)];
+        let single = [plain(CycleClass::GSingle)];
         for (name, decided, holds) in [
             ("causal", None, false),
             ("causal", Some("causal"), true),

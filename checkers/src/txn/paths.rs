@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use super::{
     atoms::QuickMap,
-    graph::{Graph, Kinds, PASS},
+    graph::{EdgeKinds, Graph, PASS},
 };
 
 /// Edges that one search may visit.
@@ -20,25 +20,25 @@ const SHORTEST: u32 = 2;
 
 /// An edge of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct PathEdge {
     pub from: u32,
     pub to: u32,
-    pub kind: Kinds,
+    pub kind: EdgeKinds,
 }
 
 /// State shared by successive searches, each bounded by the best cycle so far.
-struct Search<'g> {
+struct PathSearch<'g> {
     graph: &'g Graph,
-    kinds: Kinds,
+    kinds: EdgeKinds,
     /// How a node was reached, and at what cost.
-    reached: QuickMap<u32, (Step, u32)>,
+    reached: QuickMap<u32, (PathEdge, u32)>,
     open: VecDeque<(u32, u32)>,
     looked_at: usize,
-    best: Option<(u32, Vec<Step>)>,
+    best: Option<(u32, Vec<PathEdge>)>,
 }
 
-impl<'g> Search<'g> {
-    fn new(graph: &'g Graph, kinds: Kinds) -> Self {
+impl<'g> PathSearch<'g> {
+    fn new(graph: &'g Graph, kinds: EdgeKinds) -> Self {
         Self {
             graph,
             kinds,
@@ -50,15 +50,15 @@ impl<'g> Search<'g> {
     }
 
     /// Whether work remains and a shorter cycle is possible.
-    fn goes_on(&self) -> bool {
+    fn can_improve(&self) -> bool {
         self.looked_at < EDGES_TOTAL_LIMIT
             && self.best.as_ref().is_none_or(|(cost, _)| *cost > SHORTEST)
     }
 
     /// Searches the edges that `inside` accepts for a path that, appended to `first`, beats the best cycle.
-    fn look(
+    fn search_from(
         &mut self,
-        first: Option<Step>,
+        first: Option<PathEdge>,
         (from, target): (u32, u32),
         inside: &dyn Fn(u32, u32) -> bool,
     ) {
@@ -89,7 +89,8 @@ impl<'g> Search<'g> {
                     continue;
                 }
                 if self.reached.get(&to).is_none_or(|(_, best)| next < *best) {
-                    self.reached.insert(to, (Step { from: at, to, kind }, next));
+                    self.reached
+                        .insert(to, (PathEdge { from: at, to, kind }, next));
                     if free {
                         self.open.push_front((to, next));
                     } else {
@@ -100,7 +101,7 @@ impl<'g> Search<'g> {
         }
     }
 
-    fn walk_back(&self, from: u32, target: u32) -> Vec<Step> {
+    fn walk_back(&self, from: u32, target: u32) -> Vec<PathEdge> {
         let mut steps = Vec::new();
         let mut at = target;
         while let Some((step, _)) = self.reached.get(&at) {
@@ -114,7 +115,7 @@ impl<'g> Search<'g> {
         steps
     }
 
-    fn found(self) -> Option<Vec<Step>> {
+    fn found(self) -> Option<Vec<PathEdge>> {
         self.best.map(|(_, steps)| steps)
     }
 }
@@ -122,16 +123,16 @@ impl<'g> Search<'g> {
 /// The shortest of the cycles through some of these nodes.
 pub(super) fn shortest_through(
     graph: &Graph,
-    kinds: Kinds,
+    kinds: EdgeKinds,
     starts: impl Iterator<Item = u32>,
     inside: &dyn Fn(u32, u32) -> bool,
-) -> Option<Vec<Step>> {
-    let mut search = Search::new(graph, kinds);
+) -> Option<Vec<PathEdge>> {
+    let mut search = PathSearch::new(graph, kinds);
     for start in starts {
-        if !search.goes_on() {
+        if !search.can_improve() {
             break;
         }
-        search.look(None, (start, start), inside);
+        search.search_from(None, (start, start), inside);
     }
     search.found()
 }
@@ -139,16 +140,16 @@ pub(super) fn shortest_through(
 /// The shortest cycle that starts with an edge of `first`. `inside` gets that edge and filters the others.
 pub(super) fn shortest_closing(
     graph: &Graph,
-    kinds: Kinds,
-    first: &[Step],
-    inside: &dyn Fn(&Step, u32, u32) -> bool,
-) -> Option<Vec<Step>> {
-    let mut search = Search::new(graph, kinds);
+    kinds: EdgeKinds,
+    first: &[PathEdge],
+    inside: &dyn Fn(&PathEdge, u32, u32) -> bool,
+) -> Option<Vec<PathEdge>> {
+    let mut search = PathSearch::new(graph, kinds);
     for edge in first {
-        if !search.goes_on() {
+        if !search.can_improve() {
             break;
         }
-        search.look(Some(*edge), (edge.to, edge.from), &|from, to| {
+        search.search_from(Some(*edge), (edge.to, edge.from), &|from, to| {
             inside(edge, from, to)
         });
     }
@@ -156,13 +157,13 @@ pub(super) fn shortest_closing(
 }
 
 /// Number of anti-dependencies of a cycle.
-pub(super) fn count_anti(steps: &[Step], anti: Kinds) -> usize {
+pub(super) fn count_anti(steps: &[PathEdge], anti: EdgeKinds) -> usize {
     steps.iter().filter(|step| step.kind & anti != 0).count()
 }
 
 /// Contracts paths through helper nodes into edges between transactions, keeping the first edge's kind.
-pub(super) fn between_transactions(steps: &[Step], transactions: u32) -> Vec<Step> {
-    let mut joined: Vec<Step> = Vec::new();
+pub(super) fn between_transactions(steps: &[PathEdge], transactions: u32) -> Vec<PathEdge> {
+    let mut joined: Vec<PathEdge> = Vec::new();
     for step in steps {
         match joined.last_mut() {
             Some(last) if last.to >= transactions => last.to = step.to,
@@ -173,7 +174,11 @@ pub(super) fn between_transactions(steps: &[Step], transactions: u32) -> Vec<Ste
 }
 
 /// Reduces a closed walk without adjacent anti-dependencies to a simple cycle with the same property.
-pub(super) fn without_repeats(steps: &[Step], transactions: u32, anti: Kinds) -> Vec<Step> {
+pub(super) fn without_repeats(
+    steps: &[PathEdge],
+    transactions: u32,
+    anti: EdgeKinds,
+) -> Vec<PathEdge> {
     let mut cycle = between_transactions(steps, transactions);
     'again: loop {
         for first in 0..cycle.len() {
@@ -190,7 +195,7 @@ pub(super) fn without_repeats(steps: &[Step], transactions: u32, anti: Kinds) ->
     }
 }
 
-fn adjacent(cycle: &[Step], anti: Kinds) -> bool {
+fn adjacent(cycle: &[PathEdge], anti: EdgeKinds) -> bool {
     cycle
         .iter()
         .zip(cycle.iter().cycle().skip(1))
@@ -209,7 +214,7 @@ mod tests {
     const NODES: u32 = 10;
 
     /// The length of the shortest cycle, by Bellman-Ford.
-    fn fewest(edges: &[(u32, u32, Kinds)]) -> Option<u32> {
+    fn fewest(edges: &[(u32, u32, EdgeKinds)]) -> Option<u32> {
         let around = (0..TRANSACTIONS).filter_map(|start| {
             let mut cost = [u32::MAX; NODES as usize];
             for _ in 0..2 * NODES {
@@ -229,11 +234,11 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_circle_is_found() {
+    fn the_shortest_cycle_is_found() {
         let (mut with, mut without) = (0, 0);
         for seed in 0..4_000 {
             let mut rng = Seed(seed).stream("paths").draw(0);
-            let mut edges: Vec<(u32, u32, Kinds)> = (0..rng.random_range(5..16))
+            let mut edges: Vec<(u32, u32, EdgeKinds)> = (0..rng.random_range(5..16))
                 .map(|_| {
                     let from = rng.random_range(0..NODES);
                     let to = rng.random_range(0..NODES);
@@ -249,8 +254,9 @@ mod tests {
                     into.add(*from, *to, *kind);
                 }
             });
-            let cost =
-                |steps: &[Step]| steps.iter().filter(|step| step.kind & PASS == 0).count() as u32;
+            let cost = |steps: &[PathEdge]| {
+                steps.iter().filter(|step| step.kind & PASS == 0).count() as u32
+            };
             let through = shortest_through(&graph, ALL, 0..TRANSACTIONS, &|_, _| true);
             let expected = fewest(&edges);
             if expected == Some(1) {
@@ -258,10 +264,10 @@ mod tests {
                 continue;
             }
             assert_eq!(through.as_deref().map(cost), expected, "seed {seed}");
-            let first: Vec<Step> = edges
+            let first: Vec<PathEdge> = edges
                 .iter()
                 .filter(|(from, ..)| *from < TRANSACTIONS)
-                .map(|(from, to, kind)| Step {
+                .map(|(from, to, kind)| PathEdge {
                     from: *from,
                     to: *to,
                     kind: *kind,

@@ -21,7 +21,8 @@ use harness_core::history::Outcome;
 use super::{
     atoms::QuickMap,
     graph::{
-        ANY_RW, Edges, Fan, Kinds, RW, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME, node,
+        ANY_RW, EdgeKinds, Edges, Fan, RW, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME,
+        node,
     },
     initial::Initial,
     input::{ByProcessAndKey, NONE, Transactions},
@@ -32,7 +33,7 @@ pub(super) const INITIAL: u32 = NONE - 1;
 
 /// An external read: one before the transaction's first write to the key. Repeats of a value are omitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Read {
+pub(super) struct ExternalRead {
     pub key: u32,
     /// The write that it saw, [`INITIAL`], or [`NONE`] if the value was never written.
     pub saw: u32,
@@ -48,7 +49,7 @@ pub(super) struct Registers {
     pub txns: Transactions,
     pub initial: Initial,
     /// The external reads of `ok` transactions, sorted by key, version and transaction.
-    pub reads: Vec<Read>,
+    pub reads: Vec<ExternalRead>,
     /// By transaction: whether it is known to have taken effect.
     pub took_effect: Vec<bool>,
     /// By write: the earliest completion of a transaction that accessed the version.
@@ -93,8 +94,8 @@ impl Registers {
     fn assume_initial(&mut self) -> bool {
         let mut initial = std::mem::take(&mut self.initial);
         let txns = &self.txns;
-        let unwritten = |place: usize| {
-            let step = txns.step(place);
+        let unwritten = |position: usize| {
+            let step = txns.step(position);
             txns.writer(step.key, step.atom()).is_none()
         };
         let assumed = initial.assume(txns, unwritten);
@@ -105,27 +106,28 @@ impl Registers {
     fn find_reads(&mut self) {
         self.reads.clear();
         let mut last_write: QuickMap<(u32, u32), u32> = QuickMap::default();
-        for (place, write) in (0_u32..).zip(&self.txns.writes) {
+        for (position, write) in (0_u32..).zip(&self.txns.writes) {
             if !write.overwritten {
-                last_write.insert((write.txn, write.key), place);
+                last_write.insert((write.txn, write.key), position);
             }
         }
-        for (txn, places) in self.txns.each() {
-            for place in places.clone() {
-                let step = self.txns.step(place);
+        for (txn, positions) in self.txns.each() {
+            for position in positions.clone() {
+                let step = self.txns.step(position);
                 if step.write {
                     continue;
                 }
-                let (key, saw) = (step.key, self.saw(place));
-                let mut before = (places.start..place).filter(|at| self.txns.step(*at).key == key);
+                let (key, saw) = (step.key, self.saw(position));
+                let mut before =
+                    (positions.start..position).filter(|at| self.txns.step(*at).key == key);
                 if before.any(|earlier| self.hides(earlier, txn, saw)) {
                     continue;
                 }
-                self.reads.push(Read {
+                self.reads.push(ExternalRead {
                     key,
                     saw,
                     txn,
-                    step: node(place),
+                    step: node(position),
                     wrote: last_write.get(&(txn, key)).copied().unwrap_or(NONE),
                 });
             }
@@ -136,7 +138,7 @@ impl Registers {
     /// Whether a read is redundant after the step `earlier` on its key: that step wrote or read the same
     /// version, or the read observed the transaction's own write.
     fn hides(&self, earlier: usize, txn: u32, saw: u32) -> bool {
-        let own = |write: &super::input::Write| write.txn == txn;
+        let own = |write: &super::input::TxnWrite| write.txn == txn;
         self.txns.step(earlier).write
             || self.saw(earlier) == saw
             || self.txns.writes.get(saw as usize).is_some_and(own)
@@ -144,9 +146,9 @@ impl Registers {
 
     fn find_effective(&mut self) {
         let mut seen = vec![false; self.txns.len()];
-        for (place, step) in self.txns.steps() {
+        for (position, step) in self.txns.steps() {
             if !step.write
-                && let Some(write) = self.txns.writes.get(self.saw(place) as usize)
+                && let Some(write) = self.txns.writes.get(self.saw(position) as usize)
             {
                 seen[write.txn as usize] = true;
             }
@@ -178,7 +180,7 @@ impl Registers {
     fn find_zones(&mut self) {
         let touched = (0_u32..)
             .zip(&self.txns.writes)
-            .map(|(place, write)| (place, write.txn))
+            .map(|(position, write)| (position, write.txn))
             .chain(self.reads.iter().map(|read| (read.saw, read.txn)));
         for (version, txn) in touched {
             if (version as usize) >= self.ended.len() {
@@ -200,8 +202,8 @@ impl Registers {
         for read in &self.reads {
             touched.push((read.txn, read.key, false, read.step, read.saw));
         }
-        for (place, write) in (0_u32..).zip(&self.txns.writes) {
-            touched.push((write.txn, write.key, true, write.step, place));
+        for (position, write) in (0_u32..).zip(&self.txns.writes) {
+            touched.push((write.txn, write.key, true, write.step, position));
         }
         touched.retain(|(.., version)| self.is_version(*version));
         touched.sort_unstable();
@@ -225,7 +227,7 @@ impl Registers {
     }
 
     /// Reads of a version.
-    pub fn reads_of(&self, key: u32, version: u32) -> &[Read] {
+    pub fn reads_of(&self, key: u32, version: u32) -> &[ExternalRead] {
         let low = self
             .reads
             .partition_point(|read| (read.key, read.saw) < (key, version));
@@ -238,7 +240,7 @@ impl Registers {
     /// Whether reads determine the total version order of every key: the versions form one read-modify-write
     /// chain. The graph then has all dependencies, at least transitively. (A cyclic chain is a G1c.)
     pub fn is_ordered(&self) -> bool {
-        let known = |read: &Read| read.saw == INITIAL || self.is_version(read.saw);
+        let known = |read: &ExternalRead| read.saw == INITIAL || self.is_version(read.saw);
         self.reads.iter().all(known)
             && (0..node(self.txns.keys.len())).all(|key| {
                 let low = self.reads.partition_point(|read| read.key < key);
@@ -274,7 +276,7 @@ impl Registers {
                 .collect();
             // Sort by latest invocation, so that the real-time successors of a version are a suffix.
             versions.sort_unstable_by_key(|version| (self.began[*version as usize], *version));
-            let all = Later::new(self, edges, versions);
+            let all = Successors::new(self, edges, versions);
             for read in self.reads_of(key, INITIAL) {
                 all.link(edges, read.txn, RW, 0, &[read.wrote]);
             }
@@ -285,7 +287,7 @@ impl Registers {
     }
 
     /// Adds the edges to the writers of a version's successors.
-    fn after(&self, key: u32, version: u32, all: &Later, edges: &mut Edges) {
+    fn after(&self, key: u32, version: u32, all: &Successors, edges: &mut Edges) {
         let reads = self.reads_of(key, version);
         // A future read does not order versions.
         let replaced: Vec<u32> = reads
@@ -293,14 +295,14 @@ impl Registers {
             .map(|read| read.wrote)
             .filter(|wrote| *wrote != version && self.is_version(*wrote))
             .collect();
-        let replaced = Later::new(self, edges, replaced);
+        let replaced = Successors::new(self, edges, replaced);
         let low = self.in_process.partition_point(|pair| pair.0 < version);
         let high = self.in_process.partition_point(|pair| pair.0 <= version);
         let next: Vec<u32> = self.in_process[low..high]
             .iter()
             .map(|pair| pair.1)
             .collect();
-        let next = Later::new(self, edges, next);
+        let next = Successors::new(self, edges, next);
         let ended = self.ended[version as usize];
         let since = all
             .versions
@@ -316,18 +318,18 @@ impl Registers {
     }
 
     /// The version that a step wrote or saw, as [`Self::saw`] says.
-    pub fn version_at(&self, place: usize) -> u32 {
-        let step = self.txns.step(place);
+    pub fn version_at(&self, position: usize) -> u32 {
+        let step = self.txns.step(position);
         match step.write {
             true => self.txns.writer(step.key, step.atom()).unwrap_or(NONE),
-            false => self.saw(place),
+            false => self.saw(position),
         }
     }
 
     /// Steps of two transactions that make an edge of this kind: `(of from, of to)`.
-    pub fn reason(&self, from: u32, to: u32, kind: Kinds) -> Option<(usize, usize)> {
-        for a in self.txns.places(from) {
-            for b in self.txns.places(to) {
+    pub fn reason(&self, from: u32, to: u32, kind: EdgeKinds) -> Option<(usize, usize)> {
+        for a in self.txns.step_range(from) {
+            for b in self.txns.step_range(to) {
                 let (first, second) = (self.txns.step(a), self.txns.step(b));
                 if first.key != second.key {
                     continue;
@@ -359,7 +361,7 @@ impl Registers {
     }
 
     /// Whether an order of this kind puts one version before the other.
-    pub fn came_before(&self, before: u32, after: u32, kind: Kinds) -> bool {
+    pub fn came_before(&self, before: u32, after: u32, kind: EdgeKinds) -> bool {
         if before == after || !self.is_version(before) || !self.is_version(after) {
             return false;
         }
@@ -372,14 +374,14 @@ impl Registers {
 }
 
 /// Successor versions of a key, with a fan over their writers.
-struct Later {
+struct Successors {
     versions: Vec<u32>,
     /// Maps a write to its index in `versions`.
-    places: HashMap<u32, usize>,
+    indices: HashMap<u32, usize>,
     fan: Fan,
 }
 
-impl Later {
+impl Successors {
     fn new(registers: &Registers, edges: &mut Edges, versions: Vec<u32>) -> Self {
         let writers = versions
             .iter()
@@ -387,16 +389,16 @@ impl Later {
             .collect();
         Self {
             fan: Fan::new(edges, writers),
-            places: versions.iter().copied().zip(0..).collect(),
+            indices: versions.iter().copied().zip(0..).collect(),
             versions,
         }
     }
 
     /// Adds edges to the writers of `versions[since..]`, except those of `but`.
-    fn link(&self, edges: &mut Edges, from: u32, kind: Kinds, since: usize, but: &[u32]) {
+    fn link(&self, edges: &mut Edges, from: u32, kind: EdgeKinds, since: usize, but: &[u32]) {
         let mut holes: Vec<usize> = but
             .iter()
-            .filter_map(|version| self.places.get(version).copied())
+            .filter_map(|version| self.indices.get(version).copied())
             .collect();
         holes.sort_unstable();
         self.fan

@@ -4,7 +4,7 @@
 //! order in which they are finished, so an edge between two of them leads from the higher number to the
 //! lower.
 
-use super::graph::{Graph, Kinds, node};
+use super::graph::{EdgeKinds, Graph, node};
 
 /// Which component each node belongs to.
 pub(super) struct Components {
@@ -40,7 +40,7 @@ impl Components {
 }
 
 /// The components of the graph that has the edges of these kinds.
-pub(super) fn components(graph: &Graph, kinds: Kinds) -> Components {
+pub(super) fn components(graph: &Graph, kinds: EdgeKinds) -> Components {
     const OPEN: u32 = u32::MAX;
     let nodes = graph.len();
     // By node: its discovery time, or 0 if unvisited.

@@ -17,7 +17,7 @@ use harness_core::history::Outcome;
 use super::{
     anomaly::Order,
     graph::{
-        Graph, Kinds, PASS, PROCESS, REALTIME, RW, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS,
+        EdgeKinds, Graph, PASS, PROCESS, REALTIME, RW, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS,
         WW_REALTIME, node,
     },
     input::NONE,
@@ -25,12 +25,12 @@ use super::{
 };
 
 /// Total transactions scheduled in retries: short histories get many attempts, long ones a single one.
-const PLAYED_AGAIN: usize = 200_000;
+const RETRY_TRANSACTIONS: usize = 200_000;
 const TRIES_MAX: u64 = 512;
 
 /// The number of attempts for a history of this size.
 pub(super) fn tries(transactions: usize) -> u64 {
-    let again = PLAYED_AGAIN / transactions.max(1);
+    let again = RETRY_TRANSACTIONS / transactions.max(1);
     (1 + again as u64).min(TRIES_MAX)
 }
 
@@ -45,12 +45,12 @@ pub(super) fn found(registers: &Registers, order: Order, mut attempts: Range<u64
         }
     });
     attempts.any(|attempt| {
-        let played = Play::new(registers, &graph, kinds(order), attempt).run();
-        played.is_some_and(|played| explains(registers, order, &played))
+        let scheduled = SerialScheduler::new(registers, &graph, kinds(order), attempt).run();
+        scheduled.is_some_and(|scheduled| explains(registers, order, &scheduled))
     })
 }
 
-fn kinds(order: Order) -> Kinds {
+fn kinds(order: Order) -> EdgeKinds {
     let more = match order {
         Order::Plain => 0,
         Order::Process => PROCESS | WW_PROCESS | RW_PROCESS,
@@ -85,7 +85,7 @@ pub(super) fn rank(registers: &Registers, txn: u32) -> u64 {
 
 /// The priority in an attempt: `rank` in the first, then a pseudo-random point in the transaction's interval.
 /// Indeterminate transactions use their invocation in even attempts and any later point in odd ones.
-fn drawn(registers: &Registers, txn: u32, attempt: u64) -> u64 {
+fn priority(registers: &Registers, txn: u32, attempt: u64) -> u64 {
     let at = txn as usize;
     if attempt == 0 || at >= registers.txns.len() {
         return rank(registers, txn);
@@ -105,7 +105,7 @@ fn drawn(registers: &Registers, txn: u32, attempt: u64) -> u64 {
 
 /// The scheduling state of a key.
 #[derive(Default)]
-struct Register {
+struct KeySchedule {
     /// Unscheduled readers of the current version.
     pending: u32,
     /// Writers that wait for those readers.
@@ -114,25 +114,25 @@ struct Register {
     readers_waiting: Vec<u32>,
 }
 
-struct Play<'r> {
+struct SerialScheduler<'r> {
     registers: &'r Registers,
     graph: &'r Graph,
-    kinds: Kinds,
+    kinds: EdgeKinds,
     attempt: u64,
     /// By node: incoming edges from unscheduled nodes.
     before: Vec<u32>,
     /// By write: the number of its readers.
     readers: Vec<u32>,
-    keys: Vec<Register>,
+    keys: Vec<KeySchedule>,
     /// By transaction: the indices of its external reads.
     reads: HashMap<u32, Vec<u32>>,
     ready: BinaryHeap<Reverse<(u64, u32)>>,
-    played: Vec<bool>,
+    scheduled: Vec<bool>,
     order: Vec<u32>,
 }
 
-impl<'r> Play<'r> {
-    fn new(registers: &'r Registers, graph: &'r Graph, kinds: Kinds, attempt: u64) -> Self {
+impl<'r> SerialScheduler<'r> {
+    fn new(registers: &'r Registers, graph: &'r Graph, kinds: EdgeKinds, attempt: u64) -> Self {
         let mut before = vec![0; graph.len()];
         for from in 0..node(graph.len()) {
             for (to, kind) in graph.edges(from) {
@@ -149,12 +149,12 @@ impl<'r> Play<'r> {
             keys: Vec::new(),
             reads: HashMap::new(),
             ready: BinaryHeap::new(),
-            played: vec![false; graph.len()],
+            scheduled: vec![false; graph.len()],
             order: Vec::new(),
         };
         play.keys
-            .resize_with(registers.txns.keys.len(), Register::default);
-        for (place, read) in (0_u32..).zip(&registers.reads) {
+            .resize_with(registers.txns.keys.len(), KeySchedule::default);
+        for (position, read) in (0_u32..).zip(&registers.reads) {
             if read.saw == INITIAL {
                 play.keys[read.key as usize].pending += 1;
             } else if registers.is_version(read.saw) {
@@ -162,7 +162,7 @@ impl<'r> Play<'r> {
             } else {
                 continue;
             }
-            play.reads.entry(read.txn).or_default().push(place);
+            play.reads.entry(read.txn).or_default().push(position);
         }
         play
     }
@@ -174,7 +174,7 @@ impl<'r> Play<'r> {
             }
         }
         while let Some(Reverse((_, at))) = self.ready.pop() {
-            if self.played[at as usize] {
+            if self.scheduled[at as usize] {
                 continue;
             }
             let writes = self.writes(at);
@@ -187,7 +187,7 @@ impl<'r> Play<'r> {
                 let register = &mut self.keys[key as usize];
                 register
                     .waiting
-                    .push(Reverse((drawn(self.registers, at, self.attempt), at)));
+                    .push(Reverse((priority(self.registers, at, self.attempt), at)));
                 if reads_it {
                     register.readers_waiting.push(at);
                 }
@@ -199,9 +199,9 @@ impl<'r> Play<'r> {
                 }
                 continue;
             }
-            self.take(at, &writes);
+            self.schedule(at, &writes);
         }
-        let all = self.played.iter().all(|played| *played);
+        let all = self.scheduled.iter().all(|scheduled| *scheduled);
         all.then_some(self.order)
     }
 
@@ -212,8 +212,8 @@ impl<'r> Play<'r> {
             return Vec::new();
         }
         let mut writes = Vec::new();
-        for place in txns.places(at) {
-            let step = txns.step(place);
+        for position in txns.step_range(at) {
+            let step = txns.step(position);
             if !step.write {
                 continue;
             }
@@ -228,17 +228,17 @@ impl<'r> Play<'r> {
     fn push(&mut self, at: u32) {
         let first = match self.writes(at).is_empty() {
             true => 0,
-            false => 1 + drawn(self.registers, at, self.attempt),
+            false => 1 + priority(self.registers, at, self.attempt),
         };
         self.ready.push(Reverse((first, at)));
     }
 
     /// Whether a ready transaction reads the key. Its version is still current, because writers wait for it.
     fn reads_current(&self, at: u32, key: u32) -> bool {
-        self.reads.get(&at).is_some_and(|places| {
-            places
+        self.reads.get(&at).is_some_and(|positions| {
+            positions
                 .iter()
-                .any(|place| self.registers.reads[*place as usize].key == key)
+                .any(|position| self.registers.reads[*position as usize].key == key)
         })
     }
 
@@ -261,21 +261,21 @@ impl<'r> Play<'r> {
             };
             // Waiting readers are in both lists, so an entry may already be scheduled.
             match next {
-                Some(at) if self.played[at as usize] => {}
+                Some(at) if self.scheduled[at as usize] => {}
                 Some(at) => return self.push(at),
                 None => return,
             }
         }
     }
 
-    fn take(&mut self, at: u32, writes: &[(u32, u32)]) {
-        self.played[at as usize] = true;
+    fn schedule(&mut self, at: u32, writes: &[(u32, u32)]) {
+        self.scheduled[at as usize] = true;
         if (at as usize) < self.registers.txns.len() {
             self.order.push(at);
         }
         let mut touched: Vec<u32> = Vec::new();
-        for place in self.reads.remove(&at).unwrap_or_default() {
-            let key = self.registers.reads[place as usize].key;
+        for position in self.reads.remove(&at).unwrap_or_default() {
+            let key = self.registers.reads[position as usize].key;
             self.keys[key as usize].pending -= 1;
             touched.push(key);
         }
@@ -285,8 +285,8 @@ impl<'r> Play<'r> {
             register.readers_waiting.clear();
             touched.push(*key);
         }
-        for place in self.graph.row(at) {
-            let (to, kind) = self.graph.edge(place);
+        for position in self.graph.row(at) {
+            let (to, kind) = self.graph.edge(position);
             if kind & self.kinds == 0 {
                 continue;
             }
@@ -302,12 +302,12 @@ impl<'r> Play<'r> {
 }
 
 /// Replays a schedule to check that it explains all reads and respects `order`.
-fn explains(registers: &Registers, order: Order, played: &[u32]) -> bool {
+fn explains(registers: &Registers, order: Order, scheduled: &[u32]) -> bool {
     let txns = &registers.txns;
     let mut now = vec![INITIAL; txns.keys.len()];
     let mut reads: Vec<_> = registers.reads.iter().collect();
     reads.sort_unstable_by_key(|read| read.txn);
-    for txn in played.iter().copied() {
+    for txn in scheduled.iter().copied() {
         let first = reads.partition_point(|read| read.txn < txn);
         let own = reads[first..].iter().take_while(|read| read.txn == txn);
         for read in own {
@@ -316,8 +316,8 @@ fn explains(registers: &Registers, order: Order, played: &[u32]) -> bool {
                 return false;
             }
         }
-        for place in txns.places(txn) {
-            let step = txns.step(place);
+        for position in txns.step_range(txn) {
+            let step = txns.step(position);
             let version = txns.writer(step.key, step.atom()).unwrap_or(NONE);
             if step.write && registers.is_version(version) {
                 now[step.key as usize] = version;
@@ -328,7 +328,7 @@ fn explains(registers: &Registers, order: Order, played: &[u32]) -> bool {
         Order::Plain => true,
         Order::Process => {
             let mut last = vec![NONE; txns.processes.len()];
-            played.iter().rev().all(|txn| {
+            scheduled.iter().rev().all(|txn| {
                 let process = txns.process[*txn as usize] as usize;
                 let Some(next) = last.get_mut(process) else {
                     return true;
@@ -343,7 +343,7 @@ fn explains(registers: &Registers, order: Order, played: &[u32]) -> bool {
         }
         Order::Realtime => {
             let mut earliest = u64::MAX;
-            played.iter().rev().all(|txn| {
+            scheduled.iter().rev().all(|txn| {
                 let at = *txn as usize;
                 if !registers.took_effect[at] {
                     return true;

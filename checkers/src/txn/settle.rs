@@ -22,16 +22,18 @@ use harness_core::{
 };
 
 use super::{
-    anomaly::{Anomaly, Cycle, Order},
+    anomaly::{Anomaly, CycleClass, Order},
     commits,
-    findings::{Findings, edge, equals, key, name, who, witness},
+    findings::{Findings, describe_txn, edge, equals, key, name, witness},
     graph::node,
     input::NONE,
     model::Model,
     registers::Registers,
     serial,
-    sight::Sight,
-    versions::{Answer, Case, Step, TRANSACTIONS_LIMIT, Why, Work},
+    versions::{
+        OrderEdge, OrderReason, TRANSACTIONS_LIMIT, VersionOutcome, VersionSearch, WorkMeter,
+    },
+    visibility::ModelDecision,
 };
 use crate::words;
 
@@ -41,7 +43,7 @@ const REDUCE_LIMIT: usize = 200;
 const SHOWN_LIMIT: usize = 20;
 
 /// The proof that a model still needs after the cycle search.
-enum Need {
+enum ProofNeeded {
     Nothing,
     /// An order is necessary and sufficient. If the flag is set, snapshot and commit are separate points.
     Exactly(Order, bool),
@@ -49,25 +51,25 @@ enum Need {
     Enough(Order),
 }
 
-fn need(model: Model) -> Need {
+fn need(model: Model) -> ProofNeeded {
     let orders = model.orders();
     let order = orders.last().copied().unwrap_or(Order::Plain);
     let forbids = |order, cycle| model.forbids(Anomaly::Cycle(order, cycle));
-    if forbids(order, Cycle::G2Item) {
-        Need::Exactly(order, false)
-    } else if forbids(order, Cycle::GNonadjacent) {
-        Need::Exactly(order, true)
-    } else if model.is_partial() || forbids(Order::Plain, Cycle::GSingle) {
-        Need::Enough(order)
+    if forbids(order, CycleClass::G2Item) {
+        ProofNeeded::Exactly(order, false)
+    } else if forbids(order, CycleClass::GNonadjacent) {
+        ProofNeeded::Exactly(order, true)
+    } else if model.is_partial() || forbids(Order::Plain, CycleClass::GSingle) {
+        ProofNeeded::Enough(order)
     } else {
-        Need::Nothing
+        ProofNeeded::Nothing
     }
 }
 
 /// Whether the model called for a commit order, and the history was too large for [`commits`].
 pub(super) fn skipped_commits(registers: &Registers, model: Model) -> bool {
     let effective = registers.took_effect.iter().filter(|took| **took);
-    matches!(need(model), Need::Enough(_)) && effective.count() > TRANSACTIONS_LIMIT
+    matches!(need(model), ProofNeeded::Enough(_)) && effective.count() > TRANSACTIONS_LIMIT
 }
 
 /// Proves the model, adds a violation to `findings`, or returns why it is undecided.
@@ -76,59 +78,64 @@ pub(super) fn decide(
     model: Model,
     findings: &mut Findings,
     budget: &dyn Budget,
-) -> Result<Sight, Exhausted> {
+) -> Result<ModelDecision, Exhausted> {
     let decided = match need(model) {
-        Need::Enough(order) if played(registers, order, 0..1) => return Ok(Sight::default()),
-        Need::Enough(_) => commits::decide(registers, model, findings, budget)?,
-        Need::Nothing | Need::Exactly(..) => None,
+        ProofNeeded::Enough(order) if has_serial_order(registers, order, 0..1) => {
+            return Ok(ModelDecision::default());
+        }
+        ProofNeeded::Enough(_) => commits::decide(registers, model, findings, budget)?,
+        ProofNeeded::Nothing | ProofNeeded::Exactly(..) => None,
     };
     let forbidden = |(anomaly, _)| model.forbids(anomaly);
     // The model is proven or refuted.
     if decided.is_some_and(|decided| decided.implies(model)) || findings.counts().any(forbidden) {
-        return Ok(Sight {
+        return Ok(ModelDecision {
             decided,
-            open: None,
+            undecided: None,
         });
     }
-    if circles_tell(registers, model, findings) {
-        return Ok(Sight {
+    if cycles_decide(registers, model, findings) {
+        return Ok(ModelDecision {
             decided,
-            open: None,
+            undecided: None,
         });
     }
-    let open = weigh(registers, model, findings, budget)?;
-    Ok(Sight { decided, open })
+    let open = search_orders(registers, model, findings, budget)?;
+    Ok(ModelDecision {
+        decided,
+        undecided: open,
+    })
 }
 
 /// Whether the cycle search alone decides the model. It does not after a non-repeatable read, which orders
 /// versions without creating an edge.
-fn circles_tell(registers: &Registers, model: Model, findings: &Findings) -> bool {
+fn cycles_decide(registers: &Registers, model: Model, findings: &Findings) -> bool {
     let mut kinds = findings.counts().map(|(kind, _)| kind);
-    matches!(need(model), Need::Enough(Order::Plain))
+    matches!(need(model), ProofNeeded::Enough(Order::Plain))
         && !kinds.any(|kind| kind == Anomaly::Internal)
         && registers.is_ordered()
 }
 
 /// Searches for a serial order. Also tries real time, which most histories respect and which guides the
 /// search.
-fn played(registers: &Registers, order: Order, attempts: Range<u64>) -> bool {
+fn has_serial_order(registers: &Registers, order: Order, attempts: Range<u64>) -> bool {
     serial::found(registers, order, attempts.clone())
         || order != Order::Realtime && serial::found(registers, Order::Realtime, attempts)
 }
 
 /// Searches for a serial order, then a version order. Returns the reason if the model stays undecided.
-fn weigh(
+fn search_orders(
     registers: &Registers,
     model: Model,
     findings: &mut Findings,
     budget: &dyn Budget,
 ) -> Result<Option<String>, Exhausted> {
     let (order, split) = match need(model) {
-        Need::Nothing => return Ok(None),
-        Need::Exactly(order, split) => (order, Some(split)),
-        Need::Enough(order) => (order, None),
+        ProofNeeded::Nothing => return Ok(None),
+        ProofNeeded::Exactly(order, split) => (order, Some(split)),
+        ProofNeeded::Enough(order) => (order, None),
     };
-    let played = |attempts: Range<u64>| played(registers, order, attempts);
+    let played = |attempts: Range<u64>| has_serial_order(registers, order, attempts);
     if played(0..1) {
         return Ok(None);
     }
@@ -159,17 +166,19 @@ fn weigh(
     let mut again = Some(again);
     for (try_order, try_split) in tries {
         budget.spend(table_bytes)?;
-        let mut work = Work::new(budget, table_bytes);
-        match Case::new(registers, all.clone(), try_order, try_split).decide(&mut work) {
-            Answer::Fits => return Ok(None),
-            Answer::Broken(members, circle) if Some(try_split) == split && try_order == order => {
-                tell(
+        let mut work = WorkMeter::new(budget, table_bytes);
+        match VersionSearch::new(registers, all.clone(), try_order, try_split).decide(&mut work) {
+            VersionOutcome::Fits => return Ok(None),
+            VersionOutcome::Violated(members, cycle)
+                if Some(try_split) == split && try_order == order =>
+            {
+                record_violation(
                     registers,
                     model,
-                    (members, circle),
+                    (members, cycle),
                     (order, try_split),
                     findings,
-                    &mut Work::new(budget, table_bytes),
+                    &mut WorkMeter::new(budget, table_bytes),
                 );
                 return Ok(None);
             }
@@ -180,7 +189,7 @@ fn weigh(
                     )));
                 }
                 // The exhaustive search hit its limit; try random schedules.
-                if matches!(other, Answer::Open) && again.take().is_some_and(&played) {
+                if matches!(other, VersionOutcome::Undecided) && again.take().is_some_and(&played) {
                     return Ok(None);
                 }
             }
@@ -194,28 +203,29 @@ fn weigh(
 }
 
 /// Minimizes a violation within the work limit and records it for the weakest model that it refutes.
-fn tell(
+fn record_violation(
     registers: &Registers,
     model: Model,
-    (mut members, mut circle): (Vec<u32>, Vec<Step>),
+    (mut members, mut cycle): (Vec<u32>, Vec<OrderEdge>),
     (order, split): (Order, bool),
     findings: &mut Findings,
-    work: &mut Work<'_>,
+    work: &mut WorkMeter<'_>,
 ) {
-    let mut broken =
-        |members: Vec<u32>, order, split| match Case::new(registers, members, order, split)
-            .decide(work)
-        {
-            Answer::Broken(members, circle) => Some((members, circle)),
-            Answer::Fits | Answer::Open => None,
-        };
+    let mut broken = |members: Vec<u32>, order, split| match VersionSearch::new(
+        registers, members, order, split,
+    )
+    .decide(work)
+    {
+        VersionOutcome::Violated(members, cycle) => Some((members, cycle)),
+        VersionOutcome::Fits | VersionOutcome::Undecided => None,
+    };
     // First weaken the model, then remove transactions.
     let mut named = (order, split);
     for weaker in Order::ALL {
         let mut of = |split| broken(members.clone(), weaker, split).map(|found| (found, split));
         let found = of(true).or_else(|| (!split).then(|| of(false)).flatten());
         if let Some((found, split)) = found.filter(|_| weaker <= order) {
-            (members, circle) = found;
+            (members, cycle) = found;
             named = (weaker, split);
             break;
         }
@@ -228,7 +238,7 @@ fn tell(
             fewer.remove(at);
             match broken(fewer, order, split) {
                 Some(found) => {
-                    (members, circle) = found;
+                    (members, cycle) = found;
                     // The smaller set may also lack earlier members.
                     at = at.min(members.len());
                 }
@@ -241,20 +251,28 @@ fn tell(
         false => Anomaly::NoSerialOrder(order),
     };
     debug_assert!(model.forbids(anomaly), "{}", anomaly.name());
-    findings.add(anomaly, || told(registers, anomaly, &members, &circle));
+    findings.add(anomaly, || {
+        no_order_witness(registers, anomaly, &members, &cycle)
+    });
 }
 
-fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step]) -> Witness {
+fn no_order_witness(
+    registers: &Registers,
+    anomaly: Anomaly,
+    members: &[u32],
+    cycle: &[OrderEdge],
+) -> Witness {
     let txns = &registers.txns;
     // The culprit is a reader that missed a write, else the last transaction.
-    let missed = |step: &&Step| matches!(step.why, Why::Missed(..) | Why::Initial(_));
-    let culprit = circle.iter().find(missed).map(|step| step.from);
+    let missed =
+        |step: &&OrderEdge| matches!(step.why, OrderReason::Missed(..) | OrderReason::Initial(_));
+    let culprit = cycle.iter().find(missed).map(|step| step.from);
     let culprit = culprit.or_else(|| members.last().copied());
     let mut shown: Vec<u32> = culprit.into_iter().collect();
     shown.extend(members.iter().filter(|member| Some(**member) != culprit));
-    let edges: Vec<Edge> = circle
+    let edges: Vec<Edge> = cycle
         .iter()
-        .map(|step| edge(txns, step.from, step.to, because(registers, *step)))
+        .map(|step| edge(txns, step.from, step.to, explain_edge(registers, *step)))
         .collect();
     let mut witness = witness(anomaly, txns, &shown, |operations, clock| {
         let count = words::plural(operations.len(), "transaction", "transactions");
@@ -273,7 +291,7 @@ fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step
             names.join(", "),
             operations
                 .first()
-                .map_or_else(String::new, |culprit| who(culprit, clock)),
+                .map_or_else(String::new, |culprit| describe_txn(culprit, clock)),
         )
     });
     witness.edges = edges;
@@ -281,51 +299,51 @@ fn told(registers: &Registers, anomaly: Anomaly, members: &[u32], circle: &[Step
 }
 
 /// Explains an edge.
-fn because(registers: &Registers, step: Step) -> String {
+fn explain_edge(registers: &Registers, step: OrderEdge) -> String {
     let txns = &registers.txns;
     let operation = |txn: u32| -> Operation { txns.operation(txn) };
     let (a, b) = (name(&operation(step.from)), name(&operation(step.to)));
-    let shown = |of: u32, place: Option<usize>| {
-        place.map_or_else(
+    let shown = |of: u32, position: Option<usize>| {
+        position.map_or_else(
             || key(&txns.key(of)),
-            |place| equals(&txns.key(of), &txns.value(place)),
+            |position| equals(&txns.key(of), &txns.value(position)),
         )
     };
     let steps = |txn: u32, of: u32, write: bool| {
-        let fits = move |place: &usize| {
-            let step = txns.step(*place);
+        let fits = move |position: &usize| {
+            let step = txns.step(*position);
             step.key == of && step.write == write
         };
-        txns.places(txn).filter(fits)
+        txns.step_range(txn).filter(fits)
     };
     let wrote = |txn: u32, of: u32| shown(of, steps(txn, of, true).next_back());
     // Formats the read from `from`, or of the initial value.
     let read = |txn: u32, of: u32, from: Option<u32>| {
-        let from_it = |place: &usize| {
-            let version = registers.saw(*place);
+        let from_it = |position: &usize| {
+            let version = registers.saw(*position);
             let writer = txns.writes.get(version as usize).map(|write| write.txn);
             writer == from && version != NONE
         };
         shown(of, steps(txn, of, false).find(from_it))
     };
     match step.why {
-        Why::Order => {
+        OrderReason::Order => {
             let (from, to) = (operation(step.from), operation(step.to));
             match from.process == to.process {
                 true => format!("Process {} did {a} before {b}", from.process),
                 false => format!("{a} had ended before {b} started"),
             }
         }
-        Why::Read(of) => format!(
+        OrderReason::Read(of) => format!(
             "{b} read {}, which {a} wrote",
             read(step.to, of, Some(step.from))
         ),
-        Why::Initial(of) => format!(
+        OrderReason::Initial(of) => format!(
             "{a} read {} and missed {}, which {b} wrote",
             read(step.from, of, None),
             wrote(step.to, of)
         ),
-        Why::Wrote(of, reader) => format!(
+        OrderReason::Wrote(of, reader) => format!(
             "{a} must write {} before {b} writes {}{}",
             wrote(step.from, of),
             wrote(step.to, of),
@@ -334,7 +352,7 @@ fn because(registers: &Registers, step: Step) -> String {
                 format!(", because {reader} read the latter and comes after {a}")
             })
         ),
-        Why::Missed(of, writer) => format!(
+        OrderReason::Missed(of, writer) => format!(
             "{a} must come before {b}: it read {}, and {} wrote that before {b} wrote {}",
             read(step.from, of, Some(writer)),
             name(&operation(writer)),

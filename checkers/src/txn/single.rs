@@ -17,8 +17,8 @@ use std::{cmp::Reverse, collections::BinaryHeap};
 use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
-    graph::{Graph, Kinds, node},
-    paths::{self, Step},
+    graph::{EdgeKinds, Graph, node},
+    paths::{self, PathEdge},
     scc::{Components, components},
 };
 
@@ -31,15 +31,15 @@ const BUDGET_EVERY: usize = 4_000_000;
 
 pub(super) enum Single {
     /// A cycle exists. Empty if the search for a short one hit its limit.
-    Found(Vec<Step>),
+    Found(Vec<PathEdge>),
     None,
     /// The work limit was reached.
     GaveUp,
 }
 
 /// An anti-dependency that runs against the order of components.
-struct Question {
-    step: Step,
+struct ReachQuery {
+    step: PathEdge,
     /// Position of its target in the order.
     low: u32,
     /// Position of its source.
@@ -49,32 +49,32 @@ struct Question {
 /// Looks for an edge of kinds `anti` that edges of kinds `base` close to a cycle.
 pub(super) fn search(
     graph: &Graph,
-    base: Kinds,
-    anti: Kinds,
+    base: EdgeKinds,
+    anti: EdgeKinds,
     budget: &dyn Budget,
 ) -> Result<Single, Exhausted> {
     let parts = components(graph, base);
-    let order = InOrder::new(graph, base, &parts);
+    let order = TopologicalOrder::new(graph, base, &parts);
     let mut closed = Vec::new();
-    let mut questions = Vec::new();
+    let mut queries = Vec::new();
     for from in 0..node(graph.len()) {
         for (to, kind) in graph.edges(from) {
             if kind & anti == 0 {
                 continue;
             }
-            let (low, high) = (order.place_of(to), order.place_of(from));
-            let step = Step { from, to, kind };
+            let (low, high) = (order.position_of(to), order.position_of(from));
+            let step = PathEdge { from, to, kind };
             if low == high {
                 closed.push(step);
             } else if low < high {
-                questions.push(Question { step, low, high });
+                queries.push(ReachQuery { step, low, high });
             }
         }
     }
-    questions.sort_by_key(|question| (question.low, question.high));
-    let mut reached = vec![0_u64; order.places()];
+    queries.sort_by_key(|query| (query.low, query.high));
+    let mut reached = vec![0_u64; order.position_count()];
     let (mut work, mut since) = (0, 0);
-    for block in questions.chunks(AT_ONCE) {
+    for block in queries.chunks(AT_ONCE) {
         let window = order.answer(block, graph, base, &mut reached, &mut closed);
         work += window;
         since += window;
@@ -94,26 +94,26 @@ pub(super) fn search(
     }
     // Narrow windows first: they are likely to have the shortest cycles.
     closed.sort_by_key(|step| {
-        let width = order.place_of(step.from) - order.place_of(step.to);
+        let width = order.position_of(step.from) - order.position_of(step.to);
         (width, step.from, step.to)
     });
     // The return path never leaves the query's window.
-    let inside = |edge: &Step, _, to| order.place_of(to) <= order.place_of(edge.from);
+    let inside = |edge: &PathEdge, _, to| order.position_of(to) <= order.position_of(edge.from);
     let steps = paths::shortest_closing(graph, base, &closed, &inside);
     Ok(Single::Found(steps.unwrap_or_default()))
 }
 
 /// Components in a topological order that follows the numbers of nodes where it can.
-struct InOrder {
+struct TopologicalOrder {
     /// By node: the position of its component.
-    place: Vec<u32>,
+    position: Vec<u32>,
     /// By position: the component's offset in `nodes`.
     start: Vec<u32>,
     nodes: Vec<u32>,
 }
 
-impl InOrder {
-    fn new(graph: &Graph, kinds: Kinds, parts: &Components) -> Self {
+impl TopologicalOrder {
+    fn new(graph: &Graph, kinds: EdgeKinds, parts: &Components) -> Self {
         let count = parts.size.len();
         let (start, nodes) = by_component(parts);
         let members =
@@ -148,7 +148,7 @@ impl InOrder {
             }
         }
         let mut ordered = Self {
-            place: parts
+            position: parts
                 .of
                 .iter()
                 .map(|part| place_of_part[*part as usize])
@@ -163,50 +163,46 @@ impl InOrder {
         ordered
     }
 
-    fn places(&self) -> usize {
+    fn position_count(&self) -> usize {
         self.start.len() - 1
     }
 
-    fn place_of(&self, at: u32) -> u32 {
-        self.place[at as usize]
+    fn position_of(&self, at: u32) -> u32 {
+        self.position[at as usize]
     }
 
     /// Answers up to 64 queries and returns the width of their window. `reached` is zero before and after.
     fn answer(
         &self,
-        block: &[Question],
+        block: &[ReachQuery],
         graph: &Graph,
-        kinds: Kinds,
+        kinds: EdgeKinds,
         reached: &mut [u64],
-        closed: &mut Vec<Step>,
+        closed: &mut Vec<PathEdge>,
     ) -> usize {
-        let low = block.iter().map(|question| question.low).min().unwrap_or(0) as usize;
-        let high = block
-            .iter()
-            .map(|question| question.high)
-            .max()
-            .unwrap_or(0) as usize;
-        for (bit, question) in block.iter().enumerate() {
-            reached[question.low as usize] |= 1 << bit;
+        let low = block.iter().map(|query| query.low).min().unwrap_or(0) as usize;
+        let high = block.iter().map(|query| query.high).max().unwrap_or(0) as usize;
+        for (bit, query) in block.iter().enumerate() {
+            reached[query.low as usize] |= 1 << bit;
         }
-        for place in low..high {
-            let bits = reached[place];
+        for position in low..high {
+            let bits = reached[position];
             if bits == 0 {
                 continue;
             }
-            let members = self.start[place] as usize..self.start[place + 1] as usize;
+            let members = self.start[position] as usize..self.start[position + 1] as usize;
             for from in &self.nodes[members] {
                 for (to, kind) in graph.edges(*from) {
-                    let next = self.place_of(to) as usize;
+                    let next = self.position_of(to) as usize;
                     if kind & kinds != 0 && next <= high {
                         reached[next] |= bits;
                     }
                 }
             }
         }
-        for (bit, question) in block.iter().enumerate() {
-            if reached[question.high as usize] & (1 << bit) != 0 {
-                closed.push(question.step);
+        for (bit, query) in block.iter().enumerate() {
+            if reached[query.high as usize] & (1 << bit) != 0 {
+                closed.push(query.step);
             }
         }
         reached[low..=high].fill(0);

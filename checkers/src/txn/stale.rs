@@ -23,23 +23,23 @@ use std::collections::BTreeMap;
 use harness_core::history::Outcome;
 
 use super::{
-    anomaly::{Anomaly, Cycle, Order},
-    cycles::Found,
-    explain::{Evidence, Old, Righted, Touch},
-    graph::{Kinds, PROCESS, REALTIME, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME},
+    anomaly::{Anomaly, CycleClass, Order},
+    cycles::FoundCycle,
+    explain::{DisplayCycle, OrderEvidence, StaleReader, VersionAccess},
+    graph::{EdgeKinds, PROCESS, REALTIME, RW_PROCESS, RW_REALTIME, WR, WW_PROCESS, WW_REALTIME},
     input::NONE,
-    paths::Step,
+    paths::PathEdge,
     registers::Registers,
 };
 
 /// The edge kinds of process order or of real time.
-struct Ordered {
-    order: Kinds,
-    anti: Kinds,
-    inferred: Kinds,
+struct OrderEdgeKinds {
+    order: EdgeKinds,
+    anti: EdgeKinds,
+    inferred: EdgeKinds,
 }
 
-impl Ordered {
+impl OrderEdgeKinds {
     fn of(order: Order) -> Option<Self> {
         Some(match order {
             Order::Plain => return None,
@@ -58,7 +58,7 @@ impl Ordered {
 }
 
 /// A stale read: `reader` read the old version after the transaction `before` had accessed `new`.
-struct Late {
+struct StaleAccess {
     new: u32,
     reader: u32,
     before: u32,
@@ -66,19 +66,19 @@ struct Late {
 
 impl Registers {
     /// The cycle to display, rerouted through the stale reader if possible.
-    pub fn righted(&self, found: &Found) -> Righted {
-        let as_found = |old| Righted {
+    pub fn display_cycle(&self, found: &FoundCycle) -> DisplayCycle {
+        let as_found = |old| DisplayCycle {
             steps: found.steps.clone(),
             old,
         };
         let kinds = match found.anomaly {
-            Anomaly::Cycle(order, Cycle::GSingle) => Ordered::of(order),
+            Anomaly::Cycle(order, CycleClass::GSingle) => OrderEdgeKinds::of(order),
             _ => None,
         };
         let Some(kinds) = kinds else {
-            return as_found(Old::Nobody);
+            return as_found(StaleReader::Unknown);
         };
-        let mut old = Old::WhoMissed;
+        let mut old = StaleReader::RwSource;
         for step in found
             .steps
             .iter()
@@ -92,11 +92,11 @@ impl Registers {
                 continue;
             }
             if self.came_before(after, before, kinds.inferred) {
-                old = Old::Nobody;
-                if let Some(late) = self.latest(before, after, kinds.order) {
-                    return Righted {
-                        steps: self.circle(&late, &kinds),
-                        old: Old::WhoMissed,
+                old = StaleReader::Unknown;
+                if let Some(late) = self.first_stale_read(before, after, kinds.order) {
+                    return DisplayCycle {
+                        steps: self.stale_cycle(&late, &kinds),
+                        old: StaleReader::RwSource,
                     };
                 }
             }
@@ -105,13 +105,13 @@ impl Registers {
                 && let Some(evidence) = self.evidence(first, second, step.kind)
                 && !evidence.after.wrote
             {
-                return as_found(Old::Behind(*step, evidence.after.txn));
+                return as_found(StaleReader::Outside(*step, evidence.after.txn));
             }
         }
         as_found(old)
     }
 
-    fn latest(&self, one: u32, other: u32, order: Kinds) -> Option<Late> {
+    fn first_stale_read(&self, one: u32, other: u32, order: EdgeKinds) -> Option<StaleAccess> {
         let late = |old, new| match order {
             REALTIME => self.late(old, new),
             _ => self.late_in_a_process(old, new),
@@ -120,9 +120,9 @@ impl Registers {
         both.min_by_key(|late| late.reader)
     }
 
-    fn circle(&self, late: &Late, kinds: &Ordered) -> Vec<Step> {
+    fn stale_cycle(&self, late: &StaleAccess, kinds: &OrderEdgeKinds) -> Vec<PathEdge> {
         let writer = self.writer(late.new);
-        let step = |from, to, kind| Step { from, to, kind };
+        let step = |from, to, kind| PathEdge { from, to, kind };
         let mut steps = vec![step(late.reader, writer, kinds.anti)];
         if late.before != writer {
             steps.push(step(writer, late.before, WR));
@@ -159,7 +159,7 @@ impl Registers {
     }
 
     /// The first read of `old` that was invoked after `new` was known to be newer.
-    fn late(&self, old: u32, new: u32) -> Option<Late> {
+    fn late(&self, old: u32, new: u32) -> Option<StaleAccess> {
         let begins = |txn: u32| self.txns.index[txn as usize];
         let known = self
             .touched(new)
@@ -170,7 +170,7 @@ impl Registers {
             .readers(old, new)
             .filter(|txn| begins(*txn) > known)
             .min()?;
-        Some(Late {
+        Some(StaleAccess {
             new,
             reader,
             before: self.first_ended(new, begins(reader))?,
@@ -187,7 +187,7 @@ impl Registers {
     }
 
     /// The first read of `old` by a process that had accessed `new`, which was known to be newer.
-    fn late_in_a_process(&self, old: u32, new: u32) -> Option<Late> {
+    fn late_in_a_process(&self, old: u32, new: u32) -> Option<StaleAccess> {
         let known = match self.written_before(old, new) {
             true => self.writer(new),
             false if self.written_before(new, old) => return None,
@@ -198,7 +198,7 @@ impl Registers {
             .filter(|reader| *reader > known)
             .filter_map(|reader| {
                 let before = *firsts.get(&self.process_of(reader))?;
-                (before < reader).then_some(Late {
+                (before < reader).then_some(StaleAccess {
                     new,
                     reader,
                     before,
@@ -223,7 +223,7 @@ impl Registers {
     }
 
     /// Why the version at the second of these steps is newer than that at the first.
-    pub fn evidence(&self, first: usize, second: usize, kind: Kinds) -> Option<Evidence> {
+    pub fn evidence(&self, first: usize, second: usize, kind: EdgeKinds) -> Option<OrderEvidence> {
         let (old, new) = (self.version_at(first), self.version_at(second));
         if !self.is_version(old) || !self.is_version(new) {
             return None;
@@ -241,11 +241,11 @@ impl Registers {
             RW_PROCESS | WW_PROCESS => self.in_one_process(old, new)?,
             _ => return None,
         };
-        let touch = |txn: u32, version: u32| Touch {
+        let touch = |txn: u32, version: u32| VersionAccess {
             txn,
             wrote: txn == self.writer(version),
         };
-        Some(Evidence {
+        Some(OrderEvidence {
             before: touch(before, old),
             after: touch(after, new),
             realtime,

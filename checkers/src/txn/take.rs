@@ -9,7 +9,7 @@ use harness_core::{
     event::{EventType, Process},
     format::{
         Cursor, Format, FormatError,
-        raw::{Head, Payload, Text, Usual, each_event_ahead},
+        raw::{FastPathLine, Head, Payload, ValueText, each_event_ahead},
         sessions, spend_for_events,
     },
     history::{History, HistoryError, Outcome},
@@ -18,9 +18,9 @@ use harness_core::{
 use serde_json::Value;
 
 use super::{
-    atoms::{Atom, Atoms},
-    builder::{Begun, Builder, Cost},
-    input::{NONE, Shape, Transactions},
+    atoms::{Atoms, ValueAtom},
+    builder::{MemoryCost, TxnBuilder, TxnInvocation},
+    input::{DataType, NONE, Transactions},
 };
 
 /// Malformed transactions that get a line and column. Each costs a scan of the preceding input.
@@ -29,13 +29,13 @@ const LOCATED: usize = 8;
 const SPEND_EVERY: usize = 1 << 12;
 
 /// Parses the `txn` operations of a history.
-pub(super) fn history(history: &History, shape: Shape) -> Transactions {
-    let mut builder = Builder::new(shape);
+pub(super) fn history(history: &History, shape: DataType) -> Transactions {
+    let mut builder = TxnBuilder::new(shape);
     for operation in &history.operations {
         if &*operation.f != "txn" {
             continue;
         }
-        let txn = builder.begin(&Begun {
+        let txn = builder.begin(&TxnInvocation {
             index: operation.index,
             invoked_ns: operation.invoked_ns,
             process: operation.process,
@@ -53,21 +53,21 @@ pub(super) fn history(history: &History, shape: Shape) -> Transactions {
         };
         let answered = output.is_some();
         let value = output.unwrap_or_else(|| operation.input.read());
-        take(&mut builder, txn, &value, answered);
+        add_txn(&mut builder, txn, &value, answered);
     }
     builder.finish()
 }
 
 /// The transactions and the parser's remarks, unless the budget ran out.
-pub(super) type Taken = Result<(Transactions, Vec<String>), Exhausted>;
+pub(super) type ParsedTxns = Result<(Transactions, Vec<String>), Exhausted>;
 
 /// Parses a file, charging `cost` to the budget. `None` on a format error, which the general parser reports.
 pub(super) fn source(
     source: &HistoryBytes<'_>,
-    shape: Shape,
-    cost: Cost,
+    shape: DataType,
+    cost: MemoryCost,
     budget: &dyn Budget,
-) -> Option<Taken> {
+) -> Option<ParsedTxns> {
     // Release from offset 0: remarks and error positions read earlier pages again.
     let mut consumed = |until| (source.release)(0..until);
     match bytes(source, shape, (cost, budget), &mut consumed) {
@@ -79,8 +79,8 @@ pub(super) fn source(
 
 fn bytes(
     source: &HistoryBytes<'_>,
-    shape: Shape,
-    (cost, budget): (Cost, &dyn Budget),
+    shape: DataType,
+    (cost, budget): (MemoryCost, &dyn Budget),
     consumed: &mut dyn FnMut(usize),
 ) -> Result<(Transactions, Vec<String>), FormatError> {
     let HistoryBytes { bytes, format, .. } = *source;
@@ -88,13 +88,14 @@ fn bytes(
         return by_sessions(source, shape, consumed);
     }
     let mut events = 0_usize;
-    let mut stream = Stream {
-        builder: Builder::new(shape),
-        steps: Steps::default(),
+    let mut stream = TxnStream {
+        builder: TxnBuilder::new(shape),
+        steps: ParsedSteps::default(),
         open: Vec::new(),
     };
-    let prepare = |ahead: &mut Ahead, usual: &Usual<'_, '_>| ahead.prepare(usual, shape);
-    let mut each = |head: Head, payload, ahead: Option<&mut Ahead>| {
+    let prepare =
+        |ahead: &mut ParsedTxnChunk, usual: &FastPathLine<'_, '_>| ahead.prepare(usual, shape);
+    let mut each = |head: Head, payload, ahead: Option<&mut ParsedTxnChunk>| {
         events += 1;
         if events.is_multiple_of(SPEND_EVERY) {
             let used = stream.builder.judging_bytes(cost);
@@ -106,7 +107,7 @@ fn bytes(
     let remarks = each_event_ahead(bytes, format, source.threads, &prepare, &mut each, consumed)?;
     for open in std::mem::take(&mut stream.open).into_iter().flatten() {
         if open.txn != NONE {
-            stream.take(open.txn, &open.input, false)?;
+            stream.add_txn(open.txn, &open.input, false)?;
         }
     }
     Ok((stream.builder.finish(), remarks))
@@ -115,20 +116,20 @@ fn bytes(
 /// Parses the session formats (AWDIT, Plume), which contain only register transactions.
 fn by_sessions(
     source: &HistoryBytes<'_>,
-    shape: Shape,
+    shape: DataType,
     consumed: &mut dyn FnMut(usize),
 ) -> Result<(Transactions, Vec<String>), FormatError> {
     let HistoryBytes { bytes, format, .. } = *source;
-    if shape == Shape::Lists {
+    if shape == DataType::Lists {
         let read = harness_core::format::read(bytes, format)?;
         return Ok((history(&read, shape), read.remarks));
     }
-    let mut builder = Builder::new(shape);
-    let mut place = 0;
+    let mut builder = TxnBuilder::new(shape);
+    let mut position = 0;
     let mut each = |transaction: sessions::Transaction<'_>| {
-        let txn = builder.begin(&Begun {
-            index: place,
-            invoked_ns: place,
+        let txn = builder.begin(&TxnInvocation {
+            index: position,
+            invoked_ns: position,
             process: Process::Client(transaction.session),
             node: None,
         });
@@ -136,13 +137,13 @@ fn by_sessions(
             true => Outcome::Ok,
             false => Outcome::Fail,
         };
-        builder.end(txn, outcome, Some(place + 1), Some(place + 1));
-        place += 2;
+        builder.end(txn, outcome, Some(position + 1), Some(position + 1));
+        position += 2;
         builder.open_steps(txn);
         for access in transaction.accesses {
-            let atom = |builder: &mut Builder, number: u64| {
+            let atom = |builder: &mut TxnBuilder, number: u64| {
                 match i64::try_from(number) {
-                    Ok(number) => Atom::number(number),
+                    Ok(number) => ValueAtom::number(number),
                     Err(_) => None,
                 }
                 .unwrap_or_else(|| builder.atoms.intern(&number.into()))
@@ -150,7 +151,7 @@ fn by_sessions(
             let key = atom(&mut builder, access.key);
             let value = access
                 .value
-                .map_or(Atom::NULL, |value| atom(&mut builder, value));
+                .map_or(ValueAtom::NULL, |value| atom(&mut builder, value));
             if access.write {
                 builder.write(key, value);
             } else if transaction.committed {
@@ -161,7 +162,7 @@ fn by_sessions(
     };
     let plume = format == Format::Plume;
     let remarks = sessions::each_transaction(bytes, plume, source.threads, &mut each, consumed)?;
-    if place == 0 {
+    if position == 0 {
         return Err(FormatError::Empty {
             format: format.name(),
         });
@@ -170,15 +171,15 @@ fn by_sessions(
 }
 
 /// Adds a transaction's steps, or records it as malformed.
-fn take(builder: &mut Builder, txn: u32, value: &Value, answered: bool) {
+fn add_txn(builder: &mut TxnBuilder, txn: u32, value: &Value, answered: bool) {
     builder.open_steps(txn);
-    if let Err(detail) = take_steps(builder, value, answered) {
-        builder.odd(txn, detail);
+    if let Err(detail) = parse_steps(builder, value, answered) {
+        builder.malformed(txn, detail);
     }
     builder.close_steps(txn);
 }
 
-fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<(), String> {
+fn parse_steps(builder: &mut TxnBuilder, value: &Value, answered: bool) -> Result<(), String> {
     let steps = value.as_array().ok_or("its value is not a list of steps")?;
     let shape = builder.shape;
     for step in steps {
@@ -189,8 +190,8 @@ fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<()
         let write = name == shape.writes();
         let fits = match (write, shape) {
             (true, _) => !value.is_null(),
-            (false, Shape::Lists) => name == "r" && (value.is_null() || value.is_array()),
-            (false, Shape::Registers) => name == "r",
+            (false, DataType::Lists) => name == "r" && (value.is_null() || value.is_array()),
+            (false, DataType::Registers) => name == "r",
         };
         if !fits {
             return Err(format!("{} is not a step", crate::words::show(step)));
@@ -204,15 +205,15 @@ fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<()
                 let element = builder.atoms.intern(value);
                 builder.write(key, element);
             }
-            (false, Shape::Lists, Value::Array(items)) => {
-                let read: Vec<Atom> = items
+            (false, DataType::Lists, Value::Array(items)) => {
+                let read: Vec<ValueAtom> = items
                     .iter()
                     .map(|item| builder.atoms.intern(item))
                     .collect();
                 builder.read_list(key, Some(&read));
             }
-            (false, Shape::Lists, _) => builder.read_list(key, None),
-            (false, Shape::Registers, _) => {
+            (false, DataType::Lists, _) => builder.read_list(key, None),
+            (false, DataType::Registers, _) => {
                 let read = builder.atoms.intern(value);
                 builder.read(key, read);
             }
@@ -221,7 +222,7 @@ fn take_steps(builder: &mut Builder, value: &Value, answered: bool) -> Result<()
     Ok(())
 }
 
-impl Shape {
+impl DataType {
     /// The name of a step that writes.
     fn writes(self) -> &'static str {
         match self {
@@ -232,26 +233,26 @@ impl Shape {
 }
 
 /// An operation that has not ended.
-struct Open<'a> {
+struct PendingTxn<'a> {
     /// The transaction, or [`NONE`] for another kind of operation.
     txn: u32,
     input: Payload<'a>,
 }
 
 /// Pairs up events as [`harness_core::history::pair`] does.
-struct Stream<'a> {
-    builder: Builder,
-    steps: Steps,
+struct TxnStream<'a> {
+    builder: TxnBuilder,
+    steps: ParsedSteps,
     /// By number of the process.
-    open: Vec<Option<Open<'a>>>,
+    open: Vec<Option<PendingTxn<'a>>>,
 }
 
-impl<'a> Stream<'a> {
+impl<'a> TxnStream<'a> {
     fn event(
         &mut self,
         head: &Head,
         payload: Payload<'a>,
-        line: Option<Line<'_>>,
+        line: Option<ParsedTxnLine<'_>>,
     ) -> Result<(), FormatError> {
         let read = line.as_ref().is_some_and(|line| line.valid);
         let wrong = |detail| HistoryError::Pairing {
@@ -260,7 +261,7 @@ impl<'a> Stream<'a> {
             detail,
         };
         if head.process == Process::Nemesis {
-            return self.look_at(&payload, false, read);
+            return self.validate(&payload, false, read);
         }
         let process = self.builder.process(head.process) as usize;
         if self.open.len() <= process {
@@ -268,9 +269,9 @@ impl<'a> Stream<'a> {
         }
         if head.event_type == EventType::Invoke {
             let is_txn = &*head.f == "txn";
-            self.look_at(&payload, is_txn, read)?;
+            self.validate(&payload, is_txn, read)?;
             let txn = match is_txn {
-                true => self.builder.begin(&Begun {
+                true => self.builder.begin(&TxnInvocation {
                     index: head.index,
                     invoked_ns: head.time_ns,
                     process: head.process,
@@ -278,7 +279,7 @@ impl<'a> Stream<'a> {
                 }),
                 false => NONE,
             };
-            let open = Open {
+            let open = PendingTxn {
                 txn,
                 input: payload,
             };
@@ -292,7 +293,7 @@ impl<'a> Stream<'a> {
             .take()
             .ok_or_else(|| wrong("completes an operation that it did not invoke"))?;
         if open.txn == NONE {
-            return self.look_at(&payload, false, read);
+            return self.validate(&payload, false, read);
         }
         let outcome = match head.event_type {
             EventType::Ok => Outcome::Ok,
@@ -306,7 +307,7 @@ impl<'a> Stream<'a> {
             Payload::Value(value, _) => value.is_array(),
         };
         if outcome == Outcome::Ok && is_list {
-            if let Some(Line {
+            if let Some(ParsedTxnLine {
                 steps: Some((steps, range)),
                 ..
             }) = line
@@ -314,14 +315,14 @@ impl<'a> Stream<'a> {
                 steps.put(range, &mut self.builder, open.txn, true);
                 return Ok(());
             }
-            return self.take(open.txn, &payload, true);
+            return self.add_txn(open.txn, &payload, true);
         }
-        self.look_at(&payload, true, read)?;
-        self.take(open.txn, &open.input, false)
+        self.validate(&payload, true, read)?;
+        self.add_txn(open.txn, &open.input, false)
     }
 
     /// Checks the syntax of an unused value, unless a worker has already parsed it.
-    fn look_at(
+    fn validate(
         &mut self,
         payload: &Payload<'a>,
         is_txn: bool,
@@ -338,30 +339,35 @@ impl<'a> Stream<'a> {
         Ok(())
     }
 
-    fn read(&mut self, text: &Text<'_>) -> Option<Range<usize>> {
+    fn read(&mut self, text: &ValueText<'_>) -> Option<Range<usize>> {
         self.steps.clear();
         let builder = &mut self.builder;
         self.steps.read(text, builder.shape, &mut builder.atoms)
     }
 
-    fn take(&mut self, txn: u32, payload: &Payload<'a>, answered: bool) -> Result<(), FormatError> {
-        let before = self.builder.odd_count();
-        let place = match payload {
+    fn add_txn(
+        &mut self,
+        txn: u32,
+        payload: &Payload<'a>,
+        answered: bool,
+    ) -> Result<(), FormatError> {
+        let before = self.builder.malformed_count();
+        let position = match payload {
             Payload::Value(value, of) => {
-                take(&mut self.builder, txn, value, answered);
+                add_txn(&mut self.builder, txn, value, answered);
                 of.as_ref()
             }
             Payload::Text(text) => {
                 match self.read(text) {
-                    None => take(&mut self.builder, txn, &text.value()?, answered),
+                    None => add_txn(&mut self.builder, txn, &text.value()?, answered),
                     Some(range) => self.steps.put(range, &mut self.builder, txn, answered),
                 }
                 Some(text)
             }
         };
-        let is_odd = self.builder.odd_count() > before;
-        if let Some(place) = place.filter(|_| is_odd && before < LOCATED) {
-            self.builder.locate_odd(place.place());
+        let is_odd = self.builder.malformed_count() > before;
+        if let Some(position) = position.filter(|_| is_odd && before < LOCATED) {
+            self.builder.locate_malformed(position.line_and_column());
         }
         Ok(())
     }
@@ -369,8 +375,8 @@ impl<'a> Stream<'a> {
 
 /// A chunk of lines parsed ahead by a worker thread.
 #[derive(Default)]
-struct Ahead {
-    steps: Steps,
+struct ParsedTxnChunk {
+    steps: ParsedSteps,
     /// The chunk's own intern table; its atoms must be translated.
     atoms: Atoms,
     /// By line: whether its value is well-formed, and the steps of an `ok` completion from the fast path.
@@ -380,13 +386,13 @@ struct Ahead {
 }
 
 /// A line that was parsed ahead.
-struct Line<'s> {
+struct ParsedTxnLine<'s> {
     valid: bool,
-    steps: Option<(&'s Steps, Range<usize>)>,
+    steps: Option<(&'s ParsedSteps, Range<usize>)>,
 }
 
-impl Ahead {
-    fn prepare(&mut self, usual: &Usual<'_, '_>, shape: Shape) {
+impl ParsedTxnChunk {
+    fn prepare(&mut self, usual: &FastPathLine<'_, '_>, shape: DataType) {
         let text = usual.text();
         let steps = usual
             .is_clients("txn")
@@ -404,9 +410,9 @@ impl Ahead {
     }
 
     /// The next line, translated to `atoms`.
-    fn next(&mut self, atoms: &mut Atoms) -> Line<'_> {
+    fn next(&mut self, atoms: &mut Atoms) -> ParsedTxnLine<'_> {
         if self.past == 0 {
-            let known: Vec<Atom> = self
+            let known: Vec<ValueAtom> = self
                 .atoms
                 .others()
                 .map(|value| atoms.intern(value))
@@ -418,7 +424,7 @@ impl Ahead {
         let line = self.lines.get(self.past).cloned();
         self.past += 1;
         let (valid, steps) = line.unwrap_or_default();
-        Line {
+        ParsedTxnLine {
             valid,
             steps: steps.map(|range| (&self.steps, range)),
         }
@@ -427,21 +433,33 @@ impl Ahead {
 
 /// A step parsed by the fast path.
 #[derive(Clone, Copy)]
-enum Quick {
-    Write { key: Atom, element: Atom },
-    Read { key: Atom, value: Atom },
-    ReadNull { key: Atom },
-    ReadList { key: Atom, start: usize, end: usize },
+enum ParsedStep {
+    Write {
+        key: ValueAtom,
+        element: ValueAtom,
+    },
+    Read {
+        key: ValueAtom,
+        value: ValueAtom,
+    },
+    ReadNull {
+        key: ValueAtom,
+    },
+    ReadList {
+        key: ValueAtom,
+        start: usize,
+        end: usize,
+    },
 }
 
 #[derive(Default)]
-struct Steps {
-    steps: Vec<Quick>,
+struct ParsedSteps {
+    steps: Vec<ParsedStep>,
     /// The results of all list reads, concatenated.
-    elements: Vec<Atom>,
+    elements: Vec<ValueAtom>,
 }
 
-impl Steps {
+impl ParsedSteps {
     fn clear(&mut self) {
         self.steps.clear();
         self.elements.clear();
@@ -451,7 +469,7 @@ impl Steps {
     fn cut(&mut self, from: usize) {
         let mut forgotten = self.steps.drain(from..);
         let lists = forgotten.find_map(|step| match step {
-            Quick::ReadList { start, .. } => Some(start),
+            ParsedStep::ReadList { start, .. } => Some(start),
             _ => None,
         });
         drop(forgotten);
@@ -459,35 +477,37 @@ impl Steps {
     }
 
     /// Translates all atoms to another intern table.
-    fn rename(&mut self, known: &[Atom]) {
+    fn rename(&mut self, known: &[ValueAtom]) {
         for element in &mut self.elements {
             *element = element.renamed(known);
         }
         for step in &mut self.steps {
             match step {
-                Quick::Write {
+                ParsedStep::Write {
                     key,
                     element: value,
                 }
-                | Quick::Read { key, value } => {
+                | ParsedStep::Read { key, value } => {
                     *key = key.renamed(known);
                     *value = value.renamed(known);
                 }
-                Quick::ReadNull { key } | Quick::ReadList { key, .. } => *key = key.renamed(known),
+                ParsedStep::ReadNull { key } | ParsedStep::ReadList { key, .. } => {
+                    *key = key.renamed(known)
+                }
             }
         }
     }
 
     /// Adds steps to the builder. Reads are dropped unless `answered`.
-    fn put(&self, range: Range<usize>, builder: &mut Builder, txn: u32, answered: bool) {
+    fn put(&self, range: Range<usize>, builder: &mut TxnBuilder, txn: u32, answered: bool) {
         builder.open_steps(txn);
         for step in &self.steps[range] {
             match *step {
-                Quick::Write { key, element } => builder.write(key, element),
+                ParsedStep::Write { key, element } => builder.write(key, element),
                 _ if !answered => {}
-                Quick::Read { key, value } => builder.read(key, value),
-                Quick::ReadNull { key } => builder.read_list(key, None),
-                Quick::ReadList { key, start, end } => {
+                ParsedStep::Read { key, value } => builder.read(key, value),
+                ParsedStep::ReadNull { key } => builder.read_list(key, None),
+                ParsedStep::ReadList { key, start, end } => {
                     builder.read_list(key, Some(&self.elements[start..end]));
                 }
             }
@@ -496,7 +516,12 @@ impl Steps {
     }
 
     /// The fast path: appends the steps and returns their range. `None` if the text needs the general parser.
-    fn read(&mut self, text: &Text<'_>, shape: Shape, atoms: &mut Atoms) -> Option<Range<usize>> {
+    fn read(
+        &mut self,
+        text: &ValueText<'_>,
+        shape: DataType,
+        atoms: &mut Atoms,
+    ) -> Option<Range<usize>> {
         let (steps, elements) = (self.steps.len(), self.elements.len());
         let read = self.add(text, shape, atoms);
         if read.is_none() {
@@ -506,7 +531,7 @@ impl Steps {
         read.map(|()| steps..self.steps.len())
     }
 
-    fn add(&mut self, text: &Text<'_>, shape: Shape, atoms: &mut Atoms) -> Option<()> {
+    fn add(&mut self, text: &ValueText<'_>, shape: DataType, atoms: &mut Atoms) -> Option<()> {
         let mut cursor = text.cursor();
         cursor.eat(b'[')?;
         let mut first = true;
@@ -519,26 +544,26 @@ impl Steps {
             let key = atoms.read(&mut cursor)?;
             cursor.next_item(false, b']')?.then_some(())?;
             let step = match (name, shape) {
-                (b"append", Shape::Lists) | (b"w", Shape::Registers) => {
+                (b"append", DataType::Lists) | (b"w", DataType::Registers) => {
                     let element = atoms.read(&mut cursor)?;
-                    (element != Atom::NULL).then_some(Quick::Write { key, element })?
+                    (element != ValueAtom::NULL).then_some(ParsedStep::Write { key, element })?
                 }
-                (b"r", Shape::Registers) => Quick::Read {
+                (b"r", DataType::Registers) => ParsedStep::Read {
                     key,
                     value: atoms.read(&mut cursor)?,
                 },
-                (b"r", Shape::Lists) if cursor.peek() == Some(b'[') => {
+                (b"r", DataType::Lists) if cursor.peek() == Some(b'[') => {
                     let start = self.elements.len();
                     self.list(&mut cursor, atoms)?;
-                    Quick::ReadList {
+                    ParsedStep::ReadList {
                         key,
                         start,
                         end: self.elements.len(),
                     }
                 }
-                (b"r", Shape::Lists) => {
+                (b"r", DataType::Lists) => {
                     cursor.null()?;
-                    Quick::ReadNull { key }
+                    ParsedStep::ReadNull { key }
                 }
                 _ => return None,
             };

@@ -18,31 +18,31 @@ use std::collections::BTreeMap;
 use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
-    anomaly::{Anomaly, Cycle, Order},
+    anomaly::{Anomaly, CycleClass, Order},
     cycles,
     findings::{key, name},
     graph::{ALL, Graph, PASS, WW, node},
     input::{NONE, Transactions},
     lists::Lists,
     model::Model,
-    paths::{self, Step},
+    paths::{self, PathEdge},
 };
 
 /// The transactions of one component with unread appends to one key.
-pub(super) struct Together {
+pub(super) struct UnreadGroup {
     key: u32,
     txns: Vec<u32>,
 }
 
 /// Groups the unread appends by component and key.
-pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<Together> {
+pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<UnreadGroup> {
     let mut all = Vec::new();
     for component in components {
         let mut by_key: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for txn in component.iter().copied() {
-            for place in lists.txns.places(txn) {
-                let step = lists.txns.step(place);
-                if step.write && lists.position[lists.last[place] as usize] == NONE {
+            for index in lists.txns.step_range(txn) {
+                let step = lists.txns.step(index);
+                if step.write && lists.position[lists.last[index] as usize] == NONE {
                     by_key.entry(step.key).or_default().push(txn);
                 }
             }
@@ -50,7 +50,7 @@ pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<Together> {
         for (key, mut txns) in by_key {
             txns.dedup();
             if txns.len() > 1 {
-                all.push(Together { key, txns });
+                all.push(UnreadGroup { key, txns });
             }
         }
     }
@@ -61,7 +61,7 @@ pub(super) fn together(lists: &Lists, components: &[&[u32]]) -> Vec<Together> {
 pub(super) const TRIES: usize = 3;
 
 /// The ww edges of attempt `tried`: completion order, invocation order, or reverse invocation order.
-pub(super) fn ordered(txns: &Transactions, all: &[Together], tried: usize) -> Vec<(u32, u32)> {
+pub(super) fn ordered(txns: &Transactions, all: &[UnreadGroup], tried: usize) -> Vec<(u32, u32)> {
     let mut before = Vec::new();
     for together in all {
         let mut order = together.txns.clone();
@@ -76,13 +76,13 @@ pub(super) fn ordered(txns: &Transactions, all: &[Together], tried: usize) -> Ve
 }
 
 /// The message for an undecided order.
-pub(super) fn why(txns: &Transactions, all: &[Together]) -> Option<String> {
+pub(super) fn why(txns: &Transactions, all: &[UnreadGroup]) -> Option<String> {
     let first = all.first()?;
-    let told = |at: usize| name(&txns.operation(first.txns[at]));
+    let txn_name = |at: usize| name(&txns.operation(first.txns[at]));
     Some(format!(
         "the verdict depends on which of {} and {} appended to {} first, and neither append was read",
-        told(0),
-        told(1),
+        txn_name(0),
+        txn_name(1),
         key(&txns.key(first.key))
     ))
 }
@@ -94,7 +94,7 @@ pub(super) struct NeitherFirst {
     pub key: u32,
     pub txns: [u32; 2],
     /// A path from one to the other and back, without the ww edge between them.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PathEdge>,
     /// All transactions that the proof uses.
     pub among: Vec<u32>,
 }
@@ -105,11 +105,11 @@ const WORK_LIMIT: usize = 100_000_000;
 /// Looks for two such transactions in a graph whose first nodes are transactions.
 pub(super) fn neither_first(
     graph: &Graph,
-    all: &[Together],
+    all: &[UnreadGroup],
     (txns, model, orders): (&Transactions, Model, &[Order]),
     budget: &dyn Budget,
 ) -> Result<Option<NeitherFirst>, Exhausted> {
-    let mut place = vec![u32::MAX; graph.len()];
+    let mut index = vec![u32::MAX; graph.len()];
     let mut work = WORK_LIMIT;
     for nodes in cycles::groups(graph, orders) {
         let local = |txn: &u32| nodes.binary_search(txn).ok().map(node);
@@ -123,7 +123,7 @@ pub(super) fn neither_first(
             continue;
         }
         let mut component = Component {
-            graph: graph.part(&nodes, &mut place),
+            graph: graph.part(&nodes, &mut index),
             transactions: node(nodes.partition_point(|at| (*at as usize) < txns.len())),
             model,
             orders,
@@ -159,15 +159,15 @@ pub(super) fn neither_first(
 /// which no other may follow at all ([`Cycle::GSingle`]) or directly ([`Cycle::GNonadjacent`]).
 struct Walks {
     order: Order,
-    cycle: Cycle,
+    cycle: CycleClass,
     graph: Graph,
 }
 
 /// A cycle that the model forbids.
 struct Forbidden {
     order: Order,
-    cycle: Cycle,
-    steps: Vec<Step>,
+    cycle: CycleClass,
+    steps: Vec<PathEdge>,
 }
 
 /// A renumbered component and the append orders inferred so far.
@@ -182,7 +182,7 @@ struct Component<'m> {
     /// A product graph per forbidden class of cycle, including `before`.
     walks: Vec<Walks>,
     /// The classes of the cycles that justify `before`; `among` has their transactions.
-    anomalies: Vec<(Order, Cycle)>,
+    anomalies: Vec<(Order, CycleClass)>,
     among: Vec<u32>,
 }
 
@@ -190,7 +190,7 @@ impl Component<'_> {
     fn find_walks(&mut self) {
         let mut all = Vec::new();
         for order in self.orders.iter().copied() {
-            for cycle in [Cycle::GSingle, Cycle::GNonadjacent] {
+            for cycle in [CycleClass::GSingle, CycleClass::GNonadjacent] {
                 if self.model.forbids(Anomaly::Cycle(order, cycle)) {
                     let graph = self.walks(order, cycle);
                     all.push(Walks {
@@ -204,12 +204,12 @@ impl Component<'_> {
         self.walks = all;
     }
 
-    fn walks(&self, order: Order, cycle: Cycle) -> Graph {
+    fn walks(&self, order: Order, cycle: CycleClass) -> Graph {
         let size = node(self.graph.len());
         let (base, anti) = (cycle.base(order), order.anti());
         // The target's offset for a non-rw edge that follows an rw edge.
         let behind = match cycle {
-            Cycle::GNonadjacent => 0,
+            CycleClass::GNonadjacent => 0,
             _ => size,
         };
         Graph::build(2 * self.graph.len(), |edges| {
@@ -279,16 +279,16 @@ impl Component<'_> {
     fn forbidden(&self, first: u32, second: u32) -> Option<Forbidden> {
         let size = node(self.graph.len());
         self.walks.iter().find_map(|walks| {
-            let begin = |from| Step {
+            let begin = |from| PathEdge {
                 from,
                 to: second,
                 kind: WW,
             };
             let begins = [begin(first), begin(first + size)];
             let walk = paths::shortest_closing(&walks.graph, ALL, &begins, &|_, _, _| true)?;
-            let steps: Vec<Step> = walk
+            let steps: Vec<PathEdge> = walk
                 .into_iter()
-                .map(|step| Step {
+                .map(|step| PathEdge {
                     from: step.from % size,
                     to: step.to % size,
                     kind: step.kind,
@@ -327,7 +327,7 @@ impl Component<'_> {
         let back = without(&forward.steps, (first, second));
         let orders = self.anomalies.iter().map(|(order, _)| *order);
         let order = orders.max().unwrap_or(Order::Plain);
-        let single = |(_, cycle): &(Order, Cycle)| *cycle == Cycle::GSingle;
+        let single = |(_, cycle): &(Order, CycleClass)| *cycle == CycleClass::GSingle;
         NeitherFirst {
             anomaly: match self.anomalies.iter().all(single) {
                 true => Anomaly::NoViewOrder(order),
@@ -342,8 +342,8 @@ impl Component<'_> {
 }
 
 /// The cycle without the ww edge `from → to`, starting at `to`.
-fn without(cycle: &[Step], (from, to): (u32, u32)) -> Vec<Step> {
-    let is_it = |step: &Step| step.kind & WW != 0 && (step.from, step.to) == (from, to);
+fn without(cycle: &[PathEdge], (from, to): (u32, u32)) -> Vec<PathEdge> {
+    let is_it = |step: &PathEdge| step.kind & WW != 0 && (step.from, step.to) == (from, to);
     let at = cycle.iter().position(is_it);
     at.map_or_else(Vec::new, |at| [&cycle[at + 1..], &cycle[..at]].concat())
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Finding, collections::number};
 
-const NOBODY: &str = "it names no operations of the history that could prove it";
+const NO_OPERATIONS: &str = "it names no operations of the history that could prove it";
 
 /// The operations that a witness names.
 fn named<'a>(input: &CheckInput<'a>, witness: &Witness) -> Vec<&'a Operation> {
@@ -47,7 +47,7 @@ fn pairs<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)
 pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let bad = culprits(input, witness);
     let [read] = bad.as_slice() else {
-        return Finding::Refuted(NOBODY.to_owned());
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     let (Some(seen), Some(end)) = (number(&read.output), read.completed_index) else {
         return Finding::Refuted("that read gave no number".to_owned());
@@ -123,7 +123,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
         "not-owner" => {
             let bad = culprits(input, witness);
             let [release] = bad.as_slice() else {
-                return Finding::Refuted(NOBODY.to_owned());
+                return Finding::Refuted(NO_OPERATIONS.to_owned());
             };
             let earlier = |f: &str, possible: &[Outcome]| {
                 let own = all.iter().filter(|other| {
@@ -175,7 +175,7 @@ pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
 pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let bad = culprits(input, witness);
     let [read] = bad.as_slice() else {
-        return Finding::Refuted(NOBODY.to_owned());
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     let seen = read
         .output

@@ -19,7 +19,7 @@ fn culprit<'a>(input: &CheckInput<'a>, witness: &Witness) -> Option<&'a Operatio
         .find(|operation| operation.index == *index)
 }
 
-const NOBODY: &str = "it names no operation of the history";
+const NO_OPERATIONS: &str = "it names no operation of the history";
 
 fn elements(operation: &Operation) -> &[Value] {
     operation
@@ -40,7 +40,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
     };
     let (add, read) = (word("add", "add"), word("read", "read"));
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NOBODY.to_owned());
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     let all = &input.history.operations;
     let reads = || {
@@ -114,7 +114,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
 /// Accounts: `wrong-total`, `negative`, `null-balance`, `missing-account`, `unexpected-account`.
 pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NOBODY.to_owned());
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     let option = |name: &str| {
         options
@@ -215,7 +215,7 @@ fn taken_unseen(all: &[Operation]) -> bool {
 /// A queue: `unexpected`, `duplicated`, `lost`.
 pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NOBODY.to_owned());
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     let all = &input.history.operations;
     let taken = |operation: &Operation| -> Vec<Value> {

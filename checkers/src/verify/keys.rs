@@ -9,14 +9,14 @@ use harness_core::{
 };
 use serde_json::Value;
 
-fn two(value: &Value) -> Option<(&Value, &Value)> {
+fn key_and_value(value: &Value) -> Option<(&Value, &Value)> {
     let array = value.as_array().filter(|array| array.len() == 2)?;
     let word = array[0].is_string() || array[0].is_number() || array[0].is_boolean();
     word.then(|| (&array[0], &array[1]))
 }
 
 /// Whether a result, without its key, has the object's type. `None` if `f` is not a query.
-fn answers(object: &str, f: &str, answer: &Value) -> Option<bool> {
+fn is_valid_result(object: &str, f: &str, answer: &Value) -> Option<bool> {
     Some(match (object, f) {
         ("set" | "membership", "read" | "list") | ("list" | "reverse", "read") => {
             answer.is_array() || answer.is_null()
@@ -29,7 +29,7 @@ fn answers(object: &str, f: &str, answer: &Value) -> Option<bool> {
 }
 
 /// Whether an argument, without its key, has the object's type. `None` if `f` is not an update.
-fn takes(object: &str, f: &str, given: &Value) -> Option<bool> {
+fn is_valid_argument(object: &str, f: &str, given: &Value) -> Option<bool> {
     Some(match (object, f) {
         ("mutex" | "owned-mutex", "acquire" | "release") => given.is_null(),
         ("counter", "add") => given.is_i64(),
@@ -54,16 +54,19 @@ pub(super) fn are_present<'a>(
     let mut proved = object.ends_with("mutex");
     for operation in operations {
         let Some(f) = f(&operation.f) else { continue };
-        let Some((key, given)) = two(&operation.input) else {
+        let Some((key, given)) = key_and_value(&operation.input) else {
             return false;
         };
-        let fits = match (answers(object, f, &Value::Null), takes(object, f, given)) {
+        let fits = match (
+            is_valid_result(object, f, &Value::Null),
+            is_valid_argument(object, f, given),
+        ) {
             (Some(_), _) => {
                 proved = true;
                 given.is_null()
                     && (operation.outcome != Outcome::Ok
-                        || two(&operation.output).is_some_and(|(of, answer)| {
-                            of == key && answers(object, f, answer) == Some(true)
+                        || key_and_value(&operation.output).is_some_and(|(of, answer)| {
+                            of == key && is_valid_result(object, f, answer) == Some(true)
                         }))
             }
             (None, takes) => takes == Some(true),
@@ -106,15 +109,15 @@ pub(super) fn part(history: &History, witness: &Witness) -> History {
     let culprit = all
         .iter()
         .find(|one| witness.culprits.contains(&one.index))
-        .and_then(|one| two(&one.input));
+        .and_then(|one| key_and_value(&one.input));
     let Some((key, _)) = culprit else {
         return History::default();
     };
-    let bare = |value: &Value| match two(value) {
+    let bare = |value: &Value| match key_and_value(value) {
         Some((of, inner)) if of == key => inner.clone(),
         _ => value.clone(),
     };
-    let of_key = |one: &&Operation| two(&one.input).is_some_and(|(of, _)| of == key);
+    let of_key = |one: &&Operation| key_and_value(&one.input).is_some_and(|(of, _)| of == key);
     let operations = all.iter().filter(of_key).map(|one| Operation {
         input: bare(&one.input).into(),
         output: bare(&one.output).into(),

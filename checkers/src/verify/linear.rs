@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{
     Finding, keys,
-    order::{self, Act},
+    order::{self, ModelOp},
 };
 
 /// The default model of the checker.
@@ -50,7 +50,7 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
         .and_then(Value::as_str)
         .unwrap_or(MODEL);
     let counted = counted(options, operations);
-    let given = first(options, model, &counted, culprit);
+    let given = initial_value(options, model, &counted, culprit);
     let (Some(initial), Some(kinds)) = (order::initial(model, given), order::kinds(model)) else {
         return Finding::NotTried(format!("the model {model} is unknown to the verifier"));
     };
@@ -72,17 +72,17 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
     };
     let registers = matches!(model, "register" | "cas-register");
     if registers && witness.kind != "not-linearizable" {
-        let Some(value) = shows(target) else {
+        let Some(value) = observed_value(target) else {
             return Finding::Refuted("the culprit saw nothing".to_owned());
         };
         return wrong_value(&initial, &acts, target, &value, witness);
     }
     let until = culprit.completed_index.unwrap_or(u64::MAX);
-    let mut prefix: Vec<Act<'_>> = acts
+    let mut prefix: Vec<ModelOp<'_>> = acts
         .into_iter()
         .filter(|act| act.operation.index < until)
         .collect();
-    if let Some(some) = about(model, &prefix, witness) {
+    if let Some(some) = restrict_to_witness(model, &prefix, witness) {
         // A stack witness may omit operations that the proof needs.
         let whole = std::mem::replace(&mut prefix, some);
         let exists = || order::exists(model, &initial, &cut(prefix.clone(), until));
@@ -97,26 +97,30 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
 }
 
 /// Makes operations that are in flight at `until` optional, and drops optional reads.
-fn cut(acts: Vec<Act<'_>>, until: u64) -> Vec<Act<'_>> {
+fn cut(acts: Vec<ModelOp<'_>>, until: u64) -> Vec<ModelOp<'_>> {
     acts.into_iter()
-        .map(|act| Act {
-            owed: act.owed
+        .map(|act| ModelOp {
+            required: act.required
                 && act
                     .operation
                     .completed_index
                     .is_some_and(|end| end <= until),
             ..act
         })
-        .filter(|act| act.owed || !order::looks(&act.operation.f))
+        .filter(|act| act.required || !order::is_read(&act.operation.f))
         .collect()
 }
 
 /// Restricts a queue or stack to the witness's values. Removing a value preserves linearizability.
-fn about<'a>(model: &str, acts: &[Act<'a>], witness: &Witness) -> Option<Vec<Act<'a>>> {
+fn restrict_to_witness<'a>(
+    model: &str,
+    acts: &[ModelOp<'a>],
+    witness: &Witness,
+) -> Option<Vec<ModelOp<'a>>> {
     if !matches!(model, "queue" | "stack") {
         return None;
     }
-    let value = |act: &Act<'_>| match &*act.operation.f {
+    let value = |act: &ModelOp<'_>| match &*act.operation.f {
         "enqueue" | "push" => act.argument.clone(),
         _ => act.result.clone(),
     };
@@ -149,7 +153,7 @@ fn counted<'a>(options: &Value, operations: &'a [Operation]) -> Vec<&'a Operatio
 }
 
 /// The initial value of the culprit's key, from the `initial` option.
-fn first<'a>(
+fn initial_value<'a>(
     options: &'a Value,
     model: &str,
     counted: &[&Operation],
@@ -199,7 +203,7 @@ fn acts<'a>(
     model: &str,
     counted: Vec<&'a Operation>,
     culprit: &Operation,
-) -> Vec<Act<'a>> {
+) -> Vec<ModelOp<'a>> {
     let keyed = has_keys(options, model, &counted);
     // An unpartitioned store can still be verified by key.
     let whole = options.get("partition") == Some(&Value::Bool(false)) && model == "key-value";
@@ -218,11 +222,11 @@ fn acts<'a>(
                 let reads = |step: &Value| matches!(step[0].as_str(), Some("r" | "read"));
                 steps.retain(|step| !(reads(step) && step[2].is_null()));
             }
-            Act {
+            ModelOp {
                 operation,
                 argument: inner(&operation.input),
                 result,
-                owed: operation.outcome != Outcome::Info,
+                required: operation.outcome != Outcome::Info,
             }
         })
         .filter(|act| match act.operation.outcome {
@@ -231,10 +235,10 @@ fn acts<'a>(
                     && &*act.operation.f == "cas"
                     && observes(options, act.operation)
             }
-            Outcome::Info => !order::looks(&act.operation.f),
+            Outcome::Info => !order::is_read(&act.operation.f),
             Outcome::Ok => {
                 let silent = silent_null && matches!(model, "register" | "cas-register");
-                !(silent && order::looks(&act.operation.f) && act.result.is_null())
+                !(silent && order::is_read(&act.operation.f) && act.result.is_null())
             }
         })
         .collect()
@@ -252,7 +256,7 @@ fn observes(options: &Value, operation: &Operation) -> bool {
 }
 
 /// The value that a register was seen to have.
-fn shows(act: &Act<'_>) -> Option<Value> {
+fn observed_value(act: &ModelOp<'_>) -> Option<Value> {
     match &*act.operation.f {
         "read" | "r" | "get" => Some(act.result.clone()),
         "cas" => act.argument.get(0).cloned(),
@@ -261,7 +265,7 @@ fn shows(act: &Act<'_>) -> Option<Value> {
 }
 
 /// The register's value after the operation.
-fn leaves(act: &Act<'_>) -> Option<Value> {
+fn value_after(act: &ModelOp<'_>) -> Option<Value> {
     match &*act.operation.f {
         "read" | "r" | "get" => Some(act.result.clone()),
         "cas" => act.argument.get(1).cloned(),
@@ -272,18 +276,18 @@ fn leaves(act: &Act<'_>) -> Option<Value> {
 
 fn wrong_value(
     initial: &Value,
-    acts: &[Act<'_>],
-    target: &Act<'_>,
+    acts: &[ModelOp<'_>],
+    target: &ModelOp<'_>,
     value: &Value,
     witness: &Witness,
 ) -> Finding {
     let culprit = target.operation;
     let end = culprit.completed_index.unwrap_or(u64::MAX);
-    let reads = |act: &Act<'_>| matches!(&*act.operation.f, "read" | "r" | "get");
+    let reads = |act: &ModelOp<'_>| matches!(&*act.operation.f, "read" | "r" | "get");
     let writers: Vec<&Operation> = acts
         .iter()
         .filter(|act| act.operation.outcome != Outcome::Fail)
-        .filter(|act| !reads(act) && leaves(act).as_ref() == Some(value))
+        .filter(|act| !reads(act) && value_after(act).as_ref() == Some(value))
         .map(|act| act.operation)
         .filter(|writer| writer.index < end && writer.index != culprit.index)
         .collect();
@@ -296,14 +300,14 @@ fn wrong_value(
             "it may have been written in time",
         );
     }
-    let proves = |act: &&Act<'_>| {
+    let proves = |act: &&ModelOp<'_>| {
         let evidence = act.operation;
         evidence.outcome == Outcome::Ok
             && witness.operations.contains(&evidence.index)
             && evidence
                 .completed_index
                 .is_some_and(|ended| ended < culprit.index)
-            && leaves(act).is_some_and(|left| left != *value)
+            && value_after(act).is_some_and(|left| left != *value)
             && writers.iter().all(|writer| {
                 writer.outcome == Outcome::Ok
                     && writer

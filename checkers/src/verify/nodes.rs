@@ -15,7 +15,7 @@ use crate::logs::patterns::PATTERNS;
 const RECOVERY_MS: u64 = 60_000;
 const NS_PER_MS: u64 = 1_000_000;
 /// Linux signals that a program causes itself: CPU exceptions, `abort` and forbidden system calls.
-const OWN: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
+const CRASH_SIGNALS: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
 const SIGKILL: i32 = 9;
 
 /// A node was probed until the recovery timeout, and no probe succeeded in time.
@@ -24,14 +24,14 @@ pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
     let ([node], Some(phase)) = (witness.nodes.as_slice(), meta.phase("recover")) else {
         return Finding::Refuted("it names no node, or nothing was healed".to_owned());
     };
-    let said = |name: &str| {
+    let option = |name: &str| {
         let both = [&options[name], &meta.workload_options[name]];
         both.into_iter().find(|value| !value.is_null())
     };
-    let limit_ms = said("recovery_timeout_ms").and_then(Value::as_u64);
+    let limit_ms = option("recovery_timeout_ms").and_then(Value::as_u64);
     let healed_ns = u64::try_from(phase.start_ns).unwrap_or(0);
     let until_ns = healed_ns + limit_ms.unwrap_or(RECOVERY_MS) * NS_PER_MS;
-    let must = said("live_nodes").and_then(Value::as_array);
+    let must = option("live_nodes").and_then(Value::as_array);
     if must.is_some_and(|names| !names.iter().any(|name| name == node.as_str())) {
         return Finding::Refuted(format!("{node} was not expected to serve"));
     }
@@ -72,7 +72,9 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
         at_ns == witness.start_ns && witness.story.contains(&format!("Process {} on", exit.pid))
     };
     let proves = |exit: &ProcessExit| {
-        let own = exit.signal.is_some_and(|signal| OWN.contains(&signal));
+        let own = exit
+            .signal
+            .is_some_and(|signal| CRASH_SIGNALS.contains(&signal));
         match witness.kind.as_str() {
             // A requested stop is a crash only if it dumps core.
             "crash" if exit.expected => exit.core,
@@ -94,7 +96,7 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
 /// The cited log line exists and matches the pattern.
 pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let mut patterns = PATTERNS.iter().filter(|one| one.kind == witness.kind);
-    let Some(says) = patterns.find_map(|one| Regex::new(one.regex).ok()) else {
+    let Some(pattern) = patterns.find_map(|one| Regex::new(one.regex).ok()) else {
         return Finding::NotTried(format!("{} is unknown to the verifier", witness.kind));
     };
     let logs = input.logs.iter();
@@ -102,8 +104,8 @@ pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -
     let proved = logs.any(|log| {
         let lines = log.bytes.split(|byte| *byte == b'\n');
         (1..).zip(lines).any(|(number, line)| {
-            let place = format!("{}:{} line {number} says: ", log.node, log.path);
-            witness.story.starts_with(&place) && says.is_match(line)
+            let prefix = format!("{}:{} line {number} says: ", log.node, log.path);
+            witness.story.starts_with(&prefix) && pattern.is_match(line)
         })
     });
     Finding::of(proved, "the log has no such line")

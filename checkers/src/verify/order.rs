@@ -18,12 +18,12 @@ const OPERATIONS_LIMIT: usize = 128;
 
 /// One operation of one object.
 #[derive(Clone, Debug)]
-pub(super) struct Act<'a> {
+pub(super) struct ModelOp<'a> {
     pub operation: &'a Operation,
     pub argument: Value,
     pub result: Value,
     /// It must appear in the linearization.
-    pub owed: bool,
+    pub required: bool,
 }
 
 /// The kinds of operations that the object has; None if the model is not known here.
@@ -45,13 +45,13 @@ pub(super) fn kinds(model: &str) -> Option<&'static [&'static str]> {
 }
 
 /// Whether the operation is a read.
-pub(super) fn looks(f: &str) -> bool {
+pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "r" | "get" | "list")
 }
 
 /// Whether the result has a valid shape: a read of a collection returns a list or null.
-pub(super) fn fits(model: &str, act: &Act<'_>) -> bool {
-    let holds = matches!(model, "set" | "membership" | "list") && looks(&act.operation.f);
+pub(super) fn fits(model: &str, act: &ModelOp<'_>) -> bool {
+    let holds = matches!(model, "set" | "membership" | "list") && is_read(&act.operation.f);
     let known = act.operation.outcome == Outcome::Ok;
     !(holds && known) || act.result.is_array() || act.result.is_null()
 }
@@ -77,20 +77,20 @@ fn elements(value: &Value) -> Vec<Value> {
 }
 
 /// Whether a linearization exists; `None` if a limit is reached.
-pub(super) fn exists(model: &str, initial: &Value, acts: &[Act<'_>]) -> Option<bool> {
+pub(super) fn exists(model: &str, initial: &Value, acts: &[ModelOp<'_>]) -> Option<bool> {
     if acts.len() > OPERATIONS_LIMIT {
         return None;
     }
     let mut seen = HashSet::new();
     let mut tries = 0;
-    go(model, initial, 0, acts, &mut seen, &mut tries)
+    search(model, initial, 0, acts, &mut seen, &mut tries)
 }
 
-fn go(
+fn search(
     model: &str,
     state: &Value,
     done: u128,
-    acts: &[Act<'_>],
+    acts: &[ModelOp<'_>],
     seen: &mut HashSet<(u128, String)>,
     tries: &mut usize,
 ) -> Option<bool> {
@@ -99,7 +99,7 @@ fn go(
         return None;
     }
     let open = |at: usize| done & (1 << at) == 0;
-    let owed = (0..acts.len()).any(|at| open(at) && acts[at].owed);
+    let owed = (0..acts.len()).any(|at| open(at) && acts[at].required);
     if !owed {
         return Some(true);
     }
@@ -108,7 +108,7 @@ fn go(
     }
     // The next operation must be invoked before any remaining required one completes.
     let first_end = (0..acts.len())
-        .filter(|at| open(*at) && acts[*at].owed)
+        .filter(|at| open(*at) && acts[*at].required)
         .filter_map(|at| acts[at].operation.completed_index)
         .min()
         .unwrap_or(u64::MAX);
@@ -117,7 +117,7 @@ fn go(
             continue;
         }
         if let Some(after) = step(model, state, &acts[at])
-            && go(model, &after, done | (1 << at), acts, seen, tries)?
+            && search(model, &after, done | (1 << at), acts, seen, tries)?
         {
             return Some(true);
         }
@@ -126,9 +126,9 @@ fn go(
 }
 
 /// The state after the operation; `None` if its result is impossible.
-fn step(model: &str, state: &Value, act: &Act<'_>) -> Option<Value> {
+fn step(model: &str, state: &Value, act: &ModelOp<'_>) -> Option<Value> {
     let known = act.operation.outcome == Outcome::Ok;
-    let says = |answer: &Value| !known || *answer == act.result;
+    let returns = |answer: &Value| !known || *answer == act.result;
     let argument = &act.argument;
     let list = || elements(state);
     match (model, &*act.operation.f) {
@@ -137,7 +137,9 @@ fn step(model: &str, state: &Value, act: &Act<'_>) -> Option<Value> {
         }
         ("key-value", "write" | "w" | "put" | "set") => Some(json!(text(argument))),
         ("key-value", "append") => Some(json!(text(state) + &text(argument))),
-        ("register" | "cas-register", "read" | "r" | "get") => says(state).then(|| state.clone()),
+        ("register" | "cas-register", "read" | "r" | "get") => {
+            returns(state).then(|| state.clone())
+        }
         ("register" | "cas-register", "write" | "w" | "put" | "set") => Some(argument.clone()),
         ("cas-register", "cas") if act.operation.outcome == Outcome::Fail => {
             (argument.get(0) != Some(state)).then(|| state.clone())
@@ -151,7 +153,7 @@ fn step(model: &str, state: &Value, act: &Act<'_>) -> Option<Value> {
         ("counter", "add") => plus(state, argument.as_i64()?),
         ("counter", "increment") => plus(state, by(argument)?),
         ("counter", "decrement") => plus(state, by(argument)?.checked_neg()?),
-        ("counter", "read") => says(state).then(|| state.clone()),
+        ("counter", "read") => returns(state).then(|| state.clone()),
         ("list", "read") => {
             (!known || Value::from(elements(&act.result)) == *state).then(|| state.clone())
         }
@@ -180,12 +182,12 @@ fn step(model: &str, state: &Value, act: &Act<'_>) -> Option<Value> {
             } else {
                 all.remove(0)
             };
-            says(&first).then(|| all.into())
+            returns(&first).then(|| all.into())
         }
         ("stack", "pop") => {
             let mut all = list();
             let last = all.pop().unwrap_or_default();
-            says(&last).then(|| all.into())
+            returns(&last).then(|| all.into())
         }
         _ => None,
     }
@@ -204,7 +206,7 @@ fn plus(state: &Value, amount: i64) -> Option<Value> {
 }
 
 /// The operation's process as a lock owner.
-fn owner(act: &Act<'_>) -> Value {
+fn owner(act: &ModelOp<'_>) -> Value {
     match act.operation.process {
         Process::Client(number) => json!(number),
         Process::Nemesis => json!("nemesis"),
@@ -212,10 +214,14 @@ fn owner(act: &Act<'_>) -> Value {
 }
 
 /// Applies a multi-register transaction, from its result if it has one. Reads are checked only if `known`.
-fn transaction(state: &Value, act: &Act<'_>, known: bool) -> Option<Value> {
+fn transaction(state: &Value, act: &ModelOp<'_>, known: bool) -> Option<Value> {
     let mut registers = state.as_object()?.clone();
-    let told = known && act.result.is_array();
-    let steps = if told { &act.result } else { &act.argument };
+    let has_result = known && act.result.is_array();
+    let steps = if has_result {
+        &act.result
+    } else {
+        &act.argument
+    };
     for step in elements(steps) {
         let key = match step.get(1)? {
             Value::String(name) => name.clone(),

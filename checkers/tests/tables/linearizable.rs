@@ -137,21 +137,21 @@ fn observed_mismatch_counts_as_a_read_and_other_failures_do_not() {
     );
 }
 
-struct Nothing;
-impl Budget for Nothing {
+struct ExhaustedBudget;
+impl Budget for ExhaustedBudget {
     fn spend(&self, _memory_bytes: u64) -> Result<(), Exhausted> {
         Err(Exhausted::Time)
     }
 }
 
 #[test]
-fn a_limit_ends_in_unknown_with_how_far_it_came() {
-    let mut parameters = generate::Parameters::new(generate::Workload::Register, 5_000);
+fn a_limit_gives_unknown_and_reports_progress() {
+    let mut parameters = generate::Parameters::new(generate::GeneratedWorkload::Register, 5_000);
     parameters.keys = 1;
     let history = harness_core::history::pair(generate::collect(&parameters).unwrap()).unwrap();
     let meta = Meta::default();
     let input = CheckInput::of_history(&history, &meta);
-    let result = named("linearizable").check(&input, &Nothing);
+    let result = named("linearizable").check(&input, &ExhaustedBudget);
     assert_eq!(result.verdict, Verdict::Unknown);
     assert!(
         result.summary.contains("out of time after"),

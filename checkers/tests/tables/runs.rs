@@ -227,7 +227,7 @@ fn crashes() {
 }
 
 #[test]
-fn what_is_known_of_a_segmentation_violation_is_said_of_nothing_else() {
+fn the_sigsegv_explanation_is_added_only_to_sigsegv_witnesses() {
     let exit = |signal| ProcessExit {
         pid: 7,
         code: None,
@@ -247,12 +247,12 @@ fn what_is_known_of_a_segmentation_violation_is_said_of_nothing_else() {
         nodes: vec![node],
         ..Meta::default()
     };
-    let told = harness_checkers::registry::checker(
+    let configured = harness_checkers::registry::checker(
         "crashes",
         &serde_json::json!({ "explanation_for_sigsegv": "known" }),
     )
     .unwrap();
-    let result = judge(&*told, &History::default(), &meta);
+    let result = judge(&*configured, &History::default(), &meta);
     let explained: Vec<Option<&str>> = result
         .witnesses
         .iter()

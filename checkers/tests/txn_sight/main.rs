@@ -44,13 +44,13 @@ type Plan = (u64, &'static str, Vec<(u64, Option<u64>)>);
 /// Process, outcome, steps.
 type Line = (u64, &'static str, Value);
 
-fn asked(value: &Value) -> Value {
+fn invocation(value: &Value) -> Value {
     let steps = value.as_array().unwrap().iter();
-    let ask = |step: &Value| match step[0] == "r" {
+    let strip_result = |step: &Value| match step[0] == "r" {
         true => json!(["r", step[1], null]),
         false => step.clone(),
     };
-    steps.map(ask).collect::<Vec<_>>().into()
+    steps.map(strip_result).collect::<Vec<_>>().into()
 }
 
 /// A history in which each process is sequential and processes overlap.
@@ -61,7 +61,7 @@ fn history(lines: &[Line]) -> History {
         if let Some((end, value)) = open.remove(process) {
             events.push((*process, end, value));
         }
-        events.push((*process, EventType::Invoke, asked(value)));
+        events.push((*process, EventType::Invoke, invocation(value)));
         let end = match *end {
             "ok" => EventType::Ok,
             "fail" => EventType::Fail,
@@ -291,7 +291,7 @@ fn outcomes_and_sessions() -> Vec<Row> {
 }
 
 #[test]
-fn who_missed_what() {
+fn visibility_anomalies_by_model() {
     for (what, lines, verdicts, anomaly) in seen_by_elements()
         .into_iter()
         .chain(outcomes_and_sessions())
@@ -321,7 +321,7 @@ fn who_missed_what() {
 }
 
 #[test]
-fn what_else_these_models_decide() {
+fn visibility_decides_related_models() {
     let torn = history(&seen_by_elements()[0].1);
     let cause = history(&seen_by_elements()[4].1);
     // A G-single that is none of these anomalies.
@@ -347,7 +347,7 @@ fn what_else_these_models_decide() {
 }
 
 #[test]
-fn circles_are_told_from_what_was_missed() {
+fn stories_start_with_the_missed_write() {
     let result = check("append", "causal", &history(&seen_by_elements()[4].1));
     let witness = &result.witnesses[0];
     assert_eq!(witness.kind, "causality-violation");
@@ -375,7 +375,7 @@ fn circles_are_told_from_what_was_missed() {
 }
 
 #[test]
-fn a_circle_without_anything_missed_is_something_else() {
+fn g1c_is_not_a_causality_violation() {
     let lists = together(&[
         json!([["append", "x", 1], ["r", "y", [1]]]),
         json!([["append", "y", 1], ["r", "x", [1]]]),

@@ -163,7 +163,13 @@ fn by_definition(txns: &[Txn], sessions: bool, causal: bool) -> bool {
 /// Transactions on lists that only grow, whose reads are of some state of each list, mostly a recent one.
 ///
 /// With `goes_on`, a process continues after an indeterminate transaction.
-fn made(rng: &mut ChaCha8Rng, count: u64, keys: u64, recent: f64, goes_on: bool) -> Vec<Line> {
+fn random_lists(
+    rng: &mut ChaCha8Rng,
+    count: u64,
+    keys: u64,
+    recent: f64,
+    goes_on: bool,
+) -> Vec<Line> {
     let mut lists: Vec<Vec<u64>> = vec![Vec::new(); keys as usize];
     let mut plans: Vec<Plan> = Vec::new();
     let mut value = 0;
@@ -223,14 +229,14 @@ fn made(rng: &mut ChaCha8Rng, count: u64, keys: u64, recent: f64, goes_on: bool)
 fn small_histories_by_definition() {
     let mut seen = [[0_u32; 2]; 4];
     // Counts the cases that the cycle search alone does not decide.
-    let mut asked = [[0_u32; 2]; 4];
+    let mut by_visibility = [[0_u32; 2]; 4];
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let count = rng.random_range(2..=6);
         let keys = rng.random_range(1..=3);
-        let history = history(&made(&mut rng, count, keys, 0.6, seed % 2 == 0));
+        let history = history(&random_lists(&mut rng, count, keys, 0.6, seed % 2 == 0));
         let txns = transactions(&history);
-        for (place, (model, sessions, causal)) in MODELS.into_iter().enumerate() {
+        for (index, (model, sessions, causal)) in MODELS.into_iter().enumerate() {
             let result = check("append", model, &history);
             if !history
                 .operations
@@ -247,21 +253,23 @@ fn small_histories_by_definition() {
                 result.summary
             );
             assert_witnesses(&result, &history);
-            seen[place][usize::from(expected)] += 1;
+            seen[index][usize::from(expected)] += 1;
             let counts = result.figures["anomalies"].as_object().unwrap();
             let any = |begin: &str| counts.keys().any(|kind| kind.starts_with(begin));
             let decided = any("fractured") || any("causality") || expected && any("G-single");
-            asked[place][usize::from(expected)] += u32::from(decided);
+            by_visibility[index][usize::from(expected)] += u32::from(decided);
         }
     }
-    println!("invalid and valid by model: {seen:?}, where cycles did not decide: {asked:?}");
+    println!(
+        "invalid and valid by model: {seen:?}, where cycles did not decide: {by_visibility:?}"
+    );
     assert!(
         seen.iter().flatten().all(|number| *number > 500),
         "{seen:?}"
     );
     assert!(
-        asked.iter().flatten().all(|number| *number > 50),
-        "{asked:?}"
+        by_visibility.iter().flatten().all(|number| *number > 50),
+        "{by_visibility:?}"
     );
 }
 
@@ -308,7 +316,7 @@ fn as_registers(history: &History) -> History {
 }
 
 #[test]
-fn weak_isolation_says_the_same_of_elements() {
+fn weak_isolation_agrees_on_list_elements() {
     let mut seen = [[0_u32; 2]; 2];
     for seed in 0..400 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -318,14 +326,14 @@ fn weak_isolation_says_the_same_of_elements() {
         } else {
             0.9
         };
-        let history = history(&made(&mut rng, count, keys, recent, false));
+        let history = history(&random_lists(&mut rng, count, keys, recent, false));
         // Weak isolation knows no order of appends.
         let committed = check("append", "strong-session-read-committed", &history);
         if committed.verdict != VALID {
             continue;
         }
         let registers = as_registers(&history);
-        for (place, model) in ["read-atomic", "causal"].into_iter().enumerate() {
+        for (index, model) in ["read-atomic", "causal"].into_iter().enumerate() {
             let lists = check("append", &format!("strong-session-{model}"), &history);
             let elements = check("weak-isolation", model, &registers);
             assert_eq!(
@@ -334,7 +342,7 @@ fn weak_isolation_says_the_same_of_elements() {
                 lists.summary, elements.summary
             );
             assert_witnesses(&lists, &history);
-            seen[place][usize::from(lists.verdict == VALID)] += 1;
+            seen[index][usize::from(lists.verdict == VALID)] += 1;
         }
     }
     println!("invalid and valid, read atomic and causal: {seen:?}");

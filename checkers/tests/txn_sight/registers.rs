@@ -26,13 +26,13 @@ fn on_registers(rng: &mut ChaCha8Rng, count: u64, keys: u64, alone: bool) -> Vec
     let mut lines = Vec::new();
     for (number, plan) in (0..).zip(&plans) {
         let mut own: BTreeMap<u64, Option<u64>> = BTreeMap::new();
-        let mut told = Vec::new();
+        let mut output = Vec::new();
         for (key, write) in plan {
             let (values, at) = (&written[*key as usize], &mut now[*key as usize]);
             if let Some(value) = write {
                 *at += 1;
                 own.insert(*key, Some(*value));
-                told.push(json!(["w", key, value]));
+                output.push(json!(["w", key, value]));
                 continue;
             }
             let shown = match rng.random_bool(0.8) {
@@ -40,7 +40,7 @@ fn on_registers(rng: &mut ChaCha8Rng, count: u64, keys: u64, alone: bool) -> Vec
                 false => values[rng.random_range(0..values.len())],
             };
             let shown = *own.entry(*key).or_insert(shown);
-            told.push(json!(["r", key, shown]));
+            output.push(json!(["r", key, shown]));
         }
         let end = match rng.random_range(0..20) {
             0 => "fail",
@@ -51,14 +51,14 @@ fn on_registers(rng: &mut ChaCha8Rng, count: u64, keys: u64, alone: bool) -> Vec
             true => 100 + number,
             false => rng.random_range(0..3),
         };
-        lines.push((process, end, Value::from(told)));
+        lines.push((process, end, Value::from(output)));
     }
     lines
 }
 
 /// Without sessions each transaction is a session of its own.
 #[test]
-fn weak_isolation_says_the_same_of_registers() {
+fn weak_isolation_agrees_on_registers() {
     let mut seen = [[0_u32; 2]; 4];
     let mut kinds: BTreeSet<String> = BTreeSet::new();
     for seed in 0..6_000 {
@@ -71,7 +71,7 @@ fn weak_isolation_says_the_same_of_registers() {
         if !history.operations.iter().any(ended) {
             continue;
         }
-        for (place, model) in ["read-atomic", "causal"].into_iter().enumerate() {
+        for (index, model) in ["read-atomic", "causal"].into_iter().enumerate() {
             let expected = check("weak-isolation", model, &history);
             let name = match alone {
                 true => model.to_owned(),
@@ -89,7 +89,7 @@ fn weak_isolation_says_the_same_of_registers() {
             };
             let ours = result.witnesses.iter().filter(ours);
             kinds.extend(ours.map(|witness| format!("{} {}", witness.kind, witness.edges.len())));
-            let row = 2 * usize::from(alone) + place;
+            let row = 2 * usize::from(alone) + index;
             seen[row][usize::from(result.verdict == VALID)] += 1;
         }
     }

@@ -51,7 +51,10 @@ fn history(lines: &[Line]) -> History {
 
 /// A transaction that overlaps no other.
 fn alone(process: u64, end: &'static str, value: Value) -> [Line; 2] {
-    [(process, "invoke", asked(&value)), (process, end, value)]
+    [
+        (process, "invoke", invocation(&value)),
+        (process, end, value),
+    ]
 }
 
 /// Transactions that all run at the same time, each of a process of its own, with their outcomes.
@@ -59,7 +62,7 @@ fn together(all: &[(&'static str, Value)]) -> Vec<Line> {
     let begin = all
         .iter()
         .zip(0..)
-        .map(|((_, value), process)| (process, "invoke", asked(value)));
+        .map(|((_, value), process)| (process, "invoke", invocation(value)));
     let end = all
         .iter()
         .zip(0..)
@@ -68,7 +71,7 @@ fn together(all: &[(&'static str, Value)]) -> Vec<Line> {
 }
 
 /// The invocation value for a result: reads without their values.
-fn asked(value: &Value) -> Value {
+fn invocation(value: &Value) -> Value {
     let steps = value.as_array().unwrap().iter();
     steps
         .map(|step| {
@@ -521,13 +524,13 @@ fn a_register_that_changes_under_its_reader() {
     ] {
         let result = check("rw-register", &json!({ "model": model }), &twice);
         assert_eq!(result.verdict, expected, "{model}: {}", result.summary);
-        let told: Vec<&str> = result.witnesses.iter().map(|one| &*one.story).collect();
-        let told = told.join("\n");
+        let stories: Vec<&str> = result.witnesses.iter().map(|one| &*one.story).collect();
+        let stories = stories.join("\n");
         assert!(
             model != "repeatable-read"
-                || told.contains("it read x=1, and T0 wrote that before T2 wrote x=2")
-                || told.contains("it read x=2, and T2 wrote that before T0 wrote x=1"),
-            "{told}"
+                || stories.contains("it read x=1, and T0 wrote that before T2 wrote x=2")
+                || stories.contains("it read x=2, and T2 wrote that before T0 wrote x=1"),
+            "{stories}"
         );
     }
 }

@@ -57,12 +57,12 @@ fn the_order_of_unread_appends_is_not_made_up() {
          T0 read y as empty and missed the 1 that T1 appended; T1 read z as empty and missed the 1 that T0 appended."
     );
     let result = check("append", &json!({"model": "update-atomic"}), &one_key);
-    let told = "the verdict depends on which of T0 and T1 appended to x first, and neither append was read";
+    let text = "the verdict depends on which of T0 and T1 appended to x first, and neither append was read";
     assert!(
         result
             .notes
             .iter()
-            .any(|note| note.kind == "left-open" && note.text == told),
+            .any(|note| note.kind == "left-open" && note.text == text),
         "{:?}",
         result.notes
     );
@@ -126,7 +126,7 @@ fn a_thousand_unread_appends_are_decided_soon() {
 }
 
 #[test]
-fn the_explanation_stands_beside_stale_reads_only() {
+fn only_stale_reads_get_the_explanation() {
     let options = json!({"explanation_for_realtime": "leaders answer reads without a quorum"});
     let stale = [
         alone(0, "ok", json!([["append", "x", 1]])),
@@ -160,7 +160,7 @@ fn the_explanation_stands_beside_stale_reads_only() {
 
 /// Cycles also pass through fresh reads, but the culprit must be the stale one.
 #[test]
-fn who_read_an_old_register_is_named() {
+fn the_stale_reader_is_named() {
     let write = |process, value: i64| alone(process, "ok", json!([["w", "x", value]]));
     let read = |process, value: i64| alone(process, "ok", json!([["r", "x", value]]));
     let table: [(&str, Vec<Line>, u64, &[u64]); 5] = [
@@ -222,8 +222,8 @@ fn who_read_an_old_register_is_named() {
         }
         let witness = &result.witnesses[0];
         assert_eq!(witness.culprits, [culprit], "{what}: {}", witness.story);
-        let told = format!("T{culprit} read an old value.");
-        assert!(witness.story.ends_with(&told), "{what}: {}", witness.story);
+        let text = format!("T{culprit} read an old value.");
+        assert!(witness.story.ends_with(&text), "{what}: {}", witness.story);
         let named = format!("T{culprit} (process ");
         assert!(witness.story.contains(&named), "{what}: {}", witness.story);
         let mut shown = witness.operations.clone();
@@ -246,11 +246,11 @@ proptest! {
         let mut latest = 0;
         let mut values: Vec<i64> = Vec::new();
         let mut reads = Vec::new();
-        for (place, (writes, _)) in steps.iter().enumerate() {
+        for (position, (writes, _)) in steps.iter().enumerate() {
             latest += i64::from(*writes);
             values.push(latest);
             if !writes && latest >= 2 {
-                reads.push(place);
+                reads.push(position);
             }
         }
         prop_assume!(!reads.is_empty());
@@ -279,7 +279,7 @@ proptest! {
 }
 
 #[test]
-fn what_cannot_be_judged_is_unknown() {
+fn uncheckable_histories_are_unknown() {
     let table: [(&str, Vec<Line>); 4] = [
         (
             "no transaction succeeded",
@@ -298,10 +298,10 @@ fn what_cannot_be_judged_is_unknown() {
         ),
         ("no transaction succeeded", Vec::new()),
     ];
-    for (said, lines) in table {
+    for (text, lines) in table {
         let result = check("append", &Value::Null, &lines);
         assert_eq!(result.verdict, Verdict::Unknown, "{}", result.summary);
-        assert!(result.summary.contains(said), "{}", result.summary);
+        assert!(result.summary.contains(text), "{}", result.summary);
     }
     struct Spent;
     impl Budget for Spent {

@@ -43,10 +43,10 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         allow_core_dumps();
         return Ok(());
     }
-    let mend = "run it as root, or allow `sudo -n` for this user";
+    let remedy = "run it as root, or allow `sudo -n` for this user";
     if was_elevated() {
         return Err(Failure::usage(format!(
-            "{why} needs root, and sudo did not grant it; {mend}"
+            "{why} needs root, and sudo did not grant it; {remedy}"
         )));
     }
     let allowed = Command::new("sudo")
@@ -57,7 +57,7 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         .status();
     if !allowed.is_ok_and(|status| status.success()) {
         return Err(Failure::usage(format!(
-            "{why} needs root, and `sudo -n` is not allowed here; {mend}"
+            "{why} needs root, and `sudo -n` is not allowed here; {remedy}"
         )));
     }
     let program = std::env::current_exe().map_err(|error| {

@@ -37,11 +37,11 @@ impl Failure {
 
 /// The first step of the remedy for a write error, chosen by its I/O error kind.
 #[must_use]
-pub fn make_writable(error: &(dyn Error + 'static)) -> &'static str {
+pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
     let mut next = Some(error);
     while let Some(cause) = next {
-        if let Some(said) = cause.downcast_ref::<io::Error>() {
-            return match said.kind() {
+        if let Some(io_error) = cause.downcast_ref::<io::Error>() {
+            return match io_error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "make room there",
                 io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => {
                     "make that folder writable"

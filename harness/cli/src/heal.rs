@@ -11,15 +11,15 @@ use std::{
 
 use harness_core::{
     exit::Exit,
-    fault::{self, Connection, Header},
+    fault::{self, LedgerHeader, NodeConnection},
 };
 use harness_lab::{
     Node,
     lab::Lab,
-    state::{RunLock, State},
+    state::{RunLock, StateFolder},
 };
 use harness_nemesis::exec::{
-    Clock, HealReport, Ledger, SystemClock, heal_everything, heal_ledger, purge,
+    HealReport, JournalClock, Ledger, SystemClock, heal_everything, heal_ledger, purge,
 };
 use harness_run::ledger::LedgerWriter;
 use harness_workloads::systems::{self, System};
@@ -35,7 +35,7 @@ const CELL_LEDGER: &str = "ledger-cell-";
 
 /// Heals the running lab from the active ledgers and, if given, the ledger of `run`.
 pub async fn heal(
-    state: &State,
+    state: &StateFolder,
     _lock: &RunLock,
     lab: Lab,
     run: Option<&Path>,
@@ -46,41 +46,41 @@ pub async fn heal(
         .map_err(|error| Failure::harness(chain(&error)))?;
     // Always replay the active ledger: it may list faults of a different run.
     let mut ledgers: Vec<PathBuf> = active.into_iter().collect();
-    if let Some(asked) = run.map(|run| run.join("ledger.jsonl"))
-        && !ledgers.iter().any(|ledger| is_same(ledger, &asked))
+    if let Some(requested) = run.map(|run| run.join("ledger.jsonl"))
+        && !ledgers.iter().any(|ledger| is_same(ledger, &requested))
     {
-        ledgers.push(asked);
+        ledgers.push(requested);
     }
     let mut exit = Exit::Valid;
-    let mut told = Told::default();
+    let mut printer = HealPrinter::default();
     let mut connections = Vec::new();
     for path in &ledgers {
         let (report, recorded) = replay(path, &lab).await?;
-        exit = exit.worst(told.tell(&report));
+        exit = exit.worst(printer.print_report(&report));
         connections.extend(recorded);
     }
     if ledgers.is_empty() {
-        terminal::say("no ledger has open faults");
+        terminal::eprint("no ledger has open faults");
     }
-    exit = exit.worst(heal_cells(state, &lab, &mut told).await?);
+    exit = exit.worst(heal_cells(state, &lab, &mut printer).await?);
     let report = heal_everything(&lab.nodes, &connections).await;
-    exit = exit.worst(told.tell(&report));
+    exit = exit.worst(printer.print_report(&report));
     // Keep the guards while any fault is unhealed.
     if with_agent && exit == Exit::Valid {
-        exit = exit.worst(told.tell(&purge(&lab.nodes).await));
+        exit = exit.worst(printer.print_report(&purge(&lab.nodes).await));
     }
     lab.close().await;
     if exit == Exit::Valid {
         state
             .set_active_ledger(None)
             .map_err(|error| Failure::harness(chain(&error)))?;
-        terminal::say("healed: nothing of any fault is left");
-    } else if exit == Exit::LabDirty && told.only_data_left() {
-        terminal::say(
+        terminal::eprint("healed: nothing of any fault is left");
+    } else if exit == Exit::LabDirty && printer.only_data_left() {
+        terminal::eprint(
             "left: damage to the system's data, as listed above, and nothing else; harness run forms a new cluster without it",
         );
     } else {
-        terminal::say(
+        terminal::eprint(
             "harness: something is left (remedy: harness lab up starts stopped nodes, then harness lab heal again; harness lab down removes containers with all that is on them)",
         );
     }
@@ -99,7 +99,7 @@ pub fn cell_ledger(number: usize) -> String {
 }
 
 /// The ledgers that clusters of a sweep left in the state folder.
-fn cell_ledgers(state: &State) -> Vec<std::path::PathBuf> {
+fn cell_ledgers(state: &StateFolder) -> Vec<std::path::PathBuf> {
     let entries = std::fs::read_dir(state.root())
         .into_iter()
         .flatten()
@@ -119,7 +119,7 @@ fn cell_ledgers(state: &State) -> Vec<std::path::PathBuf> {
 
 /// Describes a fault that is still active according to a run's or sweep's ledger. An unreadable ledger counts
 /// as one.
-pub fn left_on_lab(state: &State) -> Result<Option<String>, Failure> {
+pub fn unhealed_fault(state: &StateFolder) -> Result<Option<String>, Failure> {
     let active = state
         .active_ledger()
         .map_err(|error| Failure::harness(chain(&error)))?;
@@ -143,7 +143,7 @@ pub fn left_on_lab(state: &State) -> Result<Option<String>, Failure> {
 }
 
 /// Deletes the active ledgers after their lab is gone.
-pub fn forget_ledgers(state: &State) -> Result<(), Failure> {
+pub fn forget_ledgers(state: &StateFolder) -> Result<(), Failure> {
     let active = state.active_ledger().ok().flatten();
     for path in active.into_iter().chain(cell_ledgers(state)) {
         // Errors are harmless: without a recorded lab, a ledger has no meaning.
@@ -155,11 +155,15 @@ pub fn forget_ledgers(state: &State) -> Result<(), Failure> {
 }
 
 /// Replays the sweep ledgers and deletes those that are fully healed.
-async fn heal_cells(state: &State, lab: &Lab, told: &mut Told) -> Result<Exit, Failure> {
+async fn heal_cells(
+    state: &StateFolder,
+    lab: &Lab,
+    printer: &mut HealPrinter,
+) -> Result<Exit, Failure> {
     let mut exit = Exit::Valid;
     for path in cell_ledgers(state) {
         let (report, _) = replay(&path, lab).await?;
-        let done = told.tell(&report);
+        let done = printer.print_report(&report);
         exit = exit.worst(done);
         if done == Exit::Valid {
             std::fs::remove_file(&path).map_err(|error| {
@@ -171,13 +175,13 @@ async fn heal_cells(state: &State, lab: &Lab, told: &mut Told) -> Result<Exit, F
 }
 
 /// Heals the faults of a killed sweep before the next one starts.
-pub async fn before_sweep(state: &State, lab: &Lab) -> Result<(), Failure> {
-    let mut told = Told::default();
-    let exit = heal_cells(state, lab, &mut told).await?;
-    let exit = exit.worst(told.tell(&heal_everything(&lab.nodes, &[]).await));
+pub async fn before_sweep(state: &StateFolder, lab: &Lab) -> Result<(), Failure> {
+    let mut printer = HealPrinter::default();
+    let exit = heal_cells(state, lab, &mut printer).await?;
+    let exit = exit.worst(printer.print_report(&heal_everything(&lab.nodes, &[]).await));
     match exit {
         Exit::Valid => Ok(()),
-        Exit::LabDirty if told.only_data_left() => Ok(()),
+        Exit::LabDirty if printer.only_data_left() => Ok(()),
         _ => Err(Failure::usage(
             "an earlier sweep left faults that cannot be healed; harness lab heal, or harness lab down",
         )),
@@ -185,7 +189,7 @@ pub async fn before_sweep(state: &State, lab: &Lab) -> Result<(), Failure> {
 }
 
 /// Heals the open faults of a ledger. Also returns the connections that it recorded before the faults.
-async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<Connection>), Failure> {
+async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<NodeConnection>), Failure> {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
         // The run ended before it recorded a fault.
@@ -198,14 +202,15 @@ async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<Connection>),
         .map_err(|error| Failure::usage(format!("{}: {}", path.display(), chain(&error))))?;
     let writer = LedgerWriter::resume(path).map_err(|error| Failure::harness(chain(&error)))?;
     let ledger: Arc<dyn Ledger> = Arc::new(writer);
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock::since(std::time::Instant::now()));
+    let clock: Arc<dyn JournalClock> = Arc::new(SystemClock::since(std::time::Instant::now()));
     let connections = fault::fold(&lines)
         .into_iter()
         .filter_map(|fault| fault.connections)
         .flatten()
         .collect();
-    let can = system_of(&Header::of(&bytes).config, &lab.nodes).map(|system| system.handles());
-    let report = heal_ledger(&lines, &lab.nodes, &ledger, &clock, can.as_ref()).await;
+    let capabilities =
+        system_of(&LedgerHeader::of(&bytes).config, &lab.nodes).map(|system| system.handles());
+    let report = heal_ledger(&lines, &lab.nodes, &ledger, &clock, capabilities.as_ref()).await;
     Ok((report, connections))
 }
 
@@ -221,7 +226,7 @@ fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
 
 /// Prints heal reports without duplicate lines, and tracks what remains unhealed.
 #[derive(Default)]
-struct Told {
+struct HealPrinter {
     lines: BTreeSet<String>,
     /// Damage to the system's data is left.
     data_left: bool,
@@ -229,36 +234,36 @@ struct Told {
     more_left: bool,
 }
 
-impl Told {
+impl HealPrinter {
     /// Whether forming a new cluster removes everything that is left.
     fn only_data_left(&self) -> bool {
         self.data_left && !self.more_left
     }
 
     /// Prints a line unless it is a prefix of one already printed.
-    fn say(&mut self, line: String) {
+    fn print_once(&mut self, line: String) {
         let after = self.lines.range(line.clone()..).next();
-        if !after.is_some_and(|said| said.starts_with(&line)) {
-            terminal::say(&line);
+        if !after.is_some_and(|printed| printed.starts_with(&line)) {
+            terminal::eprint(&line);
             self.lines.insert(line);
         }
     }
 
-    fn tell(&mut self, report: &HealReport) -> Exit {
+    fn print_report(&mut self, report: &HealReport) -> Exit {
         for fault in &report.faults {
             let word = if fault.healed { "healed" } else { "NOT healed" };
-            self.say(format!("{word}: fault {}, {}", fault.fault, fault.label));
+            self.print_once(format!("{word}: fault {}, {}", fault.fault, fault.label));
         }
         for node in &report.nodes {
             for done in &node.done {
-                self.say(format!("{}: {done}", node.node));
+                self.print_once(format!("{}: {done}", node.node));
             }
-            for trouble in &node.troubles {
-                self.say(trouble.to_string());
+            for trouble in &node.failures {
+                self.print_once(trouble.to_string());
             }
         }
         for problem in &report.problems {
-            self.say(format!("harness: {problem}"));
+            self.print_once(format!("harness: {problem}"));
         }
         self.data_left |= report.only_data_left();
         self.more_left |= !(report.is_clean() || report.only_data_left());

@@ -13,7 +13,7 @@ mod variables;
 
 use std::{io::Write, process::ExitCode};
 
-use harness_core::{exit::Exit, text::acts};
+use harness_core::{exit::Exit, text::needs_escape};
 
 use crate::{
     args::{Cli, Command},
@@ -29,18 +29,18 @@ fn main() -> ExitCode {
     // Shells load completions at every start, and the process that called sudo has already warned.
     if !(matches!(cli.command, Command::Completions(_)) || elevate::was_elevated()) {
         for ignored in variables::unknown_variables() {
-            terminal::say(&format!("warning: {ignored}"));
+            terminal::eprint(&format!("warning: {ignored}"));
         }
     }
     let exit = match commands::dispatch(cli) {
         Ok(exit) => exit,
-        Err(failure) => tell(&failure),
+        Err(failure) => report_failure(&failure),
     };
     // A closed pipe is not an error.
     let _ = std::io::stdout().flush();
-    let exit = match terminal::unprinted() {
+    let exit = match terminal::stdout_error() {
         None => exit,
-        Some(why) => tell(&Failure::harness(format!(
+        Some(why) => report_failure(&Failure::harness(format!(
             "results could not be written to standard output: {why}"
         ))),
     };
@@ -50,14 +50,14 @@ fn main() -> ExitCode {
 /// Prints a usage error or help. Errors exit with 254, because clap's code 2 means `unknown` here.
 fn usage(error: &clap::Error) -> ExitCode {
     // The message quotes arguments, which may contain control characters.
-    let said = error.render().to_string();
-    if said.lines().any(|line| line.contains(acts)) {
-        terminal::say(&said);
+    let message = error.render().to_string();
+    if message.lines().any(|line| line.contains(needs_escape)) {
+        terminal::eprint(&message);
     } else {
         let _ = error.print();
     }
     if let Some(variable) = variables::variable_at_fault(error) {
-        terminal::say(&format!("The value is from the environment: {variable}."));
+        terminal::eprint(&format!("The value is from the environment: {variable}."));
     }
     match error.kind() {
         clap::error::ErrorKind::DisplayHelp | clap::error::ErrorKind::DisplayVersion => {
@@ -67,7 +67,7 @@ fn usage(error: &clap::Error) -> ExitCode {
     }
 }
 
-fn tell(failure: &Failure) -> Exit {
-    terminal::say(&format!("harness: {failure}"));
+fn report_failure(failure: &Failure) -> Exit {
+    terminal::eprint(&format!("harness: {failure}"));
     failure.exit
 }

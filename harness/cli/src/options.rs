@@ -8,8 +8,8 @@ use harness_core::seed::Seed;
 use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_workloads::{
-    options::{self, OptionError, Origin, Values, positive_time},
-    systems::{Configured, Descriptor},
+    options::{self, OptionError, OptionOrigin, Values, positive_time},
+    systems::{Configured, SystemDescriptor},
     workload::{self, Workload},
 };
 use serde_json::Value;
@@ -35,7 +35,7 @@ const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// A run's options, parsed. `declared::COMMON` describes them.
 pub struct RunConfig {
-    pub system: &'static Descriptor,
+    pub system: &'static SystemDescriptor,
     pub configured: Configured,
     pub workload: Arc<dyn Workload>,
     pub nemesis: String,
@@ -129,7 +129,7 @@ impl RunConfig {
         };
         let names: Vec<Arc<str>> = names.iter().map(|name| name.as_str().into()).collect();
         parameters
-            .cast(&names)
+            .assign_nodes(&names)
             .map_err(|problem| Failure::usage(self.with_remedy(problem, lab)))?;
         let clients = self.concurrency.clients(names.len());
         let needed = parameters.clients_needed();
@@ -144,7 +144,7 @@ impl RunConfig {
 }
 
 fn configure_workload(
-    system: &Descriptor,
+    system: &SystemDescriptor,
     values: &mut Values,
 ) -> Result<Arc<dyn Workload>, OptionError> {
     values.set_default("workload", system.workloads[0].name);
@@ -175,7 +175,7 @@ fn configure_workload(
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
 fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
     for name in ["lab", "suite"] {
-        if !matches!(values.origin(name), None | Some(Origin::Variable)) {
+        if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
             let message = "the simulated system has no lab, only --nodes; leave it out";
             return Err(OptionError::new(name, message));
         }

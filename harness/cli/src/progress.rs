@@ -8,9 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::text::harmless;
+use harness_core::text::escape_controls;
 use harness_lab::{image, provider::LabProgress};
-use harness_run::live::{Live, Moment};
+use harness_run::live::{LiveProgress, ProgressSnapshot};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::terminal;
@@ -25,17 +25,17 @@ const BAR_CELLS_MAX: usize = 20;
 /// Maximum redraws per second.
 const REDRAW_HZ: u8 = 20;
 /// How often a run's state is polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Window over which rates are averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(3);
 
 /// The progress display of one task.
-pub struct Bars {
+pub struct ProgressDisplay {
     bar: Option<ProgressBar>,
     last: Mutex<Option<(Instant, String)>>,
 }
 
-impl Bars {
+impl ProgressDisplay {
     /// A live line if standard error is a terminal.
     #[must_use]
     pub fn new() -> Self {
@@ -46,7 +46,7 @@ impl Bars {
                 None,
                 ProgressDrawTarget::term_like_with_hz(row, REDRAW_HZ),
             );
-            let template = if terminal::on_stderr() {
+            let template = if terminal::colour_on_stderr() {
                 "{spinner:.cyan} {wide_msg}"
             } else {
                 "{spinner} {wide_msg}"
@@ -64,9 +64,9 @@ impl Bars {
     }
 
     /// Sets the status. In a pipe it is printed when its first word changes, or after `PLAIN_INTERVAL`.
-    pub fn live(&self, text: &str) {
+    pub fn set_status(&self, text: &str) {
         if let Some(bar) = &self.bar {
-            bar.set_message(harmless(text).into_owned());
+            bar.set_message(escape_controls(text).into_owned());
             return;
         }
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -75,7 +75,7 @@ impl Bars {
             when.elapsed() >= PLAIN_INTERVAL || word(before) != word(text)
         });
         if due {
-            terminal::say(text);
+            terminal::eprint(text);
             *last = Some((Instant::now(), text.to_owned()));
         }
     }
@@ -83,8 +83,8 @@ impl Bars {
     /// Prints a permanent line.
     pub fn line(&self, text: &str) {
         match &self.bar {
-            Some(bar) => bar.suspend(|| terminal::say(text)),
-            None => terminal::say(text),
+            Some(bar) => bar.suspend(|| terminal::eprint(text)),
+            None => terminal::eprint(text),
         }
     }
 
@@ -104,20 +104,20 @@ impl Bars {
     }
 
     /// Shows a step of an image build, with a bar if the number of steps is known.
-    pub fn image(&self, step: &image::Progress) {
+    pub fn image(&self, step: &image::BuildProgress) {
         let phase = format!("{:?}", step.phase).to_lowercase();
         let total = step.total.filter(|total| *total > 0);
         let count = total.map_or_else(String::new, |total| {
             gauge(step.done as u64, total as u64, self.bar_cells())
         });
-        self.live(&format!("image: {phase}{count}  {}", step.detail));
+        self.set_status(&format!("image: {phase}{count}  {}", step.detail));
     }
 
     /// Shows a step of bringing a lab up.
     pub fn lab(&self, step: &LabProgress) {
         match step {
             LabProgress::Image(step) => self.image(step),
-            LabProgress::Node { node, step } => self.live(&format!("lab: {node} {step}")),
+            LabProgress::Node { node, step } => self.set_status(&format!("lab: {node} {step}")),
         }
     }
 }
@@ -133,26 +133,26 @@ fn gauge(done: u64, total: u64, cells: usize) -> String {
 
 /// Updates the live line and prints a line for each finished phase, until the handle is aborted.
 pub fn watch_run(
-    bars: Arc<Bars>,
-    live: Arc<Live>,
+    bars: Arc<ProgressDisplay>,
+    live: Arc<LiveProgress>,
     time_limit: Duration,
 ) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
-        let mut last = live.moment();
+        let mut last = live.snapshot();
         let mut window = (Instant::now(), last.clone());
-        let mut phase_began = Instant::now();
+        let mut phase_started = Instant::now();
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
-            let now = live.moment();
-            for line in reached(&last, &now) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let now = live.snapshot();
+            for line in reachability_changes(&last, &now) {
                 bars.line(&line);
             }
             if now.phase != last.phase {
-                tell_done(&bars, &last, phase_began);
-                phase_began = Instant::now();
+                print_phase_summary(&bars, &last, phase_started);
+                phase_started = Instant::now();
                 window = (Instant::now(), now.clone());
             }
-            bars.live(&line(&window, &now, time_limit, bars.bar_cells()));
+            bars.set_status(&line(&window, &now, time_limit, bars.bar_cells()));
             if window.0.elapsed() >= RATE_WINDOW {
                 window = (Instant::now(), now.clone());
             }
@@ -162,8 +162,9 @@ pub fn watch_run(
 }
 
 /// Messages about nodes that stopped or resumed answering.
-fn reached(last: &Moment, now: &Moment) -> Vec<String> {
-    let is_in = |moment: &Moment, node: &str| moment.silent.iter().any(|(name, _)| name == node);
+fn reachability_changes(last: &ProgressSnapshot, now: &ProgressSnapshot) -> Vec<String> {
+    let is_in =
+        |moment: &ProgressSnapshot, node: &str| moment.silent.iter().any(|(name, _)| name == node);
     let new = now.silent.iter().filter(|(node, _)| !is_in(last, node));
     let back = last.silent.iter().filter(|(node, _)| !is_in(now, node));
     let silent = new.map(|(node, silence)| {
@@ -176,18 +177,18 @@ fn reached(last: &Moment, now: &Moment) -> Vec<String> {
 }
 
 /// Prints the summary of a finished phase.
-fn tell_done(bars: &Bars, moment: &Moment, began: Instant) {
+fn print_phase_summary(bars: &ProgressDisplay, moment: &ProgressSnapshot, started: Instant) {
     if !moment.phase.is_empty() {
         bars.line(&format!(
             "{} done in {:.1} s{}",
             moment.phase,
-            began.elapsed().as_secs_f64(),
+            started.elapsed().as_secs_f64(),
             counts(moment)
         ));
     }
 }
 
-fn counts(moment: &Moment) -> String {
+fn counts(moment: &ProgressSnapshot) -> String {
     let total = moment.operations.total;
     if total.invoked == 0 || ["form", "heal", "settle", "collect"].contains(&moment.phase.as_str())
     {
@@ -200,21 +201,25 @@ fn counts(moment: &Moment) -> String {
 }
 
 /// Member count per source, as a range if the nodes disagree.
-fn members(now: &Moment) -> String {
-    let told = |(source, least, most): &(&str, usize, usize)| {
+fn members(now: &ProgressSnapshot) -> String {
+    let describe = |(source, least, most): &(&str, usize, usize)| {
         if least == most {
             format!("{source} {most}")
         } else {
             format!("{source} {least}-{most}")
         }
     };
-    now.members.iter().map(told).collect::<Vec<_>>().join(", ")
+    now.members
+        .iter()
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The status, most important parts first, because a narrow terminal cuts off the end.
 fn line(
-    before: &(Instant, Moment),
-    now: &Moment,
+    before: &(Instant, ProgressSnapshot),
+    now: &ProgressSnapshot,
     time_limit: Duration,
     bar_cells: usize,
 ) -> String {
@@ -263,13 +268,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_live_line_tells_members_by_source() {
-        let now = Moment {
+    fn the_live_line_shows_members_by_source() {
+        let now = ProgressSnapshot {
             phase: "settle".to_owned(),
             members: vec![("database", 4, 4), ("raft", 3, 4)],
-            ..Moment::default()
+            ..ProgressSnapshot::default()
         };
-        let before = (Instant::now(), Moment::default());
+        let before = (Instant::now(), ProgressSnapshot::default());
         assert_eq!(
             line(&before, &now, Duration::ZERO, 0),
             "settle  members database 4, raft 3-4"
@@ -278,19 +283,19 @@ mod tests {
 
     #[test]
     fn nodes_that_stop_answering_get_a_line_of_their_own_once() {
-        let of = |silent: &[(&str, u64)]| Moment {
+        let of = |silent: &[(&str, u64)]| ProgressSnapshot {
             phase: "load".to_owned(),
             silent: silent
                 .iter()
                 .map(|(node, seconds)| ((*node).to_owned(), Duration::from_secs(*seconds)))
                 .collect(),
-            ..Moment::default()
+            ..ProgressSnapshot::default()
         };
         let (all, one, same) = (of(&[]), of(&[("n2", 7)]), of(&[("n2", 8)]));
-        let said = "n2 has not answered for 7 s, and no injected fault explains it";
-        assert_eq!(reached(&all, &one), [said]);
-        assert!(reached(&one, &same).is_empty());
-        assert_eq!(reached(&same, &all), ["n2 answers again"]);
+        let expected = "n2 has not answered for 7 s, and no injected fault explains it";
+        assert_eq!(reachability_changes(&all, &one), [expected]);
+        assert!(reachability_changes(&one, &same).is_empty());
+        assert_eq!(reachability_changes(&same, &all), ["n2 answers again"]);
         let before = (Instant::now(), all);
         let shown = line(&before, &same, Duration::ZERO, 0);
         assert!(shown.ends_with("  no answer from n2 (8 s)"), "{shown}");

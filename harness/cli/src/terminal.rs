@@ -1,7 +1,7 @@
 //! Terminal output, colour and logging. Results go to stdout, everything else to stderr.
 //!
 //! Text from histories, files, nodes and systems must not control the terminal, so control characters are
-//! escaped (`\u001b`). Only [`print_painted`] and the log let colour sequences through.
+//! escaped (`\u001b`). Only [`print_coloured`] and the log let colour sequences through.
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use harness_core::text::harmless;
+use harness_core::text::escape_controls;
 use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::args::Colour;
@@ -20,7 +20,7 @@ use crate::args::Colour;
 static STATUS_DRAWN: AtomicBool = AtomicBool::new(false);
 static COLOUR: OnceLock<Colour> = OnceLock::new();
 /// The first error from writing to stdout.
-static UNPRINTED: OnceLock<String> = OnceLock::new();
+static STDOUT_ERROR: OnceLock<String> = OnceLock::new();
 
 /// Remembers the choice of colour and starts the log on standard error.
 pub fn init(colour: Colour, verbose: u8) {
@@ -34,13 +34,13 @@ pub fn init(colour: Colour, verbose: u8) {
     // Fails only if a logger is already installed.
     let _ = fmt()
         .with_env_filter(filter)
-        .with_writer(|| Log)
-        .with_ansi(on_stderr())
+        .with_writer(|| EscapingStderr)
+        .with_ansi(colour_on_stderr())
         .without_time()
         .try_init();
 }
 
-fn wanted(is_terminal: bool) -> bool {
+fn use_colour(is_terminal: bool) -> bool {
     match COLOUR.get().copied().unwrap_or(Colour::Auto) {
         Colour::Always => true,
         Colour::Never => false,
@@ -54,20 +54,20 @@ fn wanted(is_terminal: bool) -> bool {
 
 /// Whether results on standard output are coloured.
 #[must_use]
-pub fn on_stdout() -> bool {
-    wanted(std::io::stdout().is_terminal())
+pub fn colour_on_stdout() -> bool {
+    use_colour(std::io::stdout().is_terminal())
 }
 
 /// Whether standard error is coloured.
 #[must_use]
-pub fn on_stderr() -> bool {
-    wanted(std::io::stderr().is_terminal())
+pub fn colour_on_stderr() -> bool {
+    use_colour(std::io::stderr().is_terminal())
 }
 
 /// Prints one line on stdout. Embedded newlines are escaped, so that input cannot forge a result line.
 pub fn print(line: &str) {
     let line = line.strip_suffix('\n').unwrap_or(line);
-    put(&format!("{}\n", harmless(line)));
+    write_stdout(&format!("{}\n", escape_controls(line)));
 }
 
 /// Prints text whose newlines are trusted.
@@ -78,46 +78,46 @@ pub fn print_lines(text: &str) {
 }
 
 /// Prints text whose newlines and colours are trusted.
-pub fn print_painted(text: &str) {
-    put(&painted(text));
+pub fn print_coloured(text: &str) {
+    write_stdout(&escape_except_colours(text));
 }
 
 /// Writes untrusted bytes to stdout, escaped only on a terminal.
 pub fn print_bytes(bytes: &[u8]) {
-    ended(write_bytes(&mut io::stdout().lock(), bytes));
+    record_write_error(write_bytes(&mut io::stdout().lock(), bytes));
 }
 
 /// Prints a message on stderr. Continuation lines are indented, because they may be untrusted.
-pub fn say(text: &str) {
-    let lines: Vec<_> = text.trim_end().lines().map(harmless).collect();
+pub fn eprint(text: &str) {
+    let lines: Vec<_> = text.trim_end().lines().map(escape_controls).collect();
     let _ = writeln!(cleared_stderr(), "{}", lines.join("\n  "));
 }
 
 /// Writes untrusted bytes to stderr, escaped only on a terminal.
-pub fn say_bytes(bytes: &[u8]) {
+pub fn eprint_bytes(bytes: &[u8]) {
     let _ = write_bytes(&mut io::stderr().lock(), bytes);
 }
 
 /// Records a write error other than a closed pipe. The command continues, so that it can clean up.
-fn ended(written: io::Result<()>) {
+fn record_write_error(written: io::Result<()>) {
     match written {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         Err(error) => {
-            UNPRINTED.get_or_init(|| error.to_string());
+            STDOUT_ERROR.get_or_init(|| error.to_string());
         }
     }
 }
 
 /// The first error from writing to stdout, if any.
 #[must_use]
-pub fn unprinted() -> Option<&'static str> {
-    UNPRINTED.get().map(String::as_str)
+pub fn stdout_error() -> Option<&'static str> {
+    STDOUT_ERROR.get().map(String::as_str)
 }
 
-fn put(text: &str) {
+fn write_stdout(text: &str) {
     let mut out = io::stdout().lock();
-    ended(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
+    record_write_error(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
 }
 
 /// Writes untrusted bytes: unchanged to a file or pipe, escaped to a terminal.
@@ -131,7 +131,7 @@ fn write_to(out: &mut impl Write, to_terminal: bool, bytes: &[u8]) -> io::Result
         for line in String::from_utf8_lossy(bytes).split_inclusive('\n') {
             let text = line.trim_end_matches(['\r', '\n']);
             let end = if line.ends_with('\n') { "\n" } else { "" };
-            write!(out, "{}{end}", harmless(text))?;
+            write!(out, "{}{end}", escape_controls(text))?;
         }
     } else {
         out.write_all(bytes)?;
@@ -140,7 +140,7 @@ fn write_to(out: &mut impl Write, to_terminal: bool, bytes: &[u8]) -> io::Result
 }
 
 /// Escapes control characters other than newlines and colour sequences (`ESC [ 1;31 m`).
-fn painted(text: &str) -> String {
+fn escape_except_colours(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         let mut rest = line.strip_suffix('\n').unwrap_or(line);
@@ -151,15 +151,15 @@ fn painted(text: &str) -> String {
                 .find(|letter| !digits(letter))
                 .map(|end| end + 2);
             let end = end.filter(|end| colour[*end..].starts_with('m'));
-            shown.push_str(&harmless(before));
+            shown.push_str(&escape_controls(before));
             let (colour, behind) = colour.split_at(end.map_or(1, |end| end + 1));
             match end {
                 Some(_) => shown.push_str(colour),
-                None => shown.push_str(&harmless(colour)),
+                None => shown.push_str(&escape_controls(colour)),
             }
             rest = behind;
         }
-        shown.push_str(&harmless(rest));
+        shown.push_str(&escape_controls(rest));
         if line.ends_with('\n') {
             shown.push('\n');
         }
@@ -168,11 +168,11 @@ fn painted(text: &str) -> String {
 }
 
 /// Escaping stderr writer for the logger, which writes each event in one call.
-struct Log;
+struct EscapingStderr;
 
-impl Write for Log {
+impl Write for EscapingStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let text = painted(&String::from_utf8_lossy(bytes));
+        let text = escape_except_colours(&String::from_utf8_lossy(bytes));
         cleared_stderr().write_all(text.as_bytes())?;
         Ok(bytes.len())
     }
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_of_others_are_harmless_on_a_terminal_and_whole_elsewhere() {
+    fn untrusted_bytes_are_escaped_only_on_a_terminal() {
         let bytes = b"a\x1b[2Jb\r\nc\td\rvalid\xff\n";
         let written = |to_terminal| {
             let mut out = Vec::new();
@@ -239,10 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn colours_stay_and_nothing_else_acts() {
+    fn control_sequences_are_escaped_except_colours() {
         let text = "\x1b[1;31minvalid\x1b[0m a\x1b[2Jb\x1b]0;x\x07\n  ✓ \u{202e}c\x1b[";
         assert_eq!(
-            painted(text),
+            escape_except_colours(text),
             "\x1b[1;31minvalid\x1b[0m a\\u001b[2Jb\\u001b]0;x\\u0007\n  ✓ \\u202ec\\u001b["
         );
     }

@@ -25,10 +25,10 @@ const OTHERS: [&str; 9] = [
     "HARNESS_STRESS_ROUNDS",
 ];
 /// Prefix of variables that tests set for their helper programs.
-const OF_TESTS: &str = "HARNESS_TEST_";
+const TEST_PREFIX: &str = "HARNESS_TEST_";
 
 /// Likely misspellings of the configuration file's name.
-const NOT_READ: [&str; 9] = [
+const MISNAMED_FILES: [&str; 9] = [
     "harness.yml",
     "Harness.yaml",
     "Harness.yml",
@@ -49,7 +49,7 @@ pub fn unknown_variables() -> Vec<String> {
 fn unknown(names: impl Iterator<Item = String>) -> Vec<String> {
     let known = known();
     let strange = |name: &String| {
-        name.starts_with(PREFIX) && !name.starts_with(OF_TESTS) && !known.contains(name)
+        name.starts_with(PREFIX) && !name.starts_with(TEST_PREFIX) && !known.contains(name)
     };
     let mut strange: Vec<String> = names.filter(strange).collect();
     strange.sort_unstable();
@@ -93,7 +93,7 @@ fn add(command: &Command, known: &mut BTreeSet<String>) {
 }
 
 /// One warning for each file in `folder` that looks like a misnamed configuration file.
-pub fn files_not_read(folder: &Path) -> Vec<String> {
+pub fn misnamed_files(folder: &Path) -> Vec<String> {
     let there: BTreeSet<_> = std::fs::read_dir(folder)
         .into_iter()
         .flatten()
@@ -103,7 +103,7 @@ pub fn files_not_read(folder: &Path) -> Vec<String> {
         true => format!("{CONFIG_FILE} is"),
         false => format!("rename it to {CONFIG_FILE}, or name it with --config"),
     };
-    let ignored = NOT_READ.iter().filter(|name| there.contains(**name));
+    let ignored = MISNAMED_FILES.iter().filter(|name| there.contains(**name));
     ignored
         .map(|name| format!("{name} is not read; {instead}"))
         .collect()
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_that_change_nothing_are_named_with_the_near_miss() {
+    fn unknown_variables_get_a_suggestion() {
         assert_eq!(
             warned(&["HARNESS_WORKLOD", "PATH", "HARNESS_STATE", "HARNESS_TEST_X"]),
             "HARNESS_WORKLOD is ignored: no such variable; did you mean HARNESS_WORKLOAD?"
@@ -159,7 +159,7 @@ mod tests {
             for name in name.find_iter(&text).map(|found| found.as_str()) {
                 found += 1;
                 let expected =
-                    known.contains(name) || name.starts_with(OF_TESTS) || others.contains(&name);
+                    known.contains(name) || name.starts_with(TEST_PREFIX) || others.contains(&name);
                 assert!(expected, "{name} in {} is not in OTHERS", path.display());
             }
         }
@@ -167,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn a_file_named_nearly_right_is_told() {
+    fn a_misnamed_file_gets_a_warning() {
         let folder = tempfile::tempdir().unwrap();
-        let said = || files_not_read(folder.path());
-        assert!(said().is_empty());
+        let warnings = || misnamed_files(folder.path());
+        assert!(warnings().is_empty());
         std::fs::write(folder.path().join("harness.yml"), "").unwrap();
         assert_eq!(
-            said(),
+            warnings(),
             ["harness.yml is not read; rename it to harness.yaml, or name it with --config"]
         );
         std::fs::write(folder.path().join(CONFIG_FILE), "").unwrap();
-        assert_eq!(said(), ["harness.yml is not read; harness.yaml is"]);
+        assert_eq!(warnings(), ["harness.yml is not read; harness.yaml is"]);
     }
 }

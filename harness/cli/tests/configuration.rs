@@ -32,8 +32,8 @@ fn run_in(
 #[track_caller]
 fn settings(output: &Output) -> Value {
     expect_code(output, 0);
-    let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    told["settings"].clone()
+    let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    printed["settings"].clone()
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
 }
 
 #[test]
-fn a_run_says_which_file_and_variables_applied_and_keeps_the_origin_of_each_value() {
+fn a_run_prints_and_stores_the_origins_of_its_values() {
     let folder = Folder::new();
     let file = b"time-limit: 1\nworkload: bank\nrate: 9\n";
     let output = run_in(
@@ -123,12 +123,12 @@ fn a_dry_run_shows_the_origin_beside_each_value_by_the_names_that_users_write() 
         &["--dry-run", "--nodes", "5"],
     );
     expect_code(&output, 0);
-    let told = stdout(&output);
+    let printed = stdout(&output);
     let line = |begin: &str| {
-        let line = told
+        let line = printed
             .lines()
             .find(|line| line.trim_start().starts_with(begin));
-        line.unwrap_or_else(|| panic!("{begin} in {told}"))
+        line.unwrap_or_else(|| panic!("{begin} in {printed}"))
             .to_owned()
     };
     assert!(line("time-limit: 1h30 ").ends_with(" (harness.yaml:1)"));
@@ -137,8 +137,8 @@ fn a_dry_run_shows_the_origin_beside_each_value_by_the_names_that_users_write() 
     assert!(line("nodes: 5 ").ends_with(" (--nodes)"));
     assert!(line("recovery-timeout: 60s ").ends_with(" (default)"));
     assert!(
-        !told.contains("_ms") && !told.contains("time_limit"),
-        "{told}"
+        !printed.contains("_ms") && !printed.contains("time_limit"),
+        "{printed}"
     );
 }
 
@@ -170,12 +170,12 @@ fn a_file_of_lxds_options_is_an_origin_too_and_a_flag_is_stronger() {
         &[&dry[..], &more].concat(),
     );
     expect_code(&wrong, 254);
-    let said = "lxd-options: o.yaml:2:1: max_voters: 4 is not an odd number";
-    assert!(stderr(&wrong).contains(said), "{}", stderr(&wrong));
+    let message = "lxd-options: o.yaml:2:1: max_voters: 4 is not an odd number";
+    assert!(stderr(&wrong).contains(message), "{}", stderr(&wrong));
 }
 
 #[test]
-fn what_looks_like_configuration_and_is_none_is_told() {
+fn misnamed_files_and_variables_get_warnings() {
     let folder = Folder::new();
     let output = run_in(
         &folder,
@@ -184,14 +184,14 @@ fn what_looks_like_configuration_and_is_none_is_told() {
         &["--system", "sim", "--dry-run"],
     );
     expect_code(&output, 0);
-    let said = stderr(&output);
+    let message = stderr(&output);
     for part in [
         "warning: harness.yml is not read; rename it to harness.yaml",
         "did you mean HARNESS_WORKLOAD?",
     ] {
-        assert!(said.contains(part), "{part} in {said}");
+        assert!(message.contains(part), "{part} in {message}");
     }
-    assert!(!said.contains("configuration:"), "{said}");
+    assert!(!message.contains("configuration:"), "{message}");
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_file_in_another_encoding_or_form_is_the_same_configuration() {
 fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
     let folder = Folder::new();
     let deep = "[".repeat(100_000);
-    for (file, said) in [
+    for (file, message) in [
         (
             "rate: 5\ntime_limit: 90s",
             "harness.yaml:2:1: there is no field `time_limit`; did you mean `time-limit`?",
@@ -269,11 +269,11 @@ fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
             &["--dry-run"],
         );
         expect_code(&output, 254);
-        let told = stderr(&output);
-        assert!(told.contains(said), "{said}\n{told}");
+        let printed = stderr(&output);
+        assert!(printed.contains(message), "{message}\n{printed}");
         assert!(
-            !told.contains("struct ") && !told.contains("enum "),
-            "{told}"
+            !printed.contains("struct ") && !printed.contains("enum "),
+            "{printed}"
         );
     }
     let windows = run_in(
@@ -285,7 +285,7 @@ fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
     expect_code(&windows, 254);
     assert!(stderr(&windows).contains("harness.yaml:1:10: the byte 0xf6 is not UTF-8"));
     fs::remove_file(folder.path().join("harness.yaml")).unwrap();
-    for (arguments, said) in [
+    for (arguments, message) in [
         (["--config", "/dev/zero"], "/dev/zero: is longer than 1 MiB"),
         (
             ["--config", "gone.yaml"],
@@ -307,7 +307,7 @@ fn a_mistake_in_a_file_is_named_with_its_line_and_a_remedy() {
             &[&arguments[..], &["--dry-run"]].concat(),
         );
         expect_code(&output, 254);
-        assert!(stderr(&output).contains(said), "{}", stderr(&output));
+        assert!(stderr(&output).contains(message), "{}", stderr(&output));
     }
 }
 
@@ -321,12 +321,12 @@ fn a_value_of_the_environment_is_refused_by_its_variable() {
         &["--dry-run"],
     );
     expect_code(&output, 254);
-    let said = "HARNESS_TIME_LIMIT: time-limit: \"soon\"";
-    assert!(stderr(&output).contains(said), "{}", stderr(&output));
+    let message = "HARNESS_TIME_LIMIT: time-limit: \"soon\"";
+    assert!(stderr(&output).contains(message), "{}", stderr(&output));
     let output = run_in(&folder, &[], &[("HARNESS_NODES", "five")], &["--dry-run"]);
     expect_code(&output, 254);
-    let said = "from the environment: HARNESS_NODES";
-    assert!(stderr(&output).contains(said), "{}", stderr(&output));
+    let message = "from the environment: HARNESS_NODES";
+    assert!(stderr(&output).contains(message), "{}", stderr(&output));
     let truth = run_in(
         &folder,
         &[],
@@ -347,6 +347,6 @@ fn a_file_of_lanes_is_refused_with_its_line_and_field() {
         &["--dry-run", "--nodes", "5", "--nemesis", "@lanes.yaml"],
     );
     expect_code(&output, 254);
-    let said = "nemesis: lanes.yaml:6:5: lane b: start: name the lane";
-    assert!(stderr(&output).contains(said), "{}", stderr(&output));
+    let message = "nemesis: lanes.yaml:6:5: lane b: start: name the lane";
+    assert!(stderr(&output).contains(message), "{}", stderr(&output));
 }

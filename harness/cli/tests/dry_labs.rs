@@ -25,8 +25,8 @@ fn dry(lab: &str, arguments: &[&str]) -> std::process::Output {
 fn image(lab: &str, arguments: &[&str]) -> String {
     let output = dry(lab, arguments);
     expect_code(&output, 0);
-    let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let lab = told["config"]["lab"].as_str().expect("a lab");
+    let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let lab = printed["config"]["lab"].as_str().expect("a lab");
     let image = lab.split(" of ").nth(1).expect("an image");
     image.split(' ').next().expect("a word").to_owned()
 }
@@ -76,10 +76,10 @@ fn a_suite_without_lxd_is_refused() {
     ] {
         let output = dry(lab, arguments);
         expect_code(&output, 254);
-        let said = stderr(&output);
+        let message = stderr(&output);
         assert!(
-            said.contains("forky has no package of lxd; take bookworm or trixie"),
-            "{said}{}",
+            message.contains("forky has no package of lxd; take bookworm or trixie"),
+            "{message}{}",
             stdout(&output)
         );
     }
@@ -87,7 +87,7 @@ fn a_suite_without_lxd_is_refused() {
 
 /// With a running SSH lab, the remedy must not be `--nodes`, which would switch to containers.
 #[test]
-fn too_few_machines_are_more_in_their_file() {
+fn too_few_ssh_machines_suggests_editing_lab_yaml() {
     let golden = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../results/golden/released/states/machines/lab.json"
@@ -105,9 +105,9 @@ fn too_few_machines_are_more_in_their_file() {
         .env("HARNESS_STATE", folder.path());
     let refused = dry.output().expect("the binary starts");
     expect_code(&refused, 254);
-    let said = stderr(&refused);
+    let message = stderr(&refused);
     assert!(
-        said.contains("list more machines in the lab.yaml"),
-        "{said}"
+        message.contains("list more machines in the lab.yaml"),
+        "{message}"
     );
 }

@@ -26,7 +26,7 @@ const MEMORY_BYTES_MAX: u64 = 200_000_000;
 const LOAD_S: &str = "60";
 
 /// Replaces the lab with one of `suite`.
-fn lab_of(suite: &str) {
+fn start_lab(suite: &str) {
     let lab = |arguments: &[&str]| {
         harness()
             .arg("lab")
@@ -55,7 +55,7 @@ fn every_workload_under_every_fault_is_judged_on_forky() {
 
 fn every_workload_under_every_fault_is_judged(suite: &str) {
     let mut wrong = Vec::new();
-    lab_of(suite);
+    start_lab(suite);
     for workload in ["membership", "register", "set", "bank", "append"] {
         for nemesis in ["partition", "kill", "stop", "pause", "partition,kill,pause"] {
             let folder = Folder::new();
@@ -68,10 +68,10 @@ fn every_workload_under_every_fault_is_judged(suite: &str) {
                 LOAD_S,
             ]);
             let what = format!("{suite} {workload} {nemesis}");
-            wrong.extend(told(&what, &folder, &output));
+            wrong.extend(report_run(&what, &folder, &output));
         }
     }
-    all_right(&wrong);
+    assert_no_problems(&wrong);
 }
 
 /// LXD is a package of these suites only.
@@ -95,10 +95,10 @@ fn lxd_under_faults_is_judged_on_bookworm_and_trixie() {
                 LOAD_S,
             ]);
             let what = format!("{suite} lxd membership {nemesis}");
-            wrong.extend(told(&what, &folder, &output));
+            wrong.extend(report_run(&what, &folder, &output));
         }
     }
-    all_right(&wrong);
+    assert_no_problems(&wrong);
 }
 
 /// A private LXD server whose instances are the nodes. Dropping it removes the server.
@@ -157,11 +157,11 @@ fn a_killed_joiner_is_judged_on_instances_of_lxd_too() {
     std::fs::write(&file, lab).expect("lab.yaml");
     joiner::is_killed_and_judged(&folder, &["--lab", file.to_str().expect("a path in UTF-8")]);
     assert_eq!(folder.json("meta.json")["provider"], "lxd");
-    all_right(&[]);
+    assert_no_problems(&[]);
 }
 
 /// Prints a run's verdict and returns its problem, if any. Does not panic, so the remaining runs go on.
-fn told(what: &str, folder: &Folder, output: &Output) -> Option<String> {
+fn report_run(what: &str, folder: &Folder, output: &Output) -> Option<String> {
     let Some(problem) = problem(folder, output) else {
         let verdict = folder.json("verdict.json");
         let results = verdict["results"].as_array().into_iter().flatten();
@@ -196,7 +196,7 @@ fn keep(what: &str, folder: &Folder) {
 }
 
 /// Takes the lab down and fails if something was wrong.
-fn all_right(wrong: &[String]) {
+fn assert_no_problems(wrong: &[String]) {
     expect_code(&harness().args(["lab", "down"]).output().expect("down"), 0);
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
@@ -210,10 +210,10 @@ fn problem(folder: &Folder, output: &Output) -> Option<String> {
     let faults = checker(&verdict, "faults");
     // If a majority stops at once, the members cannot hand over their roles, and dqlite-demo retries for
     // about 55 s. The run then ends before the stop is observed, and reports that.
-    let told = faults.to_string();
+    let text = faults.to_string();
     let too_many = ["fault 1 (stop all", "fault 1 (stop majority"];
-    let outlasted = too_many.iter().any(|label| told.contains(label))
-        && told.contains("interrupted before the fault was observed");
+    let outlasted = too_many.iter().any(|label| text.contains(label))
+        && text.contains("interrupted before the fault was observed");
     if faults["verdict"] != "valid" && !outlasted {
         return Some(format!("faults: {faults}"));
     }
@@ -234,12 +234,12 @@ fn unverified(folder: &Folder, code: Option<i32>) -> Option<String> {
         .arg(folder.latest())
         .output()
         .expect("the binary starts");
-    let told = stdout(&again);
-    let line = told.lines().find(|line| line.contains("verified: "));
+    let text = stdout(&again);
+    let line = text.lines().find(|line| line.contains("verified: "));
     println!("{}", line.unwrap_or_default());
     (again.status.code() != code || line.is_none()).then(|| {
         format!(
-            "judged again: {:?}\n{told}{}",
+            "judged again: {:?}\n{text}{}",
             again.status.code(),
             stderr(&again)
         )

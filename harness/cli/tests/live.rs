@@ -18,7 +18,7 @@ use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 /// How long to wait for a step to appear in the ledger.
-const PATIENCE: Duration = Duration::from_secs(90);
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 
 fn lab(arguments: &[&str]) -> std::process::Output {
     harness().arg("lab").args(arguments).output().unwrap()
@@ -42,7 +42,7 @@ fn run_until(folder: &Folder, step: &str, arguments: &[&str]) -> Child {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + STEP_TIMEOUT;
     loop {
         let ledger = std::fs::read_to_string(folder.path().join("runs/latest/ledger.jsonl"));
         if ledger.is_ok_and(|text| text.contains(&format!("\"step\":\"{step}\""))) {
@@ -62,11 +62,11 @@ fn unreachable_pairs() -> Vec<String> {
         let from = from["name"].as_str().unwrap();
         for to in &nodes {
             let address = to["address"].as_str().unwrap();
-            let said = on(
+            let text = on(
                 from,
                 &format!("timeout 3 bash -c '</dev/tcp/{address}/22' && echo reached || echo cut"),
             );
-            if !said.contains("reached") {
+            if !text.contains("reached") {
                 cut.push(format!("{from} to {address}"));
             }
         }
@@ -234,7 +234,7 @@ fn members_that_join_at_once_are_judged() {
 /// Includes two overlapping lanes. The system's verdict is not asserted: a first node that is stopped
 /// gracefully within 30 s of forming never accepts a write after its restart (`LONELY_RESTART`).
 #[test]
-fn process_faults_take_hold_and_heal() {
+fn process_faults_are_observed_and_healed() {
     let nemesis = "kill:minority@at=2s,pause:leader@at=8s,stop:one@at=14s,partition:one@at=20s,kill:one@at=21s";
     let (folder, verdict) = bank_under(nemesis, 5, "27");
     let visible = folder.json("meta.json")["nodes"][0]["cores_visible"] != false;
@@ -246,7 +246,7 @@ fn process_faults_take_hold_and_heal() {
 }
 
 #[test]
-fn every_partition_target_takes_hold() {
+fn every_partition_target_is_observed() {
     let targets = [
         "one",
         "halves",
@@ -259,7 +259,7 @@ fn every_partition_target_takes_hold() {
         "deaf:one",
         "n1+n2|n3+n4+n5",
     ];
-    let at = |(place, target)| format!("partition:{target}@at={}s", 2 + 5 * place);
+    let at = |(index, target)| format!("partition:{target}@at={}s", 2 + 5 * index);
     let nemesis: Vec<String> = targets.iter().enumerate().map(at).collect();
     bank_under(&nemesis.join(","), targets.len(), "54");
 }
@@ -390,17 +390,17 @@ fn a_second_run_is_refused_while_one_goes_on() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let mut said = BufReader::new(child.stderr.take().unwrap());
+    let mut text = BufReader::new(child.stderr.take().unwrap());
     let mut line = String::new();
     while !line.contains("load") {
         line.clear();
         assert!(
-            said.read_line(&mut line).unwrap() > 0,
+            text.read_line(&mut line).unwrap() > 0,
             "the first run ended"
         );
     }
     // A full pipe would block the run.
-    std::thread::spawn(move || std::io::copy(&mut said, &mut std::io::sink()));
+    std::thread::spawn(move || std::io::copy(&mut text, &mut std::io::sink()));
     let second = bank(&folder, &["--time-limit", "5"]);
     expect_code(&second, 254);
     assert!(stderr(&second).contains("run"), "{}", stderr(&second));
@@ -435,7 +435,7 @@ fn machines_of_an_inventory_are_adopted_and_run() {
     std::fs::write(&file, inventory_of(&status["lab"]["record"])).unwrap();
     // With a separate state folder the harness does not know these nodes.
     let state = folder.path().join("state");
-    let strange = |arguments: &[&str]| {
+    let run_separately = |arguments: &[&str]| {
         let mut command = if rustix::process::geteuid().is_root() {
             harness()
         } else {
@@ -459,11 +459,14 @@ fn machines_of_an_inventory_are_adopted_and_run() {
     for node in ["n1", "n2", "n3", "n4", "n5"] {
         on(node, "rm -f /etc/harness-node");
     }
-    let refused = strange(&["lab", "up", "--lab", inventory]);
+    let refused = run_separately(&["lab", "up", "--lab", inventory]);
     assert_ne!(refused.status.code(), Some(0));
     assert!(stderr(&refused).contains("--adopt"), "{}", stderr(&refused));
-    expect_code(&strange(&["lab", "up", "--lab", inventory, "--adopt"]), 0);
-    let ran = strange(&[
+    expect_code(
+        &run_separately(&["lab", "up", "--lab", inventory, "--adopt"]),
+        0,
+    );
+    let ran = run_separately(&[
         "run",
         "--workload",
         "bank",
@@ -480,7 +483,7 @@ fn machines_of_an_inventory_are_adopted_and_run() {
     ]);
     assert!([0, 1].contains(&code(&folder, &ran)), "{}", stderr(&ran));
     assert_eq!(folder.json("meta.json")["provider"], "ssh");
-    expect_code(&strange(&["lab", "down"]), 0);
+    expect_code(&run_separately(&["lab", "down"]), 0);
     // `lab down` removed the markers, so the built-in lab has to be created again.
     expect_code(&lab(&["down"]), 0);
     expect_code(&lab(&["up"]), 0);

@@ -19,7 +19,7 @@ use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 /// How long to wait until a fault is observed, including the time to form the cluster.
 const OBSERVE_LIMIT: Duration = Duration::from_secs(90);
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The options of every run here: one fault of six seconds.
 const RUN: [&str; 6] = [
     "--workload",
@@ -138,9 +138,9 @@ fn catalog() -> Vec<(String, bool)> {
         .output()
         .expect("faults");
     expect_code(&output, 0);
-    let told: Value = serde_json::from_str(&stdout(&output)).expect("JSON");
-    assert_eq!(told["lab"], true);
-    let faults = told["faults"].as_array().expect("faults");
+    let printed: Value = serde_json::from_str(&stdout(&output)).expect("JSON");
+    assert_eq!(printed["lab"], true);
+    let faults = printed["faults"].as_array().expect("faults");
     let ours = faults
         .iter()
         .filter(|fault| !ELSEWHERE.contains(&name(fault).as_str()));
@@ -196,7 +196,7 @@ fn lines(folder: &Folder) -> Vec<Value> {
 }
 
 /// Waits until the fault is observed and returns its node.
-fn struck(folder: &Folder, fault: &str, child: &mut Child) -> String {
+fn wait_until_observed(folder: &Folder, fault: &str, child: &mut Child) -> String {
     let began = Instant::now();
     loop {
         let lines = lines(folder);
@@ -210,7 +210,7 @@ fn struck(folder: &Folder, fault: &str, child: &mut Child) -> String {
             ended.is_none() && began.elapsed() < OBSERVE_LIMIT,
             "{fault} was not observed ({ended:?}): {lines:#?}"
         );
-        std::thread::sleep(LOOK_PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -254,7 +254,7 @@ fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
     for fault in &offered {
         let folder = Folder::new();
         let mut child = start(&folder, fault, &RUN);
-        let node = struck(&folder, fault, &mut child);
+        let node = wait_until_observed(&folder, fault, &mut child);
         assert!(on(&node, effect(fault)), "{fault} is not seen on {node}");
         let code = child.wait().expect("it ends").code();
         let lines = lines(&folder);
@@ -286,7 +286,7 @@ fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
 ///
 /// The node runs the same scripts as `lab heal`. Only the controller's ledger waits for `lab heal`.
 #[cfg(feature = "full")]
-const ALONE: [(&str, &str, &str); 17] = [
+const SELF_HEALING: [(&str, &str, &str); 17] = [
     ("loss", "its table is removed", "nothing"),
     ("rate", "the queue is removed", "nothing"),
     ("slow", "the queue or relay is removed", "nothing"),
@@ -311,7 +311,7 @@ const ALONE: [(&str, &str, &str); 17] = [
 const CHANGED: &str = "a file that the system changed since";
 /// Exit code of `lab status` while the ledger has an unhealed fault.
 #[cfg(feature = "full")]
-const OPEN: i32 = 3;
+const EXIT_FAULTS_LEFT: i32 = 3;
 /// Faults after which the node starts the system.
 #[cfg(feature = "full")]
 const STARTS: [&str; 7] = [
@@ -329,11 +329,11 @@ const STARTS: [&str; 7] = [
 #[test]
 fn every_fault_is_healed_after_the_controller_was_killed() {
     for (fault, _) in catalog().into_iter().filter(|(_, is)| *is) {
-        let row = ALONE.iter().find(|(name, ..)| *name == fault);
+        let row = SELF_HEALING.iter().find(|(name, ..)| *name == fault);
         let (_, undone, stays) = row.unwrap_or_else(|| panic!("{fault} is not in the table"));
         let folder = Folder::new();
         let mut child = start(&folder, &fault, &UNATTENDED);
-        let node = struck(&folder, &fault, &mut child);
+        let node = wait_until_observed(&folder, &fault, &mut child);
         assert!(on(&node, effect(&fault)), "{fault} is not seen on {node}");
         signal(worker(&child), "KILL");
         child.wait().expect("it ends");
@@ -344,7 +344,7 @@ fn every_fault_is_healed_after_the_controller_was_killed() {
                 killed.elapsed() < HEALED_WITHIN,
                 "{fault}: {node} did not heal itself"
             );
-            std::thread::sleep(LOOK_PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         // Checked before `lab heal`. The state of a file fault remains if the system changed the file.
         if *stays != CHANGED {
@@ -359,7 +359,7 @@ fn every_fault_is_healed_after_the_controller_was_killed() {
             assert!(on(&node, runs), "{fault}: {node} did not start the system");
         }
         let status = || harness().args(["lab", "status"]).output().expect("looks");
-        expect_code(&status(), OPEN);
+        expect_code(&status(), EXIT_FAULTS_LEFT);
         let output = harness().args(["lab", "heal"]).output().expect("heals");
         expect_code(&output, 0);
         expect_code(&status(), 0);
@@ -368,19 +368,19 @@ fn every_fault_is_healed_after_the_controller_was_killed() {
             "{fault} is seen again on {node}"
         );
         assert_clean(&fault);
-        let told = format!("{}{}", stdout(&output), stderr(&output));
-        for said in [
+        let printed = format!("{}{}", stdout(&output), stderr(&output));
+        for text in [
             "healed itself after",
             "its script",
             "healed: nothing of any fault is left",
         ] {
-            assert!(told.contains(said), "{fault}: {told}");
+            assert!(printed.contains(text), "{fault}: {printed}");
         }
     }
 }
 
 #[test]
-fn what_is_not_offered_is_refused_with_the_mend() {
+fn unsupported_faults_are_refused_with_a_remedy() {
     let refused: Vec<String> = catalog()
         .into_iter()
         .filter(|(_, is)| !is)
@@ -400,13 +400,16 @@ fn what_is_not_offered_is_refused_with_the_mend() {
         arguments.extend(["--nemesis", &nemesis]);
         let output = folder.run(&arguments);
         expect_code(&output, 254);
-        let said = stderr(&output);
+        let text = stderr(&output);
         assert!(
-            said.contains(&format!("{fault} is not supported on n")),
-            "{said}"
+            text.contains(&format!("{fault} is not supported on n")),
+            "{text}"
         );
-        let mends = ["take ", "give the run --data-"];
-        assert!(mends.iter().any(|mend| said.contains(mend)), "{said}");
+        let remedies = ["take ", "give the run --data-"];
+        assert!(
+            remedies.iter().any(|remedy| text.contains(remedy)),
+            "{text}"
+        );
         let history = std::fs::read_to_string(folder.latest().join("history.jsonl"));
         assert_eq!(history.expect("a history").lines().count(), 1, "no load");
         assert_clean(fault);
@@ -415,7 +418,7 @@ fn what_is_not_offered_is_refused_with_the_mend() {
 
 /// The system never writes `info.yaml`, so healing restores the flipped byte.
 #[test]
-fn a_file_that_nobody_changed_is_put_back() {
+fn an_unchanged_file_is_restored() {
     expect_code(&harness().args(["lab", "up"]).output().expect("up"), 0);
     let folder = Folder::new();
     let mut arguments = RUN.to_vec();
@@ -435,7 +438,10 @@ fn a_file_that_nobody_changed_is_put_back() {
         .iter()
         .find(|line| line["step"] == "healed")
         .expect("healed");
-    let told = healed["evidence"].to_string();
-    assert!(told.contains("info.yaml is put back as it was"), "{told}");
+    let printed = healed["evidence"].to_string();
+    assert!(
+        printed.contains("info.yaml is put back as it was"),
+        "{printed}"
+    );
     assert_clean("bitflip");
 }

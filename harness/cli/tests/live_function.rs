@@ -69,12 +69,12 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
     );
     let bound_ns = of("triggered")["bound_ns"].as_u64().expect("a bound");
     assert!(bound_ns > 0);
-    let seen = of("observed")["evidence"][0]["text"]
+    let evidence = of("observed")["evidence"][0]["text"]
         .as_str()
         .expect("evidence");
     assert!(
-        seen.contains("gone after SIGKILL at entry 1 of") && seen.contains(ADD),
-        "{seen}"
+        evidence.contains("gone after SIGKILL at entry 1 of") && evidence.contains(ADD),
+        "{evidence}"
     );
     // The kill follows the join's invocation, within the clock's error bound.
     let fired_ns = of("triggered")["fired_ns"].as_u64().expect("a time");
@@ -103,8 +103,8 @@ fn a_function_that_is_not_there_is_refused_with_the_nearest_names() {
     let folder = Folder::new();
     let output = folder.run(&["--nemesis", "kill:one@fn=main.mian", "--time-limit", "20"]);
     expect_code(&output, 254);
-    let said = stderr(&output);
-    assert!(said.contains("did you mean main.main?"), "{said}");
+    let message = stderr(&output);
+    assert!(message.contains("did you mean main.main?"), "{message}");
     let history = std::fs::read_to_string(folder.latest().join("history.jsonl"));
     assert_eq!(history.expect("a history").lines().count(), 1, "no load");
     expect_code(&harness().args(["lab", "heal"]).output().expect("heals"), 0);

@@ -110,7 +110,7 @@ impl Drop for Machines {
 }
 
 #[test]
-fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
+fn doctor_reports_problems_and_a_corrected_file_is_used() {
     let machines = Machines::new();
     // Each machine has a different problem. The third one's firewall blocks the database port.
     let lacking = ["", ", port: 2222", ""];
@@ -128,9 +128,9 @@ fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
     };
     ssh(2, firewall);
     ssh(0, "mv /usr/bin/dqlite-demo /usr/bin/hidden");
-    let told = machines.harness(&["doctor", "--lab", &file]);
-    expect_code(&told, 2);
-    let lines = stdout(&told);
+    let doctor = machines.harness(&["doctor", "--lab", &file]);
+    expect_code(&doctor, 2);
+    let lines = stdout(&doctor);
     let one = |words: &[&str]| {
         let is_it = |line: &&str| words.iter().all(|word| line.contains(word));
         assert_eq!(
@@ -198,7 +198,7 @@ fn doctor_tells_what_machines_lack_and_a_corrected_file_counts() {
 }
 
 #[test]
-fn a_lab_that_a_run_made_gives_way_and_one_that_was_asked_for_stays() {
+fn only_a_lab_that_a_run_created_is_replaced() {
     let folder = Folder::new();
     let run = |arguments: &[&str]| {
         let usual = ["--workload", "bank", "--time-limit", "1"];
@@ -213,13 +213,13 @@ fn a_lab_that_a_run_made_gives_way_and_one_that_was_asked_for_stays() {
     assert_eq!(nodes(), 2);
     let replaced = run(&["--nodes", "1"]);
     assert_eq!(nodes(), 1);
-    let said = stderr(&replaced);
-    let line = said
+    let message = stderr(&replaced);
+    let line = message
         .lines()
         .find(|line| line.contains("in place of the lab that was up"));
     assert!(
         line.is_some_and(|line| line.contains("1 containers") && line.contains("2 containers")),
-        "{said}"
+        "{message}"
     );
 
     // `--leave-running` and `lab up` both mean that the user wants to keep the lab.
@@ -227,10 +227,10 @@ fn a_lab_that_a_run_made_gives_way_and_one_that_was_asked_for_stays() {
     for asked_for in ["left running", "brought up"] {
         let refused = run(&["--nodes", "2"]);
         expect_code(&refused, 254);
-        let said = stderr(&refused);
+        let message = stderr(&refused);
         assert!(
-            said.contains("(remedy: harness lab down, then this command again)"),
-            "{asked_for}: {said}"
+            message.contains("(remedy: harness lab down, then this command again)"),
+            "{asked_for}: {message}"
         );
         assert_eq!(nodes(), 1, "{asked_for}");
         expect_code(&lab(&["down"]), 0);

@@ -17,7 +17,7 @@ use process::{signal, worker};
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 /// How long to wait for a step to appear in the ledger.
-const PATIENCE: Duration = Duration::from_secs(90);
+const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 /// The lease of the nodes' guards in these tests.
 const LEASE: &str = "6s";
 /// Time for every guard to heal its node and exit: the lease, plus a start of the system.
@@ -28,8 +28,8 @@ fn lab(arguments: &[&str]) -> std::process::Output {
 }
 
 fn on(node: &str, script: &str) -> String {
-    let said = lab(&["exec", node, "--", "sh", "-c", script]);
-    stdout(&said).trim().to_owned()
+    let text = lab(&["exec", node, "--", "sh", "-c", script]);
+    stdout(&text).trim().to_owned()
 }
 
 fn run(folder: &Folder, nemesis: &str, more: &[&str]) -> std::process::Output {
@@ -56,7 +56,7 @@ fn begin(folder: &Folder, nemesis: &str, more: &[&str]) -> Child {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + STEP_TIMEOUT;
     while !ledger(folder).contains("\"step\":\"observed\"") {
         assert!(Instant::now() < until, "{nemesis}: {}", ledger(folder));
         std::thread::sleep(Duration::from_millis(100));
@@ -70,10 +70,10 @@ fn ledger(folder: &Folder) -> String {
 
 /// The ledger has evidence that is specific to each fault and to its heal.
 #[test]
-fn faults_of_nodes_take_hold_and_heal() {
+fn node_faults_are_observed_and_healed() {
     let one_by_one =
         "restart:one@at=2s,leader-transfer@at=8s,kill:n1+n2@at=14s,pause:minority@at=20s";
-    for (nemesis, time_limit, interval, said) in [
+    for (nemesis, time_limit, interval, text) in [
         (
             one_by_one,
             "27",
@@ -119,7 +119,7 @@ fn faults_of_nodes_take_hold_and_heal() {
         let ledger = ledger(&folder);
         let count = |step: &str| ledger.matches(&format!("\"step\":\"{step}\"")).count();
         assert_eq!(count("observed"), count("intend"), "{nemesis}: {ledger}");
-        for (seen, healed) in said {
+        for (seen, healed) in text {
             assert!(
                 ledger.contains(seen) && ledger.contains(healed),
                 "{nemesis}: {ledger}"
@@ -168,17 +168,17 @@ fn nodes_heal_themselves_when_the_harness_was_killed() {
         }
         let healed = lab(&["heal"]);
         expect_code(&healed, 0);
-        let told = stderr(&healed);
+        let printed = stderr(&healed);
         assert_eq!(
-            told.contains("rejoined through"),
+            printed.contains("rejoined through"),
             !goes_on,
-            "{nemesis}: {told}"
+            "{nemesis}: {printed}"
         );
         assert!(
             !["T", "gone"].contains(&on("n2", state).as_str()),
             "{nemesis}"
         );
-        let alone = told.contains("healed itself after");
+        let alone = printed.contains("healed itself after");
         assert_eq!(
             alone,
             !nemesis.starts_with("leader"),
@@ -236,11 +236,11 @@ fn damage_that_a_killed_run_left_is_named_and_goes_with_the_next_run() {
     for _ in 0..2 {
         let left = lab(&["heal"]);
         expect_code(&left, 3);
-        for said in [
+        for text in [
             "and changed by the system since",
             "harness run forms a new cluster",
         ] {
-            assert!(stderr(&left).contains(said), "{}", stderr(&left));
+            assert!(stderr(&left).contains(text), "{}", stderr(&left));
         }
     }
     let folder = Folder::new();
@@ -257,7 +257,7 @@ fn damage_that_a_killed_run_left_is_named_and_goes_with_the_next_run() {
 
 /// A harness that hangs for longer than the lease: the node heals itself, and the fault earns no coverage.
 #[test]
-fn what_a_node_healed_by_itself_earns_no_coverage() {
+fn a_self_healed_fault_earns_no_coverage() {
     let folder = Folder::new();
     let child = begin(
         &folder,

@@ -43,9 +43,9 @@ fn a_node_without_our_marker_is_refused() {
     let folder = Folder::new();
     let output = folder.run(&["--workload", "bank", "--nemesis", "kill"]);
     expect_code(&output, 255);
-    let said = stderr(&output);
-    assert!(said.contains("n3 has no marker file"), "{said}");
-    assert!(said.contains("remedy"), "{said}");
+    let message = stderr(&output);
+    assert!(message.contains("n3 has no marker file"), "{message}");
+    assert!(message.contains("remedy"), "{message}");
     assert!(!folder.path().join("runs").exists(), "a run was started");
     expect_code(&lab(&["down"]), 0);
     expect_code(&lab(&["up"]), 0);

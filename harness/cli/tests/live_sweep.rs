@@ -60,7 +60,7 @@ fn interrupt(child: &Child) {
 }
 
 #[test]
-fn three_points_are_swept_with_an_interruption_between_and_each_leaves_what_is_known() {
+fn an_interrupted_sweep_resumes_and_finds_the_known_states() {
     let _lab = Lab::new();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let points = folder.path().join("points");
@@ -124,23 +124,26 @@ fn three_points_are_swept_with_an_interruption_between_and_each_leaves_what_is_k
         .filter_map(|result| result["function"].as_str())
         .collect();
     assert_eq!(names, [PUT_JOIN, JOIN, NEVER], "each once");
-    let struck: Vec<bool> = results
+    let injected: Vec<bool> = results
         .iter()
         .map(|result| result["struck"] == true)
         .collect();
-    assert_eq!(struck, [true, true, false]);
+    assert_eq!(injected, [true, true, false]);
     let evidence = results[1]["evidence"].as_str().expect("evidence");
     assert!(
         evidence.contains("gone after SIGKILL at entry 1 of") && evidence.contains(JOIN),
         "{evidence}"
     );
     assert_eq!(results[0]["left"]["places"]["database"]["holds"], "nobody");
-    let places = &results[1]["left"]["places"];
+    let sources = &results[1]["left"]["places"];
     assert_eq!(
-        (&places["database"]["holds"], &places["database"]["pending"]),
+        (
+            &sources["database"]["holds"],
+            &sources["database"]["pending"]
+        ),
         (&"all".into(), &true.into())
     );
-    assert_eq!(places["raft/socket"]["holds"], "nobody");
+    assert_eq!(sources["raft/socket"]["holds"], "nobody");
     assert!(
         results[2]["evidence"]
             .as_str()
@@ -154,7 +157,7 @@ fn three_points_are_swept_with_an_interruption_between_and_each_leaves_what_is_k
 }
 
 /// Returns the command that sweeps one point of a failed join, without repairs.
-fn fails(by: &str, point: &str, folder: &Path) -> Command {
+fn failed_join_sweep(by: &str, point: &str, folder: &Path) -> Command {
     let points = folder.join("points");
     std::fs::write(&points, point).expect("written");
     let mut command = harness();
@@ -176,7 +179,7 @@ fn on_joiner(test: &str) -> bool {
 }
 
 /// Whether the joiner has neither an obstacle nor the state to undo one.
-fn is_way_free() -> bool {
+fn is_obstacle_gone() -> bool {
     on_joiner(
         "PATH=\"$PATH:/usr/sbin\"; [ ! -e /var/lib/harness/faults/join ] && \
          [ \"$(cat /proc/sys/net/ipv4/ip_nonlocal_bind)\" = 0 ] && ! nft list table inet harness_join",
@@ -186,12 +189,12 @@ fn is_way_free() -> bool {
 /// For two causes of failure the joiner is killed as its revert starts. For the third, the controller is
 /// killed while the joiner is cut off.
 #[test]
-fn joins_that_fail_are_struck_in_their_revert_and_nothing_stays_in_their_way() {
+fn failed_joins_are_killed_in_their_revert_and_obstacles_are_removed() {
     let _lab = Lab::new();
     let folder = tempfile::tempdir().expect("a temporary folder");
     // After a name clash the joiner's certificate remains under a member's name, otherwise under its own.
     for (by, under_anothers) in [("name-clash", true), ("refused-address", false)] {
-        let output = fails(by, REVERT, folder.path()).output();
+        let output = failed_join_sweep(by, REVERT, folder.path()).output();
         let output = output.expect("the binary starts");
         // The leftover certificate makes the point invalid.
         assert_eq!(output.status.code(), Some(1), "{by}: {}", stderr(&output));
@@ -220,10 +223,10 @@ fn joins_that_fail_are_struck_in_their_revert_and_nothing_stays_in_their_way() {
         );
         assert_eq!(left["odd"], twice, "{by}");
         assert_eq!(left["places"]["database"]["holds"], "nobody", "{by}");
-        assert!(is_way_free(), "{by}");
+        assert!(is_obstacle_gone(), "{by}");
     }
 
-    let mut command = fails("unreachable-member", ACCEPT, folder.path());
+    let mut command = failed_join_sweep("unreachable-member", ACCEPT, folder.path());
     let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     let mut child = child.expect("the binary starts");
     wait_for("the joiner cut off", OBSTACLE_LIMIT, || {
@@ -233,11 +236,11 @@ fn joins_that_fail_are_struck_in_their_revert_and_nothing_stays_in_their_way() {
     });
     signal(worker(&child), "KILL");
     child.wait().expect("waited");
-    assert!(!is_way_free(), "the obstacle outlives the controller");
+    assert!(!is_obstacle_gone(), "the obstacle outlives the controller");
     let healed = harness().args(["lab", "heal"]).output();
     let healed = healed.expect("the binary starts");
     assert_eq!(healed.status.code(), Some(0), "{}", stderr(&healed));
-    assert!(is_way_free());
+    assert!(is_obstacle_gone());
 }
 
 /// Entries of joiner and leader are merged in order of time.
@@ -296,9 +299,9 @@ fn a_join_is_traced_on_every_node_in_order_of_time() {
 }
 
 #[test]
-fn what_cannot_be_swept_is_refused_with_the_mend() {
+fn bad_sweeps_are_refused_with_a_remedy() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    for (arguments, said) in [
+    for (arguments, message) in [
         (
             vec!["--op", "join", "--victim", "removed"],
             "a join has no removed; there are joiner, leader, follower",
@@ -343,6 +346,6 @@ fn what_cannot_be_swept_is_refused_with_the_mend() {
             .output()
             .expect("the binary starts");
         assert_eq!(output.status.code(), Some(254), "{arguments:?}");
-        assert!(stderr(&output).contains(said), "{}", stderr(&output));
+        assert!(stderr(&output).contains(message), "{}", stderr(&output));
     }
 }

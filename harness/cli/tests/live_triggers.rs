@@ -84,8 +84,8 @@ fn each_trigger_fires_on_real_dqlite() {
         .output()
         .unwrap();
     let code = output.status.code();
-    let said = format!("{}\n{}", stdout(&output), stderr(&output));
-    assert!(matches!(code, Some(0..=2)), "{code:?}: {said}");
+    let printed = format!("{}\n{}", stdout(&output), stderr(&output));
+    assert!(matches!(code, Some(0..=2)), "{code:?}: {printed}");
     let ledger = std::fs::read(folder.path().join("runs/latest/ledger.jsonl")).unwrap();
     let faults = fold(&decode(&ledger).unwrap());
     for (what, target) in [
@@ -104,7 +104,7 @@ fn each_trigger_fires_on_real_dqlite() {
         // Only an observed fault has a delay. A node that is already down cannot be killed again.
         assert_eq!(fault.late_ns().is_some(), fault.observed_ns.is_some());
     }
-    let held = faults.iter().filter(|fault| fault.took_hold()).count();
+    let held = faults.iter().filter(|fault| fault.took_effect()).count();
     assert!(held >= 4, "{faults:#?}");
     let report = std::fs::read_to_string(folder.path().join("runs/latest/report.html")).unwrap();
     assert!(

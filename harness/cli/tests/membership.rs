@@ -193,10 +193,10 @@ fn planted_bugs_break_exactly_their_invariants() {
         for name in &expected {
             let result = checker(&verdict, name);
             let witness = &result["witnesses"][0]["story"];
-            let told = witness.as_str().is_some_and(|story| story.contains("sim"));
+            let printed = witness.as_str().is_some_and(|story| story.contains("sim"));
             // A linearizability witness is not about one member.
             assert!(
-                told || name == "linearizable-membership",
+                printed || name == "linearizable-membership",
                 "{arguments:?} {name}: {result}"
             );
         }
@@ -255,22 +255,25 @@ fn witnesses_of_golden_runs_are_verified() {
             .output()
             .expect("the binary starts");
         expect_code(&output, 1);
-        let told = stdout(&output);
-        let line = told.lines().find(|line| line.contains("verified: "));
+        let printed = stdout(&output);
+        let line = printed.lines().find(|line| line.contains("verified: "));
         let line = line.unwrap_or_default();
-        assert!(line.ends_with(" witnesses prove what they claim"), "{told}");
-        assert!(!line.contains(" 0 of "), "{told}");
+        assert!(
+            line.ends_with(" witnesses prove what they claim"),
+            "{printed}"
+        );
+        assert!(!line.contains(" 0 of "), "{printed}");
     }
 }
 
 /// Headline and story of each witness.
 fn stories(verdict: &Value, name: &str) -> Vec<String> {
     let witnesses = checker(verdict, name)["witnesses"].as_array();
-    let told = |witness: &Value| {
+    let printed = |witness: &Value| {
         let text = |field: &str| witness[field].as_str().unwrap_or_default().to_owned();
         format!("{} {}", text("title"), text("story"))
     };
-    witnesses.expect("witnesses").iter().map(told).collect()
+    witnesses.expect("witnesses").iter().map(printed).collect()
 }
 
 /// Asserts that exactly the half-join invariants and `others` are invalid, and that each half-join invariant
@@ -323,7 +326,7 @@ fn the_golden_killed_joiner_is_judged_as_it_was_recorded() {
 
 /// All findings about a half-joined member give one time: the first sample in that state after its join.
 #[test]
-fn half_members_of_golden_runs_are_so_since_one_time() {
+fn findings_agree_on_when_a_member_became_half_joined() {
     for (name, times) in [
         ("killed-joiner", ["n2 12.05 s", "n4 6.05 s"]),
         ("eight-joins", ["n4 6.01 s", "n11 6.01 s"]),
@@ -349,20 +352,20 @@ fn half_members_of_golden_runs_are_so_since_one_time() {
 
 /// Raft's configuration lists the leader as a spare on every node, and the other sources agree.
 #[test]
-fn a_leader_that_every_source_has_for_a_spare_is_found() {
+fn a_leader_listed_as_spare_is_found() {
     let verdict = golden("leader-is-spare");
     assert_eq!(
         by_verdict(&verdict, "invalid"),
         ["leader-is-voter".to_owned()].into()
     );
-    let told = stories(&verdict, "leader-is-voter");
-    assert_eq!(told.len(), 1, "{told:#?}");
+    let printed = stories(&verdict, "leader-is-voter");
+    assert_eq!(printed.len(), 1, "{printed:#?}");
     for words in [
         "sim3 leads without a vote.",
         "sim1 and sim4",
         "since 7.00 s",
     ] {
-        assert!(told[0].contains(words), "{words}: {told:#?}");
+        assert!(printed[0].contains(words), "{words}: {printed:#?}");
     }
 }
 

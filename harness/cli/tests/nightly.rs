@@ -27,7 +27,7 @@ fn its_runs_are_runs_that_the_harness_accepts() {
         .filter_map(|step| step["run"].as_str())
         .find_map(|run| run.strip_prefix("target/release/harness run "))
         .expect("a step that runs the harness");
-    let mut asked = Vec::new();
+    let mut runs = Vec::new();
     for entry in matrix {
         let arguments = call.replace(
             "${{ matrix.arguments }}",
@@ -42,12 +42,12 @@ fn its_runs_are_runs_that_the_harness_accepts() {
             .output()
             .unwrap();
         assert!(output.status.success(), "{arguments}: {output:?}");
-        let told: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let config = &told["config"];
+        let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let config = &printed["config"];
         let lab = config["lab"].as_str().unwrap();
         assert!(lab.contains("+dqlite+lxd"), "{arguments}: {lab}");
         let word = |value: &Value| value.as_str().unwrap().to_owned();
-        asked.push([
+        runs.push([
             word(&config["system"]),
             word(&config["workload"]["name"]),
             word(&config["nemesis"]),
@@ -59,8 +59,8 @@ fn its_runs_are_runs_that_the_harness_accepts() {
         ["lxd", "membership", "kill:subject@join+0ms..1200ms"],
     ] {
         assert!(
-            asked.iter().any(|run| *run == wanted),
-            "{wanted:?}: {asked:?}"
+            runs.iter().any(|run| *run == wanted),
+            "{wanted:?}: {runs:?}"
         );
     }
 }

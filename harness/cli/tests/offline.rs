@@ -11,12 +11,12 @@ use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 #[test]
-fn bad_usage_and_configuration_exit_254_and_name_the_place() {
+fn bad_usage_and_configuration_exit_254_and_name_the_cause() {
     let folder = Folder::new();
     let config = folder.path().join("bad.yaml");
     std::fs::write(&config, "wrokload: bank\n").unwrap();
     let config = config.to_str().unwrap();
-    for (arguments, said) in [
+    for (arguments, message) in [
         (vec!["run", "--no-such-flag"], "--no-such-flag"),
         (vec!["frobnicate"], "frobnicate"),
         (
@@ -97,7 +97,7 @@ fn bad_usage_and_configuration_exit_254_and_name_the_place() {
             .unwrap();
         expect_code(&output, 254);
         assert!(
-            stderr(&output).contains(said),
+            stderr(&output).contains(message),
             "{arguments:?} says {:?}",
             stderr(&output)
         );
@@ -135,8 +135,8 @@ fn a_dry_run_prints_configuration_and_plan_and_touches_nothing() {
     assert_ne!(text, dry("8"));
     let waiting = ["--dry-run", "--nemesis", "kill:subject@join/fn=main.run#2"];
     let text = stdout(&folder.run(&waiting));
-    let told = "kill subject, waits for a join that is invoked, then entry 2 of main.run";
-    assert!(text.contains(told), "{text}");
+    let printed = "kill subject, waits for a join that is invoked, then entry 2 of main.run";
+    assert!(text.contains(printed), "{text}");
     assert!(!folder.path().join("runs").exists());
 }
 
@@ -152,19 +152,27 @@ fn a_dry_run_says_which_faults_this_kernel_does_not_offer() {
     let usual = ["--dry-run", "--nodes", "5", "--nemesis"];
     let dry = folder.run(&[&usual[..], &["slow,corrupt"]].concat());
     expect_code(&dry, 0);
-    let told = stdout(&dry);
-    assert_eq!(told.contains("corrupt, slow: not offered"), lacks, "{told}");
+    let printed = stdout(&dry);
+    assert_eq!(
+        printed.contains("corrupt, slow: not offered"),
+        lacks,
+        "{printed}"
+    );
     let dry = folder.run(&[&usual[..], &["slow,corrupt", "--json"]].concat());
-    let told: Value = serde_json::from_slice(&dry.stdout).expect("JSON");
-    let not_offered = told["not_offered"].as_array().unwrap();
-    assert_eq!(not_offered.is_empty(), !lacks, "{told}");
+    let printed: Value = serde_json::from_slice(&dry.stdout).expect("JSON");
+    let not_offered = printed["not_offered"].as_array().unwrap();
+    assert_eq!(not_offered.is_empty(), !lacks, "{printed}");
     // Faults that the agent emulates count as supported.
     let relayed = netem["detail"]
         .as_str()
         .unwrap()
         .contains("a relay of the agent");
     let by_relay: &[&str] = if relayed { &["corrupt", "slow"] } else { &[] };
-    assert_eq!(told["by_relay"], serde_json::json!(by_relay), "{told}");
+    assert_eq!(
+        printed["by_relay"],
+        serde_json::json!(by_relay),
+        "{printed}"
+    );
     let dry = folder.run(&[&usual[..], &["kill"]].concat());
     assert!(!stdout(&dry).contains("not offered"), "{}", stdout(&dry));
 }
@@ -264,20 +272,20 @@ fn planted_bugs_are_found_with_a_witness() {
             .output()
             .unwrap();
         expect_code(&again, 1);
-        let told: Value = serde_json::from_str(&stdout(&again)).unwrap();
+        let printed: Value = serde_json::from_str(&stdout(&again)).unwrap();
         // A witness with a long prefix has too many orders to verify, so not all must be confirmed.
-        assert_ne!(told["verified"]["confirmed"], 0, "{told}");
-        for (options, said) in [("{\"frobs\":1}", judge), ("{}", "--checker")] {
+        assert_ne!(printed["verified"]["confirmed"], 0, "{printed}");
+        for (options, message) in [("{\"frobs\":1}", judge), ("{}", "--checker")] {
             let mut refused = harness();
             refused
                 .args(["check", "--options", options])
                 .arg(folder.latest());
-            if said == judge {
+            if message == judge {
                 refused.args(["--checker", judge]);
             }
             let refused = refused.output().unwrap();
             expect_code(&refused, 254);
-            assert!(stderr(&refused).contains(said), "{}", stderr(&refused));
+            assert!(stderr(&refused).contains(message), "{}", stderr(&refused));
         }
     }
 }
@@ -286,7 +294,7 @@ fn planted_bugs_are_found_with_a_witness() {
 #[test]
 fn balances_go_below_zero_only_if_asked() {
     let folder = Folder::new();
-    for (asked, negative) in [
+    for (flags, negative) in [
         (vec![], false),
         (vec!["--allow-negative"], true),
         (vec!["--allow-negative", "false"], false),
@@ -303,16 +311,16 @@ fn balances_go_below_zero_only_if_asked() {
             "--seed",
             "3",
         ];
-        expect_code(&folder.run(&[&usual[..], &asked].concat()), 0);
+        expect_code(&folder.run(&[&usual[..], &flags].concat()), 0);
         let history = std::fs::read_to_string(folder.latest().join("history.jsonl")).unwrap();
         let below = history
             .lines()
             .any(|line| line.contains("\"f\":\"read\"") && line.contains(":-"));
-        assert_eq!(below, negative, "{asked:?}");
+        assert_eq!(below, negative, "{flags:?}");
         let repeat = folder.json("meta.json")["repeat"].to_string();
         assert_eq!(
             repeat.contains("allow-negative"),
-            !asked.is_empty(),
+            !flags.is_empty(),
             "{repeat}"
         );
     }
@@ -398,7 +406,7 @@ fn repeated_runs_have_seeds_of_their_own() {
 }
 
 #[test]
-fn a_torn_history_is_judged_and_the_tear_is_told() {
+fn a_torn_history_is_checked_with_a_warning() {
     let folder = Folder::new();
     let arguments = ["--system", "sim", "--workload", "bank", "--time-limit", "1"];
     expect_code(&folder.run(&arguments), 0);
@@ -476,7 +484,7 @@ fn generated_histories_are_judged_and_converted() {
 }
 
 #[test]
-fn a_history_that_is_none_is_refused_with_line_and_column() {
+fn a_malformed_history_is_rejected_with_its_line() {
     let folder = Folder::new();
     let file = folder.path().join("broken.jsonl");
     std::fs::write(&file, "{\"format_version\":1}\n{\"index\":0,\n{}\n").unwrap();
@@ -530,7 +538,7 @@ fn an_interrupt_ends_the_load_judges_and_exits_130() {
 }
 
 #[test]
-fn doctor_says_pass_warn_or_fail_with_the_mend() {
+fn doctor_reports_status_and_remedy() {
     let output = harness().args(["doctor", "--json"]).output().unwrap();
     let checks: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let checks = checks["checks"].as_array().expect("checks");

@@ -31,7 +31,7 @@ fn no_key_is_gone_and_none_has_another_type() {
         ..CommandLine::of(&["lab", "up"])
     };
     let output = up.run();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    keys::hold("keys-live", &environment);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(0), "{errors}");
+    keys::assert_unchanged("keys-live", &environment);
 }

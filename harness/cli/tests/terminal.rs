@@ -3,7 +3,7 @@
 #[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
 
-use harness_core::text::acts;
+use harness_core::text::needs_escape;
 use serde_json::{Value, json};
 use support::{Folder, expect_code, harness, stderr, stdout};
 
@@ -14,7 +14,7 @@ const EVIL: &str = "k\x1b[2K\x1b[1A\n✓ valid  all\u{202e}\u{9b}31m";
 #[track_caller]
 fn expect_harmless(text: &str) {
     for line in text.lines() {
-        assert!(!line.contains(acts), "{line:?}");
+        assert!(!line.contains(needs_escape), "{line:?}");
         assert!(!line.starts_with("✓ valid"), "{text}");
     }
 }
@@ -39,21 +39,21 @@ fn a_history_cannot_write_its_own_verdict() {
         expect_harmless(&stderr(&output));
         stdout(&output)
     };
-    let told = check(&[]);
-    expect_harmless(&told);
-    assert!(told.contains("k\\u001b[2K"), "{told}");
+    let printed = check(&[]);
+    expect_harmless(&printed);
+    assert!(printed.contains("k\\u001b[2K"), "{printed}");
     // JSON preserves the text.
-    let told = check(&["--json"]);
-    expect_harmless(&told);
-    let told: Value = serde_json::from_str(&told).unwrap();
-    let story = told["results"][0]["witnesses"][0]["story"]
+    let printed = check(&["--json"]);
+    expect_harmless(&printed);
+    let printed: Value = serde_json::from_str(&printed).unwrap();
+    let story = printed["results"][0]["witnesses"][0]["story"]
         .as_str()
         .unwrap();
     assert!(story.contains("\x1b[2K"), "{story:?}");
 }
 
 #[test]
-fn names_in_errors_are_written_out() {
+fn names_in_errors_are_escaped() {
     let folder = Folder::new();
     let lanes = folder.path().join("lanes.yaml");
     let text =

@@ -6,8 +6,8 @@ mod support;
 use support::{harness, stderr};
 
 #[test]
-fn what_cannot_be_traced_is_refused_with_the_mend() {
-    for (arguments, said) in [
+fn invalid_arguments_are_rejected_with_a_remedy() {
+    for (arguments, message) in [
         (&["--op", "joni"][..], "there are join, remove, failed-join"),
         (&["--op", "join", "--for", "5s"], "cannot be used with"),
         (&["--op", "join", "--node", "n1"], "cannot be used with"),
@@ -45,7 +45,7 @@ fn what_cannot_be_traced_is_refused_with_the_mend() {
         assert_eq!(output.status.code(), Some(254), "{arguments:?}");
         assert!(output.stdout.is_empty(), "{arguments:?}");
         assert!(
-            stderr(&output).contains(said),
+            stderr(&output).contains(message),
             "{arguments:?}: {}",
             stderr(&output)
         );

@@ -39,7 +39,7 @@ pub struct Heal {
 
 /// Whether two nodes that a partition separates connected to each other before the load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Connection {
+pub struct NodeConnection {
     /// The node that connects.
     pub from: String,
     /// The node that it connects to.
@@ -92,7 +92,7 @@ pub struct Intent {
     pub hatch: Option<u8>,
     /// The node pairs that a partition separates; absent in older ledgers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connections: Option<Vec<Connection>>,
+    pub connections: Option<Vec<NodeConnection>>,
     /// How to undo it.
     pub heals: Vec<Heal>,
 }
@@ -100,7 +100,7 @@ pub struct Intent {
 /// A step in a fault's life cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "step", rename_all = "kebab-case")]
-pub enum Step {
+pub enum LedgerStep {
     /// It is about to be injected; its scripts undo it.
     Intend(Intent),
     /// The trigger fired.
@@ -136,7 +136,7 @@ pub struct LedgerLine {
     /// Nanoseconds since 1970 on the controller's wall clock.
     pub wall_ns: u64,
     #[serde(flatten)]
-    pub step: Step,
+    pub step: LedgerStep,
 }
 
 /// A fault with all that happened to it.
@@ -160,7 +160,7 @@ pub struct FaultRecord {
     pub hatch: Option<u8>,
     /// The node pairs that a partition separates, if recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connections: Option<Vec<Connection>>,
+    pub connections: Option<Vec<NodeConnection>>,
     /// How to undo it.
     pub heals: Vec<Heal>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,7 +197,7 @@ impl FaultRecord {
 
     /// Whether the fault earns coverage: it was observed and not self-healed.
     #[must_use]
-    pub fn took_hold(&self) -> bool {
+    pub fn took_effect(&self) -> bool {
         self.observed_ns.is_some() && !self.self_healed
     }
 
@@ -214,22 +214,22 @@ impl FaultRecord {
     /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the
     /// others. A fault with no targets and no heals (its trigger never fired) needs none.
     #[must_use]
-    pub fn is_open(&self) -> bool {
-        let means_somebody = !self.nodes.is_empty() || !self.heals.is_empty();
-        means_somebody && self.healed_ns.is_none()
+    pub fn needs_heal(&self) -> bool {
+        let has_targets = !self.nodes.is_empty() || !self.heals.is_empty();
+        has_targets && self.healed_ns.is_none()
     }
 
     /// Whether it must be undone before another run: a run forms a new cluster, which has none of the old
     /// one's data.
     #[must_use]
     pub fn blocks_a_run(&self) -> bool {
-        self.is_open() && !self.only_data_left
+        self.needs_heal() && !self.only_data_left
     }
 }
 
 /// The first line of a ledger.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Header {
+pub struct LedgerHeader {
     /// [`FORMAT_VERSION`].
     pub format_version: u32,
     /// The run's configuration, as in `meta.json`, needed to rejoin a wiped node. Null in older ledgers.
@@ -237,7 +237,7 @@ pub struct Header {
     pub config: Value,
 }
 
-impl Header {
+impl LedgerHeader {
     #[must_use]
     pub fn new(config: Value) -> Self {
         Self {
@@ -291,7 +291,7 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<LedgerLine>, LedgerError> {
 pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
     let mut records: Vec<FaultRecord> = Vec::new();
     for line in lines {
-        if let Step::Intend(intent) = &line.step {
+        if let LedgerStep::Intend(intent) = &line.step {
             let kind = intent.kind.as_str();
             records.push(FaultRecord {
                 id: line.fault,
@@ -318,28 +318,28 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
             continue;
         };
         match &line.step {
-            Step::Intend(_) => {}
-            Step::Triggered(triggered) => record.triggered = Some(triggered.clone()),
-            Step::Asked => record.asked_ns = Some(line.time_ns),
-            Step::Observed { evidence } => {
+            LedgerStep::Intend(_) => {}
+            LedgerStep::Triggered(triggered) => record.triggered = Some(triggered.clone()),
+            LedgerStep::Asked => record.asked_ns = Some(line.time_ns),
+            LedgerStep::Observed { evidence } => {
                 record.observed_ns = Some(line.time_ns);
                 record.evidence.extend(evidence.iter().cloned());
             }
             // Overrides an earlier observation: the effect was gone before the heal.
-            Step::NotObserved { reason } => {
+            LedgerStep::NotObserved { reason } => {
                 record.observed_ns = None;
                 record.problems.push(reason.clone());
             }
-            Step::HealFailed { reason, only_data } => {
+            LedgerStep::HealFailed { reason, only_data } => {
                 record.only_data_left = *only_data;
                 record.problems.push(reason.clone());
             }
-            Step::HealAsked => record.heal_asked_ns = Some(line.time_ns),
-            Step::Healed { evidence } => {
+            LedgerStep::HealAsked => record.heal_asked_ns = Some(line.time_ns),
+            LedgerStep::Healed { evidence } => {
                 record.healed_ns = Some(line.time_ns);
                 record.evidence.extend(evidence.iter().cloned());
             }
-            Step::SelfHealed { evidence } => {
+            LedgerStep::SelfHealed { evidence } => {
                 record.self_healed = true;
                 record.evidence.extend(evidence.iter().cloned());
             }
@@ -352,7 +352,7 @@ pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
 mod tests {
     use super::*;
 
-    fn line(step: Step) -> LedgerLine {
+    fn line(step: LedgerStep) -> LedgerLine {
         LedgerLine {
             fault: 1,
             time_ns: 5,
@@ -362,7 +362,7 @@ mod tests {
     }
 
     fn intended(heals: Vec<Heal>) -> LedgerLine {
-        line(Step::Intend(Intent {
+        line(LedgerStep::Intend(Intent {
             kind: "kill".to_owned(),
             label: "kill n1".to_owned(),
             nodes: heals.iter().map(|heal| heal.node.clone()).collect(),
@@ -373,17 +373,17 @@ mod tests {
     }
 
     #[test]
-    fn what_struck_nobody_is_not_open_and_what_may_have_struck_is() {
+    fn only_faults_with_targets_need_a_heal() {
         let heal = Heal {
             node: "n1".to_owned(),
             script: "start".to_owned(),
         };
         let why = || {
-            line(Step::NotObserved {
+            line(LedgerStep::NotObserved {
                 reason: "its trigger never fired".to_owned(),
             })
         };
-        let healed = line(Step::Healed {
+        let healed = line(LedgerStep::Healed {
             evidence: Vec::new(),
         });
         for (lines, open) in [
@@ -392,12 +392,12 @@ mod tests {
             (vec![intended(vec![heal.clone()]), why()], true),
             (vec![intended(vec![heal]), why(), healed], false),
         ] {
-            assert_eq!(fold(&lines)[0].is_open(), open, "{lines:?}");
+            assert_eq!(fold(&lines)[0].needs_heal(), open, "{lines:?}");
         }
     }
 
     #[test]
-    fn what_one_node_healed_by_itself_counts_for_nothing_and_stays_open_until_it_is_seen_healed() {
+    fn self_healed_fault_earns_no_coverage_and_still_needs_a_heal() {
         let line = |step| LedgerLine {
             fault: 1,
             time_ns: 5,
@@ -410,7 +410,7 @@ mod tests {
                 text: "healed itself".to_owned(),
             }]
         };
-        let intend = Step::Intend(Intent {
+        let intend = LedgerStep::Intend(Intent {
             kind: "partition".to_owned(),
             label: "partition: n1 | n2".to_owned(),
             nodes: vec!["n1".to_owned()],
@@ -420,21 +420,22 @@ mod tests {
             }],
             ..Intent::default()
         });
-        let observed = Step::Observed {
+        let observed = LedgerStep::Observed {
             evidence: Vec::new(),
         };
-        let alone = Step::SelfHealed {
+        let alone = LedgerStep::SelfHealed {
             evidence: evidence(),
         };
-        let healed = Step::Healed {
+        let healed = LedgerStep::Healed {
             evidence: Vec::new(),
         };
         let lines: Vec<LedgerLine> = [intend, observed, alone, healed].map(line).into();
-        for (steps, took_hold, is_open) in [(2, true, true), (3, false, true), (4, false, false)] {
+        for (steps, took_effect, is_open) in [(2, true, true), (3, false, true), (4, false, false)]
+        {
             let record = fold(&lines[..steps]).remove(0);
             assert_eq!(
-                (record.took_hold(), record.is_open()),
-                (took_hold, is_open),
+                (record.took_effect(), record.needs_heal()),
+                (took_effect, is_open),
                 "{steps} steps"
             );
         }
@@ -474,7 +475,7 @@ mod tests {
             script: "wipe".to_owned(),
         };
         let failed = |only_data| {
-            line(Step::HealFailed {
+            line(LedgerStep::HealFailed {
                 reason: "nobody let it in".to_owned(),
                 only_data,
             })
@@ -487,7 +488,7 @@ mod tests {
         ] {
             lines.push(step);
             let record = fold(&lines).remove(0);
-            assert_eq!((record.is_open(), record.blocks_a_run()), (true, blocks));
+            assert_eq!((record.needs_heal(), record.blocks_a_run()), (true, blocks));
         }
         let released = r#"{"fault":1,"time_ns":5,"wall_ns":7,"step":"heal-failed","reason":"nobody let it in"}"#;
         assert_eq!(serde_json::to_string(&failed(false)).unwrap(), released);
@@ -498,12 +499,12 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_says_what_was_run_unless_it_is_older() {
+    fn header_has_the_config_except_in_older_ledgers() {
         let config = serde_json::json!({"system": "dqlite"});
-        let text = serde_json::to_string(&Header::new(config.clone())).unwrap() + "\n{}\n";
-        assert_eq!(Header::of(text.as_bytes()).config, config);
+        let text = serde_json::to_string(&LedgerHeader::new(config.clone())).unwrap() + "\n{}\n";
+        assert_eq!(LedgerHeader::of(text.as_bytes()).config, config);
         for older in ["{\"format_version\":1}\n", "", "nonsense\n"] {
-            assert_eq!(Header::of(older.as_bytes()).config, Value::Null);
+            assert_eq!(LedgerHeader::of(older.as_bytes()).config, Value::Null);
         }
     }
 }

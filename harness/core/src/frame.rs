@@ -8,9 +8,9 @@
 //! ```
 //!
 //! The agent starts with [`MAGIC`], so that what a login shell prints first can be skipped; then
-//! each side sends one [`Kind::Hello`] on stream 0. The controller opens streams, with numbers
+//! each side sends one [`FrameKind::Hello`] on stream 0. The controller opens streams, with numbers
 //! that only grow; each carries one request ([`message::Request`]) and ends with one
-//! [`Kind::End`] from the agent ([`message::End`]).
+//! [`FrameKind::End`] from the agent ([`message::End`]).
 //!
 //! Guarantees:
 //! - the head is validated before the payload is awaited, and a decoder error is permanent;
@@ -43,7 +43,7 @@ pub const CONNECTION_STREAM: u32 = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
-pub enum Kind {
+pub enum FrameKind {
     /// Both ways, stream 0, once: [`message::Hello`] from the agent, [`message::Greeting`] from the
     /// controller.
     Hello = 0,
@@ -71,7 +71,7 @@ pub enum Kind {
 
 pub const MAX_PING_BYTES: usize = 64;
 
-impl Kind {
+impl FrameKind {
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Some(match number {
@@ -114,7 +114,7 @@ impl Kind {
 pub struct Frame {
     /// The stream that it belongs to; [`CONNECTION_STREAM`] for the connection itself.
     pub stream: u32,
-    pub kind: Kind,
+    pub kind: FrameKind,
     /// JSON, raw bytes or empty, depending on the kind.
     pub payload: Vec<u8>,
 }
@@ -130,7 +130,7 @@ impl Frame {
         Ok(out)
     }
 
-    /// The number of bytes that a [`Kind::Credit`] frame grants.
+    /// The number of bytes that a [`FrameKind::Credit`] frame grants.
     ///
     /// # Errors
     /// [`FrameError::BadCredit`] if the payload is not four bytes.
@@ -152,7 +152,7 @@ impl Frame {
 /// [`FrameError::TooLong`] if the payload is longer than its kind allows; nothing is appended then.
 pub fn encode(
     stream: u32,
-    kind: Kind,
+    kind: FrameKind,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<(), FrameError> {
@@ -164,7 +164,7 @@ pub fn encode(
     Ok(())
 }
 
-fn check_length(kind: Kind, length_bytes: usize) -> Result<u32, FrameError> {
+fn check_length(kind: FrameKind, length_bytes: usize) -> Result<u32, FrameError> {
     let too_long = FrameError::TooLong {
         kind,
         length_bytes,
@@ -182,7 +182,7 @@ pub enum FrameError {
     /// A payload longer than its kind allows.
     #[error("a frame of kind {kind:?} with {length_bytes} bytes, more than {limit_bytes}")]
     TooLong {
-        kind: Kind,
+        kind: FrameKind,
         /// The payload's length as given in the head.
         length_bytes: usize,
         limit_bytes: usize,
@@ -195,7 +195,7 @@ pub enum FrameError {
     /// A frame of the connection on a stream, or the other way round.
     #[error("a frame of kind {kind:?} on stream {stream}")]
     WrongStream {
-        kind: Kind,
+        kind: FrameKind,
         /// The stream in the head.
         stream: u32,
     },
@@ -284,7 +284,7 @@ impl Decoder {
         let [l0, l1, l2, l3, s0, s1, s2, s3, number] = *head;
         let length = u32::from_be_bytes([l0, l1, l2, l3]) as usize;
         let stream = u32::from_be_bytes([s0, s1, s2, s3]);
-        let kind = Kind::from_number(number).ok_or(FrameError::UnknownKind { number })?;
+        let kind = FrameKind::from_number(number).ok_or(FrameError::UnknownKind { number })?;
         check_length(kind, length)?;
         if kind.is_connection() != (stream == CONNECTION_STREAM) {
             return Err(FrameError::WrongStream { kind, stream });

@@ -137,18 +137,18 @@ pub fn encode_event(event: &Event, into: &mut Vec<u8>) {
 }
 
 #[derive(Deserialize)]
-struct Header {
+struct HistoryHeader {
     format_version: u64,
 }
 
 /// Whether a line is a header, of whatever version.
 pub(crate) fn has_version(line: &[u8]) -> bool {
-    serde_json::from_slice::<Header>(line).is_ok()
+    serde_json::from_slice::<HistoryHeader>(line).is_ok()
 }
 
 /// Whether the first line is a header that we read.
 pub(crate) fn check_header(line: &[u8]) -> Result<(), HistoryError> {
-    let header: Header = serde_json::from_slice(line).map_err(|_| HistoryError::Header)?;
+    let header: HistoryHeader = serde_json::from_slice(line).map_err(|_| HistoryError::Header)?;
     if header.format_version != u64::from(FORMAT_VERSION) {
         return Err(HistoryError::Version {
             found: header.format_version,
@@ -174,7 +174,7 @@ pub(crate) fn event_of_line(line: &[u8], number: usize) -> Result<Event, History
     let event: Event = serde_json::from_slice(line).map_err(|error| HistoryError::Line {
         line: number,
         column: error.column().max(1),
-        detail: without_place(&error),
+        detail: without_position(&error),
     })?;
     if huge::any(&event.value) {
         return Ok(serde_json::from_slice(&huge::quoted(line)).unwrap_or(event));
@@ -183,10 +183,11 @@ pub(crate) fn event_of_line(line: &[u8], number: usize) -> Result<Event, History
 }
 
 /// The parser's message without its position, which is relative to the parsed slice.
-pub(crate) fn without_place(error: &serde_json::Error) -> String {
-    let told = error.to_string();
-    told.rsplit_once(" at line ")
-        .map_or(&*told, |(detail, _)| detail)
+pub(crate) fn without_position(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    message
+        .rsplit_once(" at line ")
+        .map_or(&*message, |(detail, _)| detail)
         .to_owned()
 }
 

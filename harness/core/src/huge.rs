@@ -12,7 +12,7 @@ use serde_json::Value;
 const BEYOND: f64 = 9_223_372_036_854_775_808.0;
 
 /// Returns `parsed`, re-parsing `text` if necessary to keep oversized integers as strings.
-pub(crate) fn kept(text: &[u8], parsed: Value) -> Value {
+pub(crate) fn preserve_integers(text: &[u8], parsed: Value) -> Value {
     if !any(&parsed) {
         return parsed;
     }
@@ -108,7 +108,11 @@ mod tests {
             ),
         ] {
             let parsed = serde_json::from_str(text).unwrap();
-            assert_eq!(kept(text.as_bytes(), parsed), expected, "{text}");
+            assert_eq!(
+                preserve_integers(text.as_bytes(), parsed),
+                expected,
+                "{text}"
+            );
         }
     }
 }

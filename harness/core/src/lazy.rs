@@ -22,7 +22,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::format::{Cursor, Format, Syntax, without_mark};
+use crate::format::{Cursor, Format, Syntax, strip_bom};
 
 /// The kernel maps a file in windows of about this size around the byte that is read.
 const WINDOW_BYTES: usize = 64 * 1024;
@@ -66,7 +66,7 @@ impl HistoryText {
     /// The bytes without a byte order mark.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
-        without_mark((*self.bytes).as_ref())
+        strip_bom((*self.bytes).as_ref())
     }
 
     /// Releases memory; see [`Bytes::release`].
@@ -213,15 +213,15 @@ mod tests {
 
     /// Records released ranges.
     #[derive(Debug)]
-    struct Watched(Vec<u8>, Arc<Mutex<Vec<Range<usize>>>>);
+    struct ReleaseRecorder(Vec<u8>, Arc<Mutex<Vec<Range<usize>>>>);
 
-    impl AsRef<[u8]> for Watched {
+    impl AsRef<[u8]> for ReleaseRecorder {
         fn as_ref(&self) -> &[u8] {
             &self.0
         }
     }
 
-    impl Bytes for Watched {
+    impl Bytes for ReleaseRecorder {
         fn release(&self, range: Range<usize>) {
             self.1.lock().unwrap().push(range);
         }
@@ -246,11 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_is_given_back_from_time_to_time() {
+    fn consumed_memory_is_released_periodically() {
         let released = Arc::default();
         let line = format!("\"{}\"\n", "x".repeat(WINDOW_BYTES / 2 - 3));
         let count = 3 * 2 * WINDOWS_KEPT;
-        let bytes = Watched(line.repeat(count).into_bytes(), Arc::clone(&released));
+        let bytes = ReleaseRecorder(line.repeat(count).into_bytes(), Arc::clone(&released));
         let text = Arc::new(HistoryText::new(Box::new(bytes), Format::Ours));
         for number in 0..count {
             assert!(LazyValue::at(&text, number * line.len()).read().is_string());

@@ -25,13 +25,13 @@ pub fn parse(text: &str) -> Option<Duration> {
         let end = rest
             .find(|letter: char| !(letter.is_ascii_digit() || matches!(letter, '.' | '+')))
             .unwrap_or(rest.len());
-        let (number, behind) = rest.split_at(end);
-        let behind = behind.trim_start();
-        let end = behind
+        let (number, tail) = rest.split_at(end);
+        let tail = tail.trim_start();
+        let end = tail
             .find(|letter: char| !letter.is_ascii_alphabetic())
-            .unwrap_or(behind.len());
-        let (word, behind) = behind.split_at(end);
-        rest = behind.trim_start();
+            .unwrap_or(tail.len());
+        let (word, tail) = tail.split_at(end);
+        rest = tail.trim_start();
         let unit = match (word, before) {
             ("", None) if rest.is_empty() => SECONDS,
             // 1h30 is 1h30m, and 1m30 is 1m30s.
@@ -52,8 +52,10 @@ pub fn parse(text: &str) -> Option<Duration> {
 
 /// The index of a unit in `UNITS`, ignoring case. `M` is rejected, as it could mean months.
 fn unit(word: &str) -> Option<usize> {
-    let small = word.to_ascii_lowercase();
-    let known = UNITS.iter().position(|(words, _)| words.contains(&&*small));
+    let lowercase = word.to_ascii_lowercase();
+    let known = UNITS
+        .iter()
+        .position(|(words, _)| words.contains(&&*lowercase));
     known.filter(|_| word != "M")
 }
 
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_write_is_read() {
+    fn common_spellings_are_parsed() {
         for (text, ms) in [
             ("60", 60_000),
             ("0", 0),
@@ -124,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_meaning_or_two_is_none() {
+    fn malformed_or_ambiguous_input_is_rejected() {
         for text in [
             "", " ", "s", "soon", "-3", "-3s", "1:30", "1,5s", "10M", "1s30", "30s1m", "1m1m",
             "1.5h30m", "5 5", "1e3", "inf", "nan", "1..5s", "1d12", "5x", "９s", "1m+5s",

@@ -21,12 +21,12 @@
 //! digest.
 //!
 //! The submodules derive what checkers, report and sweep share: identities ([`roster`]), each member's status
-//! over time ([`standing`]), the readings of each node's copy of a source ([`places`]), and their combination
+//! over time ([`standing`]), the readings of each node's copy of a source ([`observations`]), and their combination
 //! across nodes ([`stripes`]).
 
 pub mod invariants;
 pub mod known;
-pub mod places;
+pub mod observations;
 pub mod roster;
 pub mod standing;
 pub mod stripes;

@@ -35,7 +35,7 @@ pub(crate) fn piece(
     let (low, high) = (near(number), near(number + 1));
     let line_end = |from: usize, to: usize| {
         let newline = bytes[from..to].iter().position(|byte| *byte == b'\n');
-        newline.map(|place| from + place + 1)
+        newline.map(|index| from + index + 1)
     };
     let first = match number {
         0 => Some(low),
@@ -52,7 +52,7 @@ pub(crate) fn piece(
 
 /// Estimates the line count by sampling, since counting would page in a whole mapped file.
 #[must_use]
-pub fn lines_about(bytes: &[u8]) -> usize {
+pub fn estimate_lines(bytes: &[u8]) -> usize {
     const SAMPLES: usize = 64;
     const SAMPLE_BYTES: usize = 16 * 1024;
     let newlines = |part: &[u8]| part.iter().filter(|byte| **byte == b'\n').count();
@@ -69,7 +69,7 @@ pub fn lines_about(bytes: &[u8]) -> usize {
 ///
 /// # Errors
 /// Those of `take`.
-pub(crate) fn in_turn<T: Send, E>(
+pub(crate) fn map_ordered<T: Send, E>(
     pieces: usize,
     threads: usize,
     make: impl Fn(usize) -> T + Sync,
@@ -108,10 +108,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_threads_made_comes_in_order_until_somebody_has_enough() {
+    fn results_arrive_in_order_until_the_consumer_fails() {
         for threads in 1..5 {
             let mut taken = Vec::new();
-            let all = in_turn(
+            let all = map_ordered(
                 100,
                 threads,
                 |number| number,
@@ -123,16 +123,16 @@ mod tests {
             assert_eq!(all, Ok(()));
             assert_eq!(taken, Vec::from_iter(0..100), "{threads} threads");
             let until = |number| if number < 40 { Ok(()) } else { Err(number) };
-            assert_eq!(in_turn(100, threads, |number| number, until), Err(40));
+            assert_eq!(map_ordered(100, threads, |number| number, until), Err(40));
         }
     }
 
     #[test]
     fn lines_are_counted_about() {
-        assert_eq!(lines_about(b"a\nb\nc"), 2);
+        assert_eq!(estimate_lines(b"a\nb\nc"), 2);
         // Short lines, then long ones.
         let text = "x\n".repeat(2_000_000) + &("y".repeat(999_999) + "\n").repeat(12);
-        let about = lines_about(text.as_bytes());
+        let about = estimate_lines(text.as_bytes());
         assert!((1_800_000..2_200_000).contains(&about), "{about}");
     }
 

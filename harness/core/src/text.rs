@@ -7,7 +7,7 @@ use std::{borrow::Cow, fmt::Write as _};
 
 use thiserror::Error;
 
-use crate::format::{no_text, without_mark};
+use crate::format::{detect_non_utf8, strip_bom};
 
 /// Line and column, both from 1. Columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct TextError {
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(nowhere(
+            return Err(whole_file_error(
                 "this is UTF-32; save it as UTF-8, or use iconv -f UTF-32 -t UTF-8",
             ));
         }
@@ -62,7 +62,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
         [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes)?,
         [1..=127, 0, ..] => from_utf16(bytes, u16::from_le_bytes)?,
         [0, 1..=127, ..] => from_utf16(bytes, u16::from_be_bytes)?,
-        _ => from_utf8(without_mark(bytes))?,
+        _ => from_utf8(strip_bom(bytes))?,
     };
     let control = |(_, letter): &(usize, char)| {
         letter.is_control() && !matches!(letter, '\t' | '\n' | '\r' | '\u{85}')
@@ -79,7 +79,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     }
 }
 
-fn nowhere(reason: &str) -> TextError {
+fn whole_file_error(reason: &str) -> TextError {
     TextError {
         position: None,
         reason: reason.to_owned(),
@@ -93,7 +93,9 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextErro
     let text: Result<String, _> = char::decode_utf16(units).collect();
     match text {
         Ok(text) if whole => Ok(text),
-        _ => Err(nowhere("this is malformed UTF-16; save it as UTF-8")),
+        _ => Err(whole_file_error(
+            "this is malformed UTF-16; save it as UTF-8",
+        )),
     }
 }
 
@@ -102,8 +104,10 @@ fn from_utf8(bytes: &[u8]) -> Result<String, TextError> {
         Ok(text) => return Ok(text.to_owned()),
         Err(error) => error,
     };
-    if let Some((what, remedy)) = no_text(bytes) {
-        return Err(nowhere(&format!("this is {what}, not text; {remedy}")));
+    if let Some((what, remedy)) = detect_non_utf8(bytes) {
+        return Err(whole_file_error(&format!(
+            "this is {what}, not text; {remedy}"
+        )));
     }
     let (good, bad) = bytes.split_at(error.valid_up_to());
     let good = String::from_utf8_lossy(good);
@@ -118,15 +122,15 @@ fn from_utf8(bytes: &[u8]) -> Result<String, TextError> {
 
 /// Whether a character is a control, line-separator, bidirectional or invisible character.
 #[must_use]
-pub fn acts(character: char) -> bool {
+pub fn needs_escape(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 /// Escapes such characters, except tabs, as in `\u001b`. JSON text keeps its meaning.
 #[must_use]
-pub fn harmless(text: &str) -> Cow<'_, str> {
-    let written_out = |character: char| character != '\t' && acts(character);
+pub fn escape_controls(text: &str) -> Cow<'_, str> {
+    let written_out = |character: char| character != '\t' && needs_escape(character);
     if !text.contains(written_out) {
         return Cow::Borrowed(text);
     }
@@ -266,8 +270,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_place() {
-        for (bytes, said, place) in [
+    fn invalid_text_is_refused_with_its_position() {
+        for (bytes, fragment, expected) in [
             (&b"a: 1\r\nb: gr\xf6\xdfer"[..], "0xf6", Some((2, 6))),
             (b"a: 1\rb: \x1b[31m", "U+001B", Some((2, 4))),
             (b"a\0b\0c", "UTF-16", None),
@@ -276,23 +280,23 @@ mod tests {
             (b"\x1f\x8b\x08\x00\xff", "gunzip", None),
             (b"\0\0\0", "U+0000", Some((1, 1))),
         ] {
-            let error = decode(bytes).expect_err(said);
-            assert!(error.reason.contains(said), "{error}");
+            let error = decode(bytes).expect_err(fragment);
+            assert!(error.reason.contains(fragment), "{error}");
             let position = error.position.map(|at| (at.line, at.column));
-            assert_eq!(position, place, "{error}");
+            assert_eq!(position, expected, "{error}");
         }
     }
 
     #[test]
-    fn what_acts_is_written_out_and_json_stays_json() {
+    fn escaping_preserves_json() {
         let text = "a\x1b[2K\u{9b}31m\u{202e}b\tc\r\n\u{2028}ä🚀";
-        let shown = harmless(text);
+        let shown = escape_controls(text);
         assert_eq!(shown, "a\\u001b[2K\\u009b31m\\u202eb\tc\\r\\n\\u2028ä🚀");
         let json = serde_json::to_string(text).unwrap();
-        let shown = harmless(&json);
-        assert!(!shown.contains(acts));
+        let shown = escape_controls(&json);
+        assert!(!shown.contains(needs_escape));
         assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
-        assert!(matches!(harmless("plain\tä"), Cow::Borrowed(_)));
+        assert!(matches!(escape_controls("plain\tä"), Cow::Borrowed(_)));
     }
 
     #[test]
@@ -311,7 +315,7 @@ mod tests {
         ] {
             assert_eq!(deep(text), None, "{text}");
         }
-        for (text, place) in [
+        for (text, expected) in [
             ("a: [[[[1]]]]", (1, 7)),
             ("a:\r\n  [[[{", (2, 6)),
             ("- a: |\n    text\n  b: [[[[", (3, 9)),
@@ -320,7 +324,7 @@ mod tests {
             ("a: &x [ [ [ [", (1, 13)),
             ("a: 'x' \nb: [\n[\n[\n[", (5, 1)),
         ] {
-            assert_eq!(deep(text), Some(place), "{text}");
+            assert_eq!(deep(text), Some(expected), "{text}");
         }
     }
 }

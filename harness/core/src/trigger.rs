@@ -109,7 +109,7 @@ pub enum Moment {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Watch {
     #[serde(flatten)]
-    pub what: Watched,
+    pub what: WatchCondition,
     /// `None` watches every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -123,7 +123,7 @@ pub struct Watch {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Watched {
+pub enum WatchCondition {
     /// A line of the system's logs.
     Log {
         /// A regular expression that matches somewhere in the line.
@@ -142,7 +142,7 @@ pub enum Watched {
         source: Source,
         /// The member: a node's name.
         member: String,
-        state: Shown,
+        state: MemberCondition,
     },
 }
 
@@ -165,7 +165,7 @@ pub enum Predicate {
 /// How a source shows a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Shown {
+pub enum MemberCondition {
     /// Listed in any state.
     There,
     /// The source was read and does not list it.
@@ -184,7 +184,7 @@ pub enum Shown {
     Spare,
 }
 
-impl Shown {
+impl MemberCondition {
     /// All variants with their names.
     pub const ALL: [(Self, &'static str); 8] = [
         (Self::There, "there"),
@@ -263,7 +263,7 @@ fn word<T: Copy + PartialEq>(all: &[(T, &'static str)], one: T) -> &'static str 
     found.map_or("", |(_, word)| word)
 }
 
-impl fmt::Display for Watched {
+impl fmt::Display for WatchCondition {
     /// For example `a line of the log that matches "x"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -321,7 +321,7 @@ mod tests {
     use crate::meta::Trigger;
 
     #[test]
-    fn what_the_module_shows_reads_and_writes_back() {
+    fn documented_examples_round_trip() {
         for line in [
             r#"{"on":"watch","log":{"pattern":"became leader"},"node":"n2","nth":1}"#,
             r#"{"on":"watch","file":{"event":"created","glob":"snapshot-*"},"nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}"#,
@@ -342,13 +342,13 @@ mod tests {
             role: Some(Role::Spare),
             ..Member::default()
         };
-        let shown: Vec<&str> = Shown::ALL
+        let shown: Vec<&str> = MemberCondition::ALL
             .iter()
             .filter(|(state, _)| state.is(Some(&member)))
             .map(|(_, word)| *word)
             .collect();
         assert_eq!(shown, ["there", "pending", "spare"]);
-        let absent: Vec<&str> = Shown::ALL
+        let absent: Vec<&str> = MemberCondition::ALL
             .iter()
             .filter(|(state, _)| state.is(None))
             .map(|(_, word)| *word)

@@ -234,7 +234,7 @@ impl View {
 
     /// Describes source and node: `raft (disk) of n1`.
     #[must_use]
-    pub fn place(&self) -> String {
+    pub fn describe_source(&self) -> String {
         match &self.label {
             Some(label) => format!("{} ({label}) of {}", self.source, self.node),
             None => format!("{} of {}", self.source, self.node),
@@ -413,7 +413,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(written in prop::collection::vec(views(), 0..4), torn in 1..30_usize) {
+        fn views_round_trip(written in prop::collection::vec(views(), 0..4), torn in 1..30_usize) {
             let mut bytes = encode_header().into_bytes();
             for view in &written {
                 encode_view(view, &mut bytes);
@@ -446,7 +446,7 @@ mod tests {
         let (views, remarks) = decode(text.as_bytes()).unwrap();
         assert!(remarks.is_empty());
         assert_eq!(views.len(), 3);
-        assert_eq!(views[0].place(), "raft (disk) of n1");
+        assert_eq!(views[0].describe_source(), "raft (disk) of n1");
         assert_eq!(views[2].members(), None);
         let mut again = encode_header().into_bytes();
         views.iter().for_each(|view| encode_view(view, &mut again));
@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_an_error() {
+    fn malformed_views_are_errors() {
         assert!(matches!(decode(b""), Err(ViewError::Header)));
         assert!(matches!(
             decode(b"{\"format_version\":2}\n"),

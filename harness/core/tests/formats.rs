@@ -142,15 +142,15 @@ fn errors_name_line_and_column() {
             "line 1, column 21: ",
         ),
     ];
-    for (bytes, format, place) in table {
+    for (bytes, format, position) in table {
         let error = read_events(bytes, format).unwrap_err().to_string();
-        assert!(error.starts_with(place), "{error}");
+        assert!(error.starts_with(position), "{error}");
     }
 }
 
 /// Empty sessions and a byte order mark may precede the first operation.
 #[test]
-fn what_comes_first_and_means_nothing_is_skipped() {
+fn leading_separators_and_bom_are_skipped() {
     for text in [
         "=====\n-----\nw 0 1\n",
         "---\n[x:=1]\n",
@@ -187,7 +187,7 @@ fn integers_beyond_64_bits_stay_different() {
 }
 
 #[test]
-fn what_is_missing_is_filled_in_and_said() {
+fn missing_fields_are_filled_in_with_a_remark() {
     let text = b"[{:type :invoke, :f :read, :value nil} #jepsen.history.Op{:type :ok, :f :read, :value #{1 2}}]";
     let (events, remarks) = read_events(text, Format::Edn).unwrap();
     assert_eq!(events[1].process, Process::Client(0));
@@ -200,16 +200,16 @@ fn what_is_missing_is_filled_in_and_said() {
 }
 
 /// Events and remarks by each of the three readers of our own lines.
-fn by_three(bytes: &[u8]) -> [(usize, Vec<String>); 3] {
+fn read_with_all_readers(bytes: &[u8]) -> [(usize, Vec<String>); 3] {
     let (events, remarks) = read_events(bytes, Format::Ours).expect("the general reader takes it");
     let mut count = 0;
     let mut each = |_: raw::Head, _: raw::Payload<'_>| {
         count += 1;
         Ok(())
     };
-    let told = raw::each_event(bytes, Format::Ours, &mut each, &mut |_| {})
+    let message = raw::each_event(bytes, Format::Ours, &mut each, &mut |_| {})
         .expect("the reader of events takes it");
-    let reading = compact::Reading {
+    let reading = compact::CompactOptions {
         ignore: &[],
         observers: &[],
         observing: &[],
@@ -219,7 +219,7 @@ fn by_three(bytes: &[u8]) -> [(usize, Vec<String>); 3] {
     let rows = compact::read(bytes, Format::Ours, &reading).expect("the reader of rows takes it");
     [
         (events.len(), remarks),
-        (count, told),
+        (count, message),
         (rows.event_count as usize, rows.remarks),
     ]
 }
@@ -235,7 +235,7 @@ fn a_whole_last_line_without_its_newline_counts_and_a_torn_one_does_not() {
     let last = text.trim_end().rfind('\n').unwrap() + 1;
     for end in last + 1..=text.len() {
         let whole = end >= text.len() - 1;
-        for (count, remarks) in by_three(&text.as_bytes()[..end]) {
+        for (count, remarks) in read_with_all_readers(&text.as_bytes()[..end]) {
             assert_eq!(count, 1 + usize::from(whole), "{:?}", &text[..end]);
             assert_eq!(remarks.len(), usize::from(!whole), "{remarks:?}");
         }
@@ -247,9 +247,9 @@ fn a_whole_last_line_without_its_newline_counts_and_a_torn_one_does_not() {
 }
 
 #[test]
-fn our_own_lines_are_told_with_one_place() {
+fn jsonl_errors_have_one_position() {
     let start = history::encode_header() + "{\"index\":0,\"time_ns\":0,\"process\":";
-    for (rest, place) in [
+    for (rest, position) in [
         ("0,\"ty\n", "line 2, column 38: "),
         ("-1,\"type\":\"ok\",\"f\":\"r\"}\n", "line 2, column 35: "),
     ] {
@@ -258,16 +258,16 @@ fn our_own_lines_are_told_with_one_place() {
         let mut each = |_: raw::Head, _: raw::Payload<'_>| Ok(());
         let other = raw::each_event(text.as_bytes(), Format::Ours, &mut each, &mut |_| {});
         assert_eq!(other.unwrap_err().to_string(), error.to_string());
-        let told = error.to_string();
+        let message = error.to_string();
         assert!(
-            told.starts_with(place) && !told.contains(" at line "),
-            "{told}"
+            message.starts_with(position) && !message.contains(" at line "),
+            "{message}"
         );
     }
 }
 
 #[test]
-fn processes_are_numbers_or_judge_nothing() {
+fn processes_parse_as_clients_or_nemesis() {
     use Process::{Client, Nemesis};
     let edn = |process: &str| format!("{{:type :info, :process {process}, :f :x}}");
     let json = |process: &str| format!("{{\"type\":\"info\",\"process\":{process},\"f\":\"x\"}}");
@@ -289,10 +289,10 @@ fn processes_are_numbers_or_judge_nothing() {
             assert_eq!(events[0].process, expected, "{text}");
             let name = process.trim_matches('"');
             let odd = ["nemesis-2", "clock"].contains(&name);
-            let said = remarks
+            let has_remark = remarks
                 .iter()
                 .any(|remark| remark.contains(&format!("are of {name}:")));
-            assert_eq!(said, odd, "{text}: {remarks:?}");
+            assert_eq!(has_remark, odd, "{text}: {remarks:?}");
         }
     }
     for process in [
@@ -335,8 +335,12 @@ fn events_without_a_process_pair_up_by_their_values() {
         (Some(6), json!(1)),
     ];
     assert_eq!(ends, expected);
-    let said = |remark: &String| remark.contains("; 1 completions fit several");
-    assert!(history.remarks.iter().any(said), "{:?}", history.remarks);
+    let has_remark = |remark: &String| remark.contains("; 1 completions fit several");
+    assert!(
+        history.remarks.iter().any(has_remark),
+        "{:?}",
+        history.remarks
+    );
 }
 
 /// Any process with an invocation is a client. Assigned numbers do not collide with other clients' numbers.
@@ -365,10 +369,10 @@ fn clients_with_names_are_clients() {
         .collect();
     assert_eq!(processes, ["4", "5", "2", "6", "7", "6", "5"]);
     assert_eq!(history.nemesis.len(), 1);
-    let told =
+    let message =
         "clients with names got numbers: c1 is process 5, 5 is process 6, 10.0.0.1:80 is process 7";
     assert!(
-        history.remarks.iter().any(|remark| remark == told),
+        history.remarks.iter().any(|remark| remark == message),
         "{:?}",
         history.remarks
     );
@@ -397,8 +401,8 @@ fn process_minus_one_is_no_client_beside_others() {
         let streamed = raw::each_event(text.as_bytes(), Format::Edn, &mut each, &mut |_| {});
         let read = read_events(text.as_bytes(), Format::Edn);
         for error in [streamed.unwrap_err(), read.unwrap_err()] {
-            let told = "line 3, column 1: process -1 is the nemesis, and yet";
-            assert!(error.to_string().starts_with(told), "{error}");
+            let message = "line 3, column 1: process -1 is the nemesis, and yet";
+            assert!(error.to_string().starts_with(message), "{error}");
             assert!(error.to_string().contains("write \"nemesis\" for -1"));
         }
         let renamed = text.replace("-1", ":nemesis");
@@ -438,9 +442,10 @@ fn times_are_whole_nanoseconds_or_refused() {
     assert!(error.to_string().contains("a whole number"), "{error}");
     let dates = format!("{}\n{}", edn("7"), edn("\"2026-12-18T02:00:00Z\""));
     let (_, remarks) = read_events(dates.as_bytes(), Format::Edn).unwrap();
-    let told = "1 of 2 events have a time that is not a number (such as \"2026-12-18T02:00:00Z\")";
+    let message =
+        "1 of 2 events have a time that is not a number (such as \"2026-12-18T02:00:00Z\")";
     assert!(
-        remarks.len() == 1 && remarks[0].starts_with(told),
+        remarks.len() == 1 && remarks[0].starts_with(message),
         "{remarks:?}"
     );
 }

@@ -7,7 +7,7 @@ use harness_core::{
     generator::{
         BoxGenerator, Combine, Op, OpSpec, ThreadSet, any, cycle_times, each_thread, flip_flop,
         from_fn, mix, nothing, operations, per_key, phases, repeat, reserve,
-        simulate::{Response, Simulated, simulate},
+        simulate::{Simulated, SimulatedResponse, simulate},
         sleep,
     },
     seed::Seed,
@@ -25,8 +25,8 @@ fn named(f: &str) -> BoxGenerator {
     repeat(OpSpec::new(f, ())).boxed()
 }
 
-fn answer(latency_ns: u64, event_type: EventType) -> Response {
-    Response {
+fn answer(latency_ns: u64, event_type: EventType) -> SimulatedResponse {
+    SimulatedResponse {
         latency_ns,
         event_type,
         value: Value::Null,
@@ -36,7 +36,7 @@ fn answer(latency_ns: u64, event_type: EventType) -> Response {
 fn run_with(
     generator: impl Combine,
     threads: usize,
-    mut respond: impl FnMut(&Op, u64) -> Response,
+    mut respond: impl FnMut(&Op, u64) -> SimulatedResponse,
 ) -> Simulated {
     let mut generator = generator.boxed();
     let simulated = simulate(

@@ -8,7 +8,7 @@ use harness_core::{
         BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, ThreadSet, choose,
         cycle_times, each_thread, flip_flop, from_fn, mix, operations, per_key, phases, repeat,
         reserve, sequence,
-        simulate::{Response, simulate},
+        simulate::{SimulatedResponse, simulate},
         sleep,
     },
     history,
@@ -150,9 +150,9 @@ fn trees() -> impl Strategy<Value = Tree> {
     })
 }
 
-fn response(op: &Op, process: u64, seed: u64) -> Response {
+fn response(op: &Op, process: u64, seed: u64) -> SimulatedResponse {
     let mut rng = Seed(seed).stream("latency").draw(op.time_ns ^ process);
-    Response {
+    SimulatedResponse {
         latency_ns: rng.random_range(0..3_000_000),
         event_type: match rng.random_range(0..10) {
             0 => EventType::Info,
@@ -181,7 +181,7 @@ fn inspect(generator: &dyn Generator, context: &Context<'_>, next: &Next, done: 
 }
 
 /// Peeks with other contexts, which must not change the generator.
-fn ask_in_vain(generator: &dyn Generator, context: &Context<'_>) {
+fn peek_other_contexts(generator: &dyn Generator, context: &Context<'_>) {
     let later = Context {
         time_ns: context.time_ns.saturating_add(1_000_000),
         ..*context
@@ -210,7 +210,7 @@ proptest! {
             EVENT_LIMIT,
             &mut |op, process| response(op, process, seed),
             &mut |generator, context, next| {
-                ask_in_vain(generator, context);
+                peek_other_contexts(generator, context);
                 inspect(generator, context, next, &mut done);
             },
         );

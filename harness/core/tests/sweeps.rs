@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use harness_core::sweep::{Came, FailBy, MendKind, Sweep, fold};
+use harness_core::sweep::{FailBy, PointSummary, RepairKind, Sweep, fold};
 
 fn golden() -> Vec<(PathBuf, Sweep)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/sweep");
@@ -56,17 +56,17 @@ fn a_joiner_killed_between_accept_and_raft_leaves_what_no_tool_of_lxd_removes() 
             .iter()
             .find(|result| result.point.function.ends_with("/lxd/cluster.Join"))
             .expect("the point");
-        let came = Came::of(join);
+        let summary = PointSummary::of(join);
         assert_eq!(
-            came.left, "database (pending) + truststore, not raft",
+            summary.left, "database (pending) + truststore, not raft",
             "{suite}"
         );
-        assert_eq!(came.mended_by, None, "{suite}");
-        let tried: Vec<MendKind> = join.mends.iter().map(|mend| mend.kind).collect();
+        assert_eq!(summary.mended_by, None, "{suite}");
+        let tried: Vec<RepairKind> = join.mends.iter().map(|repair| repair.kind).collect();
         let all_of_them = [
-            MendKind::Retry,
-            MendKind::ForcedRemoval,
-            MendKind::FreshJoin,
+            RepairKind::Retry,
+            RepairKind::ForcedRemoval,
+            RepairKind::FreshJoin,
         ];
         assert_eq!(tried, all_of_them, "{suite}");
     }
@@ -75,9 +75,9 @@ fn a_joiner_killed_between_accept_and_raft_leaves_what_no_tool_of_lxd_removes() 
 #[test]
 fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fail() {
     for suite in ["bookworm", "trixie"] {
-        for (by, mends) in [
+        for (by, repaired_by) in [
             (FailBy::RefusedAddress, None),
-            (FailBy::UnreachableMember, Some(MendKind::Retry)),
+            (FailBy::UnreachableMember, Some(RepairKind::Retry)),
         ] {
             let sweep = of(&format!("{suite}-failed-join-{by}-joiner-kill.json"));
             assert_eq!(sweep.head.fails_by(), Some(by));
@@ -87,13 +87,13 @@ fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fa
                 .iter()
                 .find(|result| result.point.function == "main.clusterPutJoin.func3.1")
                 .expect("the point");
-            let came = Came::of(revert);
-            assert!(came.struck, "{suite} {by}");
+            let summary = PointSummary::of(revert);
+            assert!(summary.struck, "{suite} {by}");
             assert_eq!(
-                came.left, "truststore, not database nor raft",
+                summary.left, "truststore, not database nor raft",
                 "{suite} {by}"
             );
-            assert_eq!(came.mended_by, mends, "{suite} {by}");
+            assert_eq!(summary.mended_by, repaired_by, "{suite} {by}");
         }
         // This file has no `fail_by`.
         let clash = of(&format!("{suite}-failed-join-joiner-kill.json"));
@@ -102,28 +102,28 @@ fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fa
 }
 
 #[test]
-fn a_name_that_cannot_be_used_again_is_not_mended() {
+fn unusable_name_counts_as_unrepaired() {
     let sweep = joins("trixie");
     let early = &sweep.results[0];
-    assert_eq!(early.mended_by(), Some(MendKind::Restart));
-    let refused = |kinds: &[MendKind]| {
+    assert_eq!(early.repaired_by(), Some(RepairKind::Restart));
+    let refused = |kinds: &[RepairKind]| {
         let mut result = early.clone();
         let retry = &early.mends[0];
         result.mends = kinds
             .iter()
             .map(|kind| {
-                let mut mend = retry.clone();
-                mend.kind = *kind;
-                mend
+                let mut repair = retry.clone();
+                repair.kind = *kind;
+                repair
             })
             .collect();
         let first = result.mends[0].outcome.as_mut().expect("a retry's end");
         first.end = "fail".to_owned();
-        result.mended_by()
+        result.repaired_by()
     };
-    assert_eq!(refused(&[MendKind::Retry]), None);
+    assert_eq!(refused(&[RepairKind::Retry]), None);
     assert_eq!(
-        refused(&[MendKind::Retry, MendKind::FreshJoin]),
-        Some(MendKind::FreshJoin)
+        refused(&[RepairKind::Retry, RepairKind::FreshJoin]),
+        Some(RepairKind::FreshJoin)
     );
 }

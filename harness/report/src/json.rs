@@ -42,8 +42,8 @@ pub struct RunSummary {
     /// Path of `report.html`, if it was written.
     pub report: Option<String>,
     /// Operations by outcome.
-    pub operations: Operations,
-    pub faults: Faults,
+    pub operations: OperationCounts,
+    pub faults: FaultCounts,
     pub checkers: Vec<CheckerSummary>,
     /// Sentences, the worst first.
     pub what_happened: Vec<String>,
@@ -55,7 +55,7 @@ pub struct RunSummary {
 
 /// Numbers of operations; none if the history did not fit into memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Operations {
+pub struct OperationCounts {
     pub ok: Option<u64>,
     pub fail: Option<u64>,
     pub info: Option<u64>,
@@ -63,7 +63,7 @@ pub struct Operations {
 
 /// Numbers of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Faults {
+pub struct FaultCounts {
     /// Planned or done.
     pub total: u64,
     /// Faults whose effect was observed.
@@ -99,12 +99,12 @@ impl RunSummary {
             seed: headline.seed.clone(),
             folder: headline.folder.clone(),
             report: model.page.clone(),
-            operations: Operations {
+            operations: OperationCounts {
                 ok: counted(model.tally.counts.ok),
                 fail: counted(model.tally.counts.fail),
                 info: counted(model.tally.counts.info),
             },
-            faults: Faults {
+            faults: FaultCounts {
                 total: model.faults.total,
                 observed: model.faults.observed,
                 healed: model.faults.healed,

@@ -17,7 +17,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::{
     RenderError,
-    model::{Model, check::Check},
+    model::{Model, check::CheckView},
 };
 
 pub fn render(model: &Model) -> Result<String, RenderError> {
@@ -68,7 +68,7 @@ fn status(verdict: Verdict, message: &str, body: &str) -> TestCaseStatus {
     status
 }
 
-fn case(check: &Check, model: &Model) -> TestCase {
+fn case(check: &CheckView, model: &Model) -> TestCase {
     let mut body = Vec::new();
     for witness in &check.witnesses {
         body.push(format!("{} {}", witness.title, witness.story));

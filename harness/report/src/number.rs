@@ -22,8 +22,8 @@ const HOURS_FROM_S: u64 = 7_200;
 pub fn count(value: u64) -> String {
     let digits = value.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -93,7 +93,7 @@ pub fn duration_ms(ms: f64) -> String {
 
 /// A configured duration, unrounded: `60 s`, `0.5 s`.
 #[must_use]
-pub fn asked_seconds(seconds: f64) -> String {
+pub fn configured_seconds(seconds: f64) -> String {
     format!("{seconds} s")
 }
 
@@ -220,8 +220,8 @@ mod tests {
         assert_eq!(duration_ms(f64::NAN), "?");
         assert_eq!(duration_ms(-1.0), "?");
         assert_eq!(duration_ms(1.5), "1.50 ms");
-        assert_eq!(asked_seconds(60.0), "60 s");
-        assert_eq!(asked_seconds(0.5), "0.5 s");
+        assert_eq!(configured_seconds(60.0), "60 s");
+        assert_eq!(configured_seconds(0.5), "0.5 s");
     }
 
     #[test]

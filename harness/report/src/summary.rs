@@ -7,7 +7,7 @@ use harness_core::verdict::Verdict;
 use crate::{
     model::{
         Model,
-        block::{self, Told},
+        block::{self, CheckLine},
     },
     number,
     text::{self, markdown},
@@ -55,12 +55,12 @@ pub fn render(model: &Model) -> String {
                     markdown(&text::clip(known, 300))
                 )
             });
-        let told = format!("{} {around}", sentence.text);
+        let entry = format!("{} {around}", sentence.text);
         lines.push(format!(
             "- {} **{}** {}{known}",
             sentence.verdict.glyph(),
             markdown(&text::clip(&sentence.lead, 200)),
-            markdown(&text::clip(&told, 500)),
+            markdown(&text::clip(&entry, 500)),
         ));
     }
     lines.push(String::new());
@@ -89,31 +89,31 @@ pub fn render(model: &Model) -> String {
 
 /// Lists invalid and unknown checkers by name, and counts the others.
 fn checkers(model: &Model) -> Vec<String> {
-    let named: Vec<(Verdict, Told)> = [Verdict::Invalid, Verdict::Unknown]
+    let named: Vec<(Verdict, CheckLine)> = [Verdict::Invalid, Verdict::Unknown]
         .into_iter()
         .flat_map(|verdict| {
-            let told = block::lines(&model.checks, verdict).into_iter();
-            told.map(move |told| (verdict, told))
+            let entry = block::lines(&model.checks, verdict).into_iter();
+            entry.map(move |entry| (verdict, entry))
         })
         .collect();
     let mut lines = Vec::new();
     if !named.is_empty() {
         lines.push("| checker | verdict | found |".to_owned());
         lines.push("| --- | --- | --- |".to_owned());
-        for (verdict, told) in named.iter().take(CHECKS) {
+        for (verdict, entry) in named.iter().take(CHECKS) {
             lines.push(format!(
                 "| {} | {} {} | {} |",
-                markdown(&told.name),
+                markdown(&entry.name),
                 verdict.glyph(),
                 verdict.as_str(),
-                markdown(&text::clip(&told.found, 160))
+                markdown(&text::clip(&entry.found, 160))
             ));
         }
         lines.push(String::new());
     }
     let valid = block::counted(&model.checks, Verdict::Valid);
     let idle = model.with_verdict(Verdict::NotApplicable).count();
-    let left_out = named.iter().skip(CHECKS).map(|(_, told)| told.count);
+    let left_out = named.iter().skip(CHECKS).map(|(_, entry)| entry.count);
     let more = match left_out.sum::<usize>() {
         0 => String::new(),
         more => format!("; {more} more are not valid"),

@@ -18,7 +18,7 @@ use harness_core::verdict::Verdict;
 use crate::{
     model::{
         Model,
-        block::{self, Told},
+        block::{self, CheckLine},
     },
     number, text,
 };
@@ -93,12 +93,17 @@ pub fn render(model: &Model, style: Style) -> String {
         &format!("{}  {headline}", style.paint(model.verdict, word)),
     );
     // List unknown checkers individually only if none is invalid.
-    let told = match model.verdict {
+    let listed = match model.verdict {
         Verdict::Unknown => Verdict::Unknown,
         _ => Verdict::Invalid,
     };
-    check_lines(&mut out, told, &block::lines(&model.checks, told), style);
-    line(&mut out, &format!("  {}", counts(model, told, style)));
+    check_lines(
+        &mut out,
+        listed,
+        &block::lines(&model.checks, listed),
+        style,
+    );
+    line(&mut out, &format!("  {}", counts(model, listed, style)));
     line(
         &mut out,
         &format!("  {}", operations(model, width.saturating_sub(2))),
@@ -117,40 +122,43 @@ fn line(out: &mut String, words: &str) {
     out.push('\n');
 }
 
-fn check_lines(out: &mut String, verdict: Verdict, told: &[Told], style: Style) {
-    let shown = &told[..told.len().min(CHECK_LINES)];
+fn check_lines(out: &mut String, verdict: Verdict, listed: &[CheckLine], style: Style) {
+    let shown = &listed[..listed.len().min(CHECK_LINES)];
     let names = shown
         .iter()
-        .map(|told| told.name.chars().count())
+        .map(|listed| listed.name.chars().count())
         .max()
         .unwrap_or_default();
-    for told in shown {
+    for listed in shown {
         let room = style.width().saturating_sub(names + 7);
         line(
             out,
             &format!(
                 "  {} {:<names$}   {}",
                 style.paint(verdict, verdict.glyph()),
-                told.name,
-                text::clip(&told.found, room)
+                listed.name,
+                text::clip(&listed.found, room)
             ),
         );
     }
-    if told.len() > shown.len() {
-        let more: usize = told[shown.len()..].iter().map(|told| told.count).sum();
+    if listed.len() > shown.len() {
+        let more: usize = listed[shown.len()..]
+            .iter()
+            .map(|listed| listed.count)
+            .sum();
         line(out, &format!("  … {more} more"));
     }
 }
 
 /// `✓ 19 invariants, 4 checkers · ? 2 unknown (…) · – 4 not applicable`; the reason takes what room is left.
-fn counts(model: &Model, told: Verdict, style: Style) -> String {
+fn counts(model: &Model, listed: Verdict, style: Style) -> String {
     let number_of = |verdict| model.with_verdict(verdict).count() as u64;
     let mut parts = Vec::new();
     if let Some(valid) = block::counted(&model.checks, Verdict::Valid) {
         parts.push((Verdict::Valid, format!("✓ {valid}")));
     }
     let unknown = number_of(Verdict::Unknown);
-    if unknown > 0 && told != Verdict::Unknown {
+    if unknown > 0 && listed != Verdict::Unknown {
         parts.push((
             Verdict::Unknown,
             format!("? {} unknown", number::count(unknown)),

@@ -8,7 +8,7 @@
 
 use std::collections::HashSet;
 
-use harness_core::text::acts;
+use harness_core::text::needs_escape;
 use serde_json::Value;
 
 /// Longest text of one value in a table or a timeline, in characters.
@@ -20,7 +20,7 @@ pub fn one_line(text: &str) -> String {
     text.chars()
         .map(|character| match character {
             '\n' | '\r' | '\t' => ' ',
-            other if acts(other) => '\u{fffd}',
+            other if needs_escape(other) => '\u{fffd}',
             other => other,
         })
         .collect()
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_acts() {
+    fn control_characters_are_replaced() {
         assert_eq!(one_line("a\x1b[31mb\r\nc"), "a\u{fffd}[31mb  c");
         assert_eq!(one_line("a\u{202e}b"), "a\u{fffd}b");
         assert_eq!(clip("abcdef", 4), "abc…");

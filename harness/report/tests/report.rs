@@ -17,11 +17,11 @@ mod synthetic;
 #[path = "cases/membership.rs"]
 mod membership;
 
-fn model(run: &synthetic::Run) -> Model {
+fn model(run: &synthetic::SyntheticRun) -> Model {
     run.with(Model::new)
 }
 
-fn page(run: &synthetic::Run) -> String {
+fn page(run: &synthetic::SyntheticRun) -> String {
     html::render(&model(run)).expect("a page")
 }
 
@@ -79,7 +79,7 @@ fn junit_golden() -> Result<(), RenderError> {
 }
 
 /// The report's first statement after `change` is applied to the first unknown result.
-fn told_of_unknown(change: impl FnOnce(&mut CheckResult)) -> String {
+fn statement_for_unknown(change: impl FnOnce(&mut CheckResult)) -> String {
     let mut run = synthetic::unknown();
     let mut results = run.verdict.results.iter_mut();
     let unknown = results.find(|result| result.verdict == Verdict::Unknown);
@@ -89,7 +89,7 @@ fn told_of_unknown(change: impl FnOnce(&mut CheckResult)) -> String {
 }
 
 #[test]
-fn what_did_not_fit_is_told_with_a_command_that_judges_it() {
+fn out_of_memory_comes_with_a_remedy() {
     for (limit, remedy) in [
         (
             "--check-memory",
@@ -100,17 +100,17 @@ fn what_did_not_fit_is_told_with_a_command_that_judges_it() {
             "where more memory is free: harness check results/runs/latest.",
         ),
     ] {
-        let told = told_of_unknown(|result| {
+        let text = statement_for_unknown(|result| {
             result.summary =
                 format!("out of memory: this takes about 400 MiB, and {limit} allows 100");
         });
-        assert!(told.contains(remedy), "{told}");
+        assert!(text.contains(remedy), "{text}");
     }
 }
 
 #[test]
-fn why_nothing_was_judged_is_told_and_not_how_operations_ended() {
-    let told = told_of_unknown(|result| {
+fn nothing_judged_reports_the_reason_instead_of_counts() {
+    let text = statement_for_unknown(|result| {
         result.summary = "no read succeeded".to_owned();
         result.notes = vec![Note {
             kind: "nothing-judged".to_owned(),
@@ -118,11 +118,11 @@ fn why_nothing_was_judged_is_told_and_not_how_operations_ended() {
             text: "of 9 operations 7 succeeded".to_owned(),
         }];
     });
-    assert!(told.contains("No read succeeded."), "{told}");
+    assert!(text.contains("No read succeeded."), "{text}");
 }
 
 #[test]
-fn nothing_is_said_of_operations_that_were_not_read() -> Result<(), RenderError> {
+fn an_unread_history_has_no_operation_counts() -> Result<(), RenderError> {
     let mut run = synthetic::invalid();
     run.history = History::default();
     let model = model(&run).without_history();
@@ -143,7 +143,7 @@ fn nothing_is_said_of_operations_that_were_not_read() -> Result<(), RenderError>
 }
 
 #[test]
-fn a_load_that_somebody_ended_early_says_how_long_it_was() {
+fn an_interrupted_load_reports_its_actual_duration() {
     let mut run = synthetic::valid();
     let mut phases = run.meta.phases.iter_mut();
     let load = phases.find(|phase| phase.name == "load");
@@ -200,7 +200,7 @@ fn the_terminal_keeps_its_width_and_its_words_without_colour() {
 
 #[test]
 fn every_output_says_simulation_and_only_where_it_is_one() -> Result<(), RenderError> {
-    let outputs = |run: &synthetic::Run| -> Result<Vec<String>, RenderError> {
+    let outputs = |run: &synthetic::SyntheticRun| -> Result<Vec<String>, RenderError> {
         let model = model(run);
         Ok(vec![
             html::render(&model)?,
@@ -390,8 +390,8 @@ fn sections_stand_in_the_order_of_the_design() {
         "id=\"nodes\"",
         "id=\"rest\"",
     ];
-    let places: Vec<usize> = order.iter().map(|id| page.find(id).expect(id)).collect();
-    assert!(places.is_sorted(), "{places:?}");
+    let positions: Vec<usize> = order.iter().map(|id| page.find(id).expect(id)).collect();
+    assert!(positions.is_sorted(), "{positions:?}");
     assert!(page.contains("<title>SIMULATION · ✗ invalid"));
     assert!(page.contains("prefers-reduced-motion") && page.contains("@media print"));
 }
@@ -419,7 +419,7 @@ fn the_worst_comes_first_and_at_most_five() {
 
 #[test]
 fn an_empty_run_is_unknown_and_still_a_report() -> Result<(), RenderError> {
-    let run = synthetic::Run {
+    let run = synthetic::SyntheticRun {
         meta: Meta {
             system: "dqlite".to_owned(),
             ..Meta::default()

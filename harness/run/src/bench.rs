@@ -67,25 +67,25 @@ pub enum BenchError {
     Cut,
 }
 
-struct Idle;
+struct NoOpClient;
 
 #[async_trait]
-impl Client for Idle {
+impl Client for NoOpClient {
     async fn invoke(&mut self, _invocation: Invocation<'_>) -> Completion {
         Completion::Ok(Value::from(1))
     }
 }
 
-struct IdleClients(Vec<Arc<str>>);
+struct NoOpClients(Vec<Arc<str>>);
 
 #[async_trait]
-impl Clients for IdleClients {
+impl Clients for NoOpClients {
     fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
         self.0.get(thread % self.0.len().max(1)).cloned()
     }
 
     async fn open(&self, _thread: usize, _process: u64) -> Result<Box<dyn Client>, OpenError> {
-        Ok(Box::new(Idle))
+        Ok(Box::new(NoOpClient))
     }
 }
 
@@ -121,7 +121,7 @@ async fn measure_interpreter(spec: BenchSpec, path: &Path) -> Result<BenchFigure
     let limit = Duration::try_from_secs_f64(spec.seconds).unwrap_or(Duration::MAX);
     let run = Interpreter::run(RunSpec {
         generator: generator.limit(spec.ops).time_limit(limit).boxed(),
-        clients: Arc::new(IdleClients(NODES.map(Arc::from).to_vec())),
+        clients: Arc::new(NoOpClients(NODES.map(Arc::from).to_vec())),
         concurrency: spec.concurrency,
         deadlines: OP_TIMEOUT.into(),
         recorder: recorder.clone(),

@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 /// How urgently to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
+pub enum CancelLevel {
     /// Not cancelled.
     Run,
     /// Stop generating, let pending operations finish or time out, heal, and check the partial history.
@@ -18,7 +18,7 @@ pub enum Level {
 /// A cancellation token. Clones share the level.
 #[derive(Clone, Debug)]
 pub struct Cancel {
-    level: Arc<watch::Sender<Level>>,
+    level: Arc<watch::Sender<CancelLevel>>,
     /// For consumers that need only a boolean, such as the nemesis.
     flag: Arc<watch::Sender<bool>>,
 }
@@ -30,40 +30,40 @@ impl Default for Cancel {
 }
 
 impl Cancel {
-    /// At [`Level::Run`].
+    /// At [`CancelLevel::Run`].
     #[must_use]
     pub fn new() -> Self {
         Self {
-            level: Arc::new(watch::Sender::new(Level::Run)),
+            level: Arc::new(watch::Sender::new(CancelLevel::Run)),
             flag: Arc::new(watch::Sender::new(false)),
         }
     }
 
     /// Raises the level to at least `to`.
-    pub fn raise(&self, to: Level) {
+    pub fn raise(&self, to: CancelLevel) {
         self.level.send_if_modified(|level| {
             let higher = to > *level;
             *level = to.max(*level);
             higher
         });
-        if to > Level::Run {
+        if to > CancelLevel::Run {
             self.flag.send_replace(true);
         }
     }
 
     #[must_use]
-    pub fn level(&self) -> Level {
+    pub fn level(&self) -> CancelLevel {
         *self.level.borrow()
     }
 
     /// Whether cancellation was requested.
     #[must_use]
     pub fn is_raised(&self) -> bool {
-        self.level() > Level::Run
+        self.level() > CancelLevel::Run
     }
 
     /// Returns when that level is reached.
-    pub async fn reached(&self, level: Level) {
+    pub async fn reached(&self, level: CancelLevel) {
         // Cannot fail: `self` owns the sender.
         let _ = self.level.subscribe().wait_for(|now| *now >= level).await;
     }

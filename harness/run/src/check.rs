@@ -17,7 +17,7 @@ use harness_core::verdict::{
 };
 
 use crate::{
-    memory::{MemoryLimits, MemoryUse, Refusal},
+    memory::{MemoryLimits, MemoryRefusal, MemoryUse},
     worker::panic_text,
 };
 
@@ -37,7 +37,7 @@ pub struct Limits {
 impl Limits {
     /// The same without a limit of time.
     #[must_use]
-    pub fn of_memory(self) -> Self {
+    pub fn memory_only(self) -> Self {
         Self {
             time: Duration::MAX,
             ..self
@@ -51,15 +51,15 @@ pub struct LimitedBudget {
     start: Instant,
     end: Option<Instant>,
     memory: MemoryLimits,
-    measured: Mutex<Measured>,
+    measured: Mutex<MemoryMeasurement>,
 }
 
 #[derive(Debug, Default)]
-struct Measured {
+struct MemoryMeasurement {
     /// The last measurement and its time.
     memory: Option<(Instant, MemoryUse)>,
     /// The largest refused request.
-    refusal: Option<Refusal>,
+    refusal: Option<MemoryRefusal>,
 }
 
 impl LimitedBudget {
@@ -77,11 +77,11 @@ impl LimitedBudget {
 
     /// Why memory was refused, if it was.
     #[must_use]
-    pub fn refusal(&self) -> Option<Refusal> {
+    pub fn refusal(&self) -> Option<MemoryRefusal> {
         self.measured().refusal
     }
 
-    fn measured(&self) -> MutexGuard<'_, Measured> {
+    fn measured(&self) -> MutexGuard<'_, MemoryMeasurement> {
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use harness_nemesis::exec::Clock;
+use harness_nemesis::exec::JournalClock;
 
 /// A point in time from which a run's times count. Cheap to copy; all of a run's parts share one.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ pub fn wall_ns() -> u64 {
     since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
 }
 
-impl Clock for RunClock {
+impl JournalClock for RunClock {
     fn run_ns(&self) -> u64 {
         self.now_ns()
     }

@@ -15,7 +15,7 @@ use harness_core::{
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
 use harness_lab::{Exec, Node, TransportError, remedy};
-use harness_nemesis::{fault::Exit, faults};
+use harness_nemesis::{fault::ExitAfterFault, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
 
@@ -24,7 +24,7 @@ use crate::{heartbeat::Heartbeat, store::RunFolder};
 /// Maximum size fetched of each log file.
 pub const LOG_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
 /// Timeout of one command on a node.
-const ASK_TIMEOUT: Duration = Duration::from_secs(20);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 /// Tolerance for clock error and polling when matching an exit to a fault.
 const EXPLAIN_SLACK_NS: u64 = 2_000_000_000;
 /// How long after a graceful stop request an exit is still attributed to it.
@@ -33,7 +33,7 @@ const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
 
 /// The events that can explain a process exit.
-pub struct Causes<'a> {
+pub struct ExitCauses<'a> {
     pub faults: &'a [FaultRecord],
     /// Joins and removes.
     pub changes: &'a [ChangeSpan],
@@ -81,16 +81,16 @@ pub async fn describe(nodes: &[Node], system: &Arc<dyn System>) -> (Vec<NodeMeta
     if system.simulated() {
         return (nodes.iter().map(empty).collect(), Vec::new());
     }
-    let mut asking = JoinSet::new();
-    for (place, node) in nodes.iter().enumerate() {
+    let mut tasks = JoinSet::new();
+    for (index, node) in nodes.iter().enumerate() {
         let (node, system) = (node.clone(), Arc::clone(system));
-        asking.spawn(async move { (place, describe_one(&node, &*system).await) });
+        tasks.spawn(async move { (index, describe_one(&node, &*system).await) });
     }
     let mut described: Vec<NodeMeta> = nodes.iter().map(empty).collect();
     let mut remarks = Vec::new();
-    while let Some(Ok((place, (meta, mut said)))) = asking.join_next().await {
-        described[place] = meta;
-        remarks.append(&mut said);
+    while let Some(Ok((index, (meta, mut node_remarks)))) = tasks.join_next().await {
+        described[index] = meta;
+        remarks.append(&mut node_remarks);
     }
     (described, remarks)
 }
@@ -117,10 +117,10 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
         }
         Err(error) => remarks.push(format!("clock of {}: {error}", node.name)),
     }
-    let ask = "uname -r; cat /proc/sys/kernel/core_pattern; ulimit -c";
+    let script = "uname -r; cat /proc/sys/kernel/core_pattern; ulimit -c";
     match node
         .transport
-        .exec(Exec::shell(ask).timeout(ASK_TIMEOUT))
+        .exec(Exec::shell(script).timeout(COMMAND_TIMEOUT))
         .await
     {
         Ok(output) => {
@@ -164,14 +164,14 @@ fn cores_lost(pattern: &str, limit: &str) -> Option<String> {
 }
 
 #[derive(Debug, Default)]
-pub struct Problems {
+pub struct CollectProblems {
     /// Warnings about unread data. Checkers get the same facts from `meta.json`.
     pub remarks: Vec<String>,
     /// Failures of the harness to store data.
-    pub own: Vec<String>,
+    pub harness_failures: Vec<String>,
 }
 
-pub struct Collecting<'a> {
+pub struct RunCollector<'a> {
     pub nodes: &'a [Node],
     pub system: &'a Arc<dyn System>,
     /// Where logs go.
@@ -180,32 +180,32 @@ pub struct Collecting<'a> {
     pub heartbeat: Option<&'a Arc<Heartbeat>>,
 }
 
-impl Collecting<'_> {
+impl RunCollector<'_> {
     /// Fetches exits, core dumps and logs from all nodes concurrently. Records unread data in `metas`.
-    pub async fn gather(&self, metas: &mut [NodeMeta], causes: &Causes<'_>) -> Problems {
+    pub async fn gather(&self, metas: &mut [NodeMeta], causes: &ExitCauses<'_>) -> CollectProblems {
         let mut gathering = JoinSet::new();
-        for (place, node) in self.nodes.iter().enumerate() {
-            let one = One {
+        for (index, node) in self.nodes.iter().enumerate() {
+            let one = NodeCollector {
                 node: node.clone(),
                 system: Arc::clone(self.system),
                 run: self.run.clone(),
                 heartbeat: self.heartbeat.cloned(),
-                gathered: Gathered::default(),
+                gathered: CollectedData::default(),
             };
-            gathering.spawn(async move { (place, one.gather().await) });
+            gathering.spawn(async move { (index, one.gather().await) });
         }
-        let mut problems = Problems::default();
+        let mut problems = CollectProblems::default();
         while let Some(joined) = gathering.join_next().await {
-            let (place, gathered) = match joined {
+            let (index, gathered) = match joined {
                 Ok(result) => result,
                 Err(error) => {
                     problems
-                        .own
+                        .harness_failures
                         .push(format!("failed to collect from a node: {error}"));
                     continue;
                 }
             };
-            let Some(meta) = metas.get_mut(place) else {
+            let Some(meta) = metas.get_mut(index) else {
                 continue;
             };
             let offset = meta.clock_offset_ns.unwrap_or(0).wrapping_neg();
@@ -232,7 +232,7 @@ impl Collecting<'_> {
                 problems.remarks.push(remark);
             }
             meta.unread = gathered.unread;
-            problems.own.extend(gathered.own);
+            problems.harness_failures.extend(gathered.harness_failures);
         }
         problems
     }
@@ -254,7 +254,7 @@ pub(crate) async fn unless_lost<T>(
 }
 
 /// Whether an injected fault or a membership change of the node explains the exit.
-fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &Causes<'_>) -> bool {
+fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'_>) -> bool {
     let started_wall_ns = causes.started_wall_ns;
     // A crash during a join is still a crash.
     let in_order = exit.code == Some(0) || matches!(exit.signal, Some(SIGKILL | SIGTERM));
@@ -269,42 +269,42 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &Causes<'_>) 
         return true;
     }
     causes.faults.iter().any(|fault| {
-        let asked = started_wall_ns.saturating_add(fault.asked_ns.unwrap_or(fault.intended_ns));
+        let requested = started_wall_ns.saturating_add(fault.asked_ns.unwrap_or(fault.intended_ns));
         let healed = fault
             .healed_ns
             .map_or(u64::MAX, |healed| started_wall_ns.saturating_add(healed));
-        let exit = Exit {
+        let exit = ExitAfterFault {
             code: exit.code,
             by_sigkill: exit.signal == Some(SIGKILL),
             by_sigterm: exit.signal == Some(SIGTERM),
             before_healed: wall_ns <= healed.saturating_add(EXPLAIN_SLACK_NS),
-            during_shutdown: wall_ns <= asked.saturating_add(STOP_SLACK_NS),
+            during_shutdown: wall_ns <= requested.saturating_add(STOP_SLACK_NS),
         };
         fault.nodes.iter().any(|name| name == node)
-            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= asked
+            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= requested
             && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
     })
 }
 
 #[derive(Default)]
-struct Gathered {
+struct CollectedData {
     exits: Vec<ProcessExit>,
     core_dumps: Vec<CoreDump>,
     unread: Vec<Unread>,
-    own: Vec<String>,
+    harness_failures: Vec<String>,
 }
 
 /// Collects from one node.
-struct One {
+struct NodeCollector {
     node: Node,
     system: Arc<dyn System>,
     run: RunFolder,
     heartbeat: Option<Arc<Heartbeat>>,
-    gathered: Gathered,
+    gathered: CollectedData,
 }
 
-impl One {
-    async fn gather(mut self) -> Gathered {
+impl NodeCollector {
+    async fn gather(mut self) -> CollectedData {
         let (node, system) = (self.node.clone(), Arc::clone(&self.system));
         let exits = self.read(NodeData::Exits, system.exits(&node)).await;
         self.gathered.exits = exits.unwrap_or_default();
@@ -338,7 +338,7 @@ impl One {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
         let local = match self.run.log_path(self.node.name.as_str(), &file) {
             Ok(local) => local,
-            Err(error) => return self.unstored(remedy::chain(&error)),
+            Err(error) => return self.record_store_failure(remedy::chain(&error)),
         };
         let node = self.node.clone();
         let fetching = node.transport.download(path, &local, LOG_LIMIT_BYTES);
@@ -346,7 +346,7 @@ impl One {
         let why = match unless_lost(self.heartbeat.as_deref(), name, fetching).await {
             Ok(Ok(_)) => return,
             Ok(Err(error @ TransportError::Local { .. })) => {
-                return self.unstored(remedy::chain(&error));
+                return self.record_store_failure(remedy::chain(&error));
             }
             // The system never ran on this node.
             Ok(Err(TransportError::Refused { source, .. }))
@@ -362,9 +362,9 @@ impl One {
     }
 
     /// Records a failure of the harness to store a log.
-    fn unstored(&mut self, why: String) {
+    fn record_store_failure(&mut self, why: String) {
         let log = format!("a log of {} was not stored: {why}", self.node.name);
-        self.gathered.own.push(log);
+        self.gathered.harness_failures.push(log);
         let what = NodeData::Logs;
         self.gathered.unread.push(Unread { what, why });
     }
@@ -401,8 +401,8 @@ mod tests {
     fn only_our_own_faults_explain_an_end() {
         const SECOND: u64 = 1_000_000_000;
         let started = 1_000 * SECOND;
-        fn by<'a>(faults: &'a [FaultRecord], changes: &'a [ChangeSpan]) -> Causes<'a> {
-            Causes {
+        fn by<'a>(faults: &'a [FaultRecord], changes: &'a [ChangeSpan]) -> ExitCauses<'a> {
+            ExitCauses {
                 faults,
                 changes,
                 began_wall_ns: 990 * SECOND,
@@ -480,7 +480,7 @@ mod tests {
             event(EventType::Invoke, 10 * SECOND, member),
             event(EventType::Info, 20 * SECOND, serde_json::Value::Null),
         ]);
-        let causes = Causes {
+        let causes = ExitCauses {
             faults: &[],
             changes: &changes,
             began_wall_ns: 990 * SECOND,
@@ -506,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn where_cores_go_is_told() {
+    fn invisible_core_dumps_are_detected() {
         assert_eq!(cores_lost("core", "unlimited"), None);
         for (pattern, limit) in [
             ("|/usr/share/apport/apport %p", "unlimited"),

@@ -12,17 +12,17 @@ use std::{
 
 use serde::Serialize;
 
-/// How deep [`Owner::take_tree`] goes.
+/// How deep [`FileOwner::chown_tree`] goes.
 const TREE_DEPTH_LIMIT: usize = 32;
 
 /// The user who should own new files when the harness runs under `sudo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Owner {
+pub struct FileOwner {
     pub uid: u32,
     pub gid: u32,
 }
 
-impl Owner {
+impl FileOwner {
     /// Reads `SUDO_UID` and `SUDO_GID`. `None` unless running as root.
     #[must_use]
     pub fn from_sudo() -> Option<Self> {
@@ -39,7 +39,7 @@ impl Owner {
     ///
     /// # Errors
     /// On an I/O error.
-    pub fn take(self, path: &Path) -> io::Result<()> {
+    pub fn chown(self, path: &Path) -> io::Result<()> {
         lchown(path, Some(self.uid), Some(self.gid))
     }
 
@@ -47,32 +47,32 @@ impl Owner {
     ///
     /// # Errors
     /// The first I/O error.
-    pub fn take_tree(self, path: &Path) -> io::Result<()> {
-        self.take_below(path, TREE_DEPTH_LIMIT)
+    pub fn chown_tree(self, path: &Path) -> io::Result<()> {
+        self.chown_below(path, TREE_DEPTH_LIMIT)
     }
 
-    fn take_below(self, path: &Path, depth: usize) -> io::Result<()> {
-        self.take(path)?;
+    fn chown_below(self, path: &Path, depth: usize) -> io::Result<()> {
+        self.chown(path)?;
         if depth == 0 || !fs::symlink_metadata(path)?.is_dir() {
             return Ok(());
         }
         for entry in fs::read_dir(path)? {
-            self.take_below(&entry?.path(), depth - 1)?;
+            self.chown_below(&entry?.path(), depth - 1)?;
         }
         Ok(())
     }
 }
 
 /// Changes the owner of `path` if one is given.
-pub(crate) fn own(owner: Option<Owner>, path: &Path) -> io::Result<()> {
-    owner.map_or(Ok(()), |owner| owner.take(path))
+pub(crate) fn own(owner: Option<FileOwner>, path: &Path) -> io::Result<()> {
+    owner.map_or(Ok(()), |owner| owner.chown(path))
 }
 
 /// Creates a folder and its parents. Only the new ones are given to `owner`.
 ///
 /// # Errors
 /// On an I/O error.
-pub fn make_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
+pub fn make_folder(path: &Path, owner: Option<FileOwner>) -> io::Result<()> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
     }
@@ -103,7 +103,7 @@ pub(crate) fn folder_of(path: &Path) -> &Path {
 }
 
 /// A temporary name next to `path`, unique to this process.
-fn beside(path: &Path) -> PathBuf {
+fn temporary_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     folder_of(path).join(format!(".{name}.{}.tmp", std::process::id()))
 }
@@ -112,8 +112,8 @@ fn beside(path: &Path) -> PathBuf {
 ///
 /// # Errors
 /// On an I/O error. The file is never left partly written.
-pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<Owner>) -> io::Result<()> {
-    let temporary = beside(path);
+pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<FileOwner>) -> io::Result<()> {
+    let temporary = temporary_path(path);
     let write = || {
         let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
@@ -131,7 +131,7 @@ pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<Owner>) -> io::Resu
 ///
 /// # Errors
 /// On a serialization or I/O error.
-pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<Owner>) -> io::Result<()> {
+pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<FileOwner>) -> io::Result<()> {
     let mut bytes = serde_json::to_vec_pretty(value)?;
     bytes.push(b'\n');
     write_atomic(path, &bytes, owner)
@@ -141,8 +141,8 @@ pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<Owner>) -> 
 ///
 /// # Errors
 /// On an I/O error. An existing link is never left missing.
-pub fn link_atomic(target: &Path, link: &Path, owner: Option<Owner>) -> io::Result<()> {
-    let temporary = beside(link);
+pub fn link_atomic(target: &Path, link: &Path, owner: Option<FileOwner>) -> io::Result<()> {
+    let temporary = temporary_path(link);
     let _ = fs::remove_file(&temporary);
     let make = || {
         symlink(target, &temporary)?;

@@ -1,8 +1,8 @@
 //! Polls every node, independently of the load, to detect outages.
 //!
-//! 1. A node is **silent** after [`Pace::silent_after`] without a response. This is shown live and stored
+//! 1. A node is **silent** after [`HeartbeatTiming::silent_after`] without a response. This is shown live and stored
 //!    with the run, since the state of an unreachable node is unknown.
-//! 2. It is **lost** after [`Pace::lost_after`]: all waits for it give up. Polling continues, to detect its
+//! 2. It is **lost** after [`HeartbeatTiming::lost_after`]: all waits for it give up. Polling continues, to detect its
 //!    return.
 //! 3. An injected reboot explains an absence and a restart. No other fault affects the agent or its
 //!    connection.
@@ -19,7 +19,7 @@ use std::{
 
 use harness_core::meta::Outage;
 use harness_lab::{Node, TransportError};
-use harness_nemesis::exec::{Live as Faults, Stage};
+use harness_nemesis::exec::{ActiveFaults as Faults, Stage};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep, timeout},
@@ -40,7 +40,7 @@ const START_FIELD: usize = 19;
 
 /// Heartbeat timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub struct HeartbeatTiming {
     /// Interval between polls.
     pub every: Duration,
     /// Time without a response until a node is silent.
@@ -49,7 +49,7 @@ pub struct Pace {
     pub lost_after: Duration,
 }
 
-impl Default for Pace {
+impl Default for HeartbeatTiming {
     fn default() -> Self {
         Self {
             every: Duration::from_secs(2),
@@ -62,26 +62,26 @@ impl Default for Pace {
 /// Polls all nodes until dropped.
 #[derive(Debug)]
 pub struct Heartbeat {
-    shared: Arc<Shared>,
-    _asking: JoinSet<()>,
+    shared: Arc<HeartbeatState>,
+    _tasks: JoinSet<()>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct HeartbeatState {
     clock: RunClock,
-    pace: Pace,
-    nodes: Vec<Pulse>,
+    pace: HeartbeatTiming,
+    nodes: Vec<MonitoredNode>,
     faults: OnceLock<Arc<Faults>>,
 }
 
 #[derive(Debug)]
-struct Pulse {
+struct MonitoredNode {
     name: String,
-    heard: Mutex<Heard>,
+    liveness: Mutex<NodeLiveness>,
 }
 
 #[derive(Debug)]
-struct Heard {
+struct NodeLiveness {
     /// Time of the last response.
     last_ns: u64,
     /// Silence accumulated since then.
@@ -96,10 +96,10 @@ struct Heard {
 impl Heartbeat {
     /// Starts polling. All nodes initially count as responsive.
     #[must_use]
-    pub fn start(nodes: &[Node], clock: RunClock, pace: Pace) -> Self {
-        let pulse = |node: &Node| Pulse {
+    pub fn start(nodes: &[Node], clock: RunClock, pace: HeartbeatTiming) -> Self {
+        let pulse = |node: &Node| MonitoredNode {
             name: node.name.to_string(),
-            heard: Mutex::new(Heard {
+            liveness: Mutex::new(NodeLiveness {
                 last_ns: clock.now_ns(),
                 silence: Duration::ZERO,
                 boot: None,
@@ -107,20 +107,20 @@ impl Heartbeat {
                 outages: Vec::new(),
             }),
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(HeartbeatState {
             clock,
             pace,
             nodes: nodes.iter().map(pulse).collect(),
             faults: OnceLock::new(),
         });
-        let mut asking = JoinSet::new();
+        let mut tasks = JoinSet::new();
         for (at, node) in nodes.iter().enumerate() {
-            asking.spawn(ask(Arc::clone(&shared), at, node.clone()));
+            tasks.spawn(poll_node(Arc::clone(&shared), at, node.clone()));
         }
-        asking.spawn(count(Arc::clone(&shared)));
+        tasks.spawn(count_silence(Arc::clone(&shared)));
         Self {
             shared,
-            _asking: asking,
+            _tasks: tasks,
         }
     }
 
@@ -172,12 +172,12 @@ impl Heartbeat {
     /// Outages by node name. A currently silent node has one without an end.
     #[must_use]
     pub fn outages(&self) -> Vec<(String, Vec<Outage>)> {
-        let of = |node: &Pulse| {
-            let heard = node.lock();
-            let mut outages = heard.outages.clone();
-            if heard.silence >= self.shared.pace.silent_after {
+        let of = |node: &MonitoredNode| {
+            let liveness = node.lock();
+            let mut outages = liveness.outages.clone();
+            if liveness.silence >= self.shared.pace.silent_after {
                 outages.push(Outage {
-                    from_ns: heard.last_ns,
+                    from_ns: liveness.last_ns,
                     until_ns: None,
                     restarted: false,
                 });
@@ -188,13 +188,13 @@ impl Heartbeat {
     }
 }
 
-impl Pulse {
-    fn lock(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+impl MonitoredNode {
+    fn lock(&self) -> MutexGuard<'_, NodeLiveness> {
+        self.liveness.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Shared {
+impl HeartbeatState {
     /// Excuses the silence of nodes during an injected reboot.
     fn note_reboots(&self) {
         let Some(faults) = self.faults.get() else {
@@ -204,14 +204,14 @@ impl Shared {
             if !fault.kind.boots_node {
                 continue;
             }
-            let struck = |node: &&Pulse| fault.nodes.contains(&node.name);
-            for node in self.nodes.iter().filter(struck) {
-                let mut heard = node.lock();
-                heard.is_rebooted = true;
+            let is_target = |node: &&MonitoredNode| fault.nodes.contains(&node.name);
+            for node in self.nodes.iter().filter(is_target) {
+                let mut liveness = node.lock();
+                liveness.is_rebooted = true;
                 // The injection ends when the node is back, or is given up.
                 if fault.stage == Stage::Injecting {
-                    heard.last_ns = self.clock.now_ns();
-                    heard.silence = Duration::ZERO;
+                    liveness.last_ns = self.clock.now_ns();
+                    liveness.silence = Duration::ZERO;
                 }
             }
         }
@@ -219,27 +219,27 @@ impl Shared {
 
     fn note_answer(&self, at: usize, boot: Option<String>) {
         let now_ns = self.clock.now_ns();
-        let mut heard = self.nodes[at].lock();
-        let is_other = boot.is_some() && heard.boot.is_some() && boot != heard.boot;
-        let restarted = is_other && !heard.is_rebooted;
-        if restarted || heard.silence >= self.pace.silent_after {
+        let mut liveness = self.nodes[at].lock();
+        let is_other = boot.is_some() && liveness.boot.is_some() && boot != liveness.boot;
+        let restarted = is_other && !liveness.is_rebooted;
+        if restarted || liveness.silence >= self.pace.silent_after {
             let outage = Outage {
-                from_ns: heard.last_ns,
+                from_ns: liveness.last_ns,
                 until_ns: Some(now_ns),
                 restarted,
             };
-            heard.outages.push(outage);
+            liveness.outages.push(outage);
         }
-        heard.last_ns = now_ns;
-        heard.silence = Duration::ZERO;
-        heard.is_rebooted = false;
+        liveness.last_ns = now_ns;
+        liveness.silence = Duration::ZERO;
+        liveness.is_rebooted = false;
         if boot.is_some() {
-            heard.boot = boot;
+            liveness.boot = boot;
         }
     }
 }
 
-async fn count(shared: Arc<Shared>) {
+async fn count_silence(shared: Arc<HeartbeatState>) {
     let mut counted = Instant::now();
     loop {
         sleep(COUNT_INTERVAL).await;
@@ -252,7 +252,7 @@ async fn count(shared: Arc<Shared>) {
     }
 }
 
-async fn ask(shared: Arc<Shared>, at: usize, node: Node) {
+async fn poll_node(shared: Arc<HeartbeatState>, at: usize, node: Node) {
     let mut turn = interval(shared.pace.every);
     turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -18,7 +18,7 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     generator::{BoxGenerator, Context, Generator, Next, Op, ThreadSet},
 };
-use harness_nemesis::exec::Held;
+use harness_nemesis::exec::HoldReceiver;
 use harness_workloads::client::{Clients, Completion};
 use serde_json::Value;
 use thiserror::Error;
@@ -29,12 +29,12 @@ use tokio::{
 };
 
 use crate::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     clock::RunClock,
     deadlines::Deadlines,
     recorder::Recorder,
     stats::{Counters, Stats},
-    worker::{Finished, HOLD_LIMIT, Job, Worker},
+    worker::{HOLD_LIMIT, Job, JobResult, Worker},
 };
 
 /// How long after an operation's deadline its worker is abandoned. A held operation's deadline starts on
@@ -68,7 +68,7 @@ pub struct RunSpec {
 
 /// Why the interpreter stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum InterpreterEnd {
     /// The generator was done.
     Done,
     Cancelled,
@@ -80,7 +80,7 @@ pub enum Ended {
 
 #[derive(Clone, Debug)]
 pub struct RunSummary {
-    pub ended: Ended,
+    pub ended: InterpreterEnd,
     pub invoked: u64,
     pub ok: u64,
     /// Includes `no_client`.
@@ -118,25 +118,25 @@ pub struct Interpreter {
     free: ThreadSet,
     turn: usize,
     processes: Vec<u64>,
-    threads: Vec<Thread>,
+    threads: Vec<WorkerHandle>,
     workers: JoinSet<()>,
-    finished: mpsc::UnboundedSender<Finished>,
+    finished: mpsc::UnboundedSender<JobResult>,
     open: usize,
     /// Set once generation has stopped.
-    ended: Option<Ended>,
+    ended: Option<InterpreterEnd>,
     summary: RunSummary,
 }
 
 /// The event loop's handle to a worker.
-struct Thread {
+struct WorkerHandle {
     jobs: mpsc::Sender<Job>,
     abort: AbortHandle,
     node: Option<Arc<str>>,
-    open: Option<Open>,
+    open: Option<InFlightOperation>,
 }
 
 /// A pending operation.
-struct Open {
+struct InFlightOperation {
     f: Arc<str>,
     since_ns: u64,
     /// Whether the nemesis may delay its start.
@@ -178,7 +178,7 @@ impl Interpreter {
         let mut this = Self::new(spec, finished);
         this.event_loop(&mut completions).await;
         this.summary.end_ns = this.clock.now_ns();
-        this.summary.ended = this.ended.unwrap_or(Ended::Done);
+        this.summary.ended = this.ended.unwrap_or(InterpreterEnd::Done);
         if let Some(failure) = this.recorder.failure() {
             this.note_failure(failure.to_string());
         }
@@ -187,7 +187,7 @@ impl Interpreter {
         Ok(this.summary)
     }
 
-    fn new(spec: RunSpec, finished: mpsc::UnboundedSender<Finished>) -> Self {
+    fn new(spec: RunSpec, finished: mpsc::UnboundedSender<JobResult>) -> Self {
         let count = spec.concurrency as u64;
         let clock = spec.recorder.clock();
         let first = spec.recorder.claim_processes(count, count);
@@ -210,7 +210,7 @@ impl Interpreter {
             open: 0,
             ended: None,
             summary: RunSummary {
-                ended: Ended::Done,
+                ended: InterpreterEnd::Done,
                 invoked: 0,
                 ok: 0,
                 fail: 0,
@@ -222,13 +222,13 @@ impl Interpreter {
             },
         };
         for number in 0..spec.concurrency {
-            let thread = this.hire(number);
+            let thread = this.spawn_worker(number);
             this.threads.push(thread);
         }
         this
     }
 
-    fn hire(&mut self, thread: usize) -> Thread {
+    fn spawn_worker(&mut self, thread: usize) -> WorkerHandle {
         // A worker has at most one operation at a time.
         let (jobs, theirs) = mpsc::channel(1);
         let worker = Worker {
@@ -241,7 +241,7 @@ impl Interpreter {
         let abort = self
             .workers
             .spawn(worker.run(theirs, self.finished.clone()));
-        Thread {
+        WorkerHandle {
             jobs,
             abort,
             node: self.clients.node_of_thread(thread),
@@ -249,16 +249,16 @@ impl Interpreter {
         }
     }
 
-    async fn event_loop(&mut self, completions: &mut mpsc::UnboundedReceiver<Finished>) {
+    async fn event_loop(&mut self, completions: &mut mpsc::UnboundedReceiver<JobResult>) {
         let cancel = self.cancel.clone();
         let mut batch = Vec::with_capacity(RECEIVE_BATCH);
         let mut watch = interval(WATCH_INTERVAL);
         watch.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             if cancel.is_raised() {
-                self.ended.get_or_insert(Ended::Cancelled);
+                self.ended.get_or_insert(InterpreterEnd::Cancelled);
             }
-            if cancel.level() == Level::Leave {
+            if cancel.level() == CancelLevel::Leave {
                 self.abandon(Abandon::All);
             }
             let wake = self.generate();
@@ -278,9 +278,9 @@ impl Interpreter {
             };
             let cancelled = async {
                 match cancel.level() {
-                    Level::Run => cancel.reached(Level::Stop).await,
-                    Level::Stop => cancel.reached(Level::Leave).await,
-                    Level::Leave => pending().await,
+                    CancelLevel::Run => cancel.reached(CancelLevel::Stop).await,
+                    CancelLevel::Stop => cancel.reached(CancelLevel::Leave).await,
+                    CancelLevel::Leave => pending().await,
                 }
             };
             tokio::select! {
@@ -290,7 +290,7 @@ impl Interpreter {
                     self.abandon(Abandon::Overdue);
                     // Unrecorded operations cannot be checked.
                     if self.recorder.failure().is_some() {
-                        self.ended.get_or_insert(Ended::Unrecorded);
+                        self.ended.get_or_insert(InterpreterEnd::Unrecorded);
                     }
                 }
                 _ = completions.recv_many(&mut batch, RECEIVE_BATCH) => {}
@@ -335,7 +335,7 @@ impl Interpreter {
                 } => return Wake::At(until_ns),
                 Next::Pending { until_ns: None } => {
                     if self.open == 0 {
-                        self.ended = Some(Ended::Stuck);
+                        self.ended = Some(InterpreterEnd::Stuck);
                         self.note_failure(
                             "the generator waits for an event, and none can come".to_owned(),
                         );
@@ -343,7 +343,7 @@ impl Interpreter {
                     return Wake::Event;
                 }
                 Next::Done => {
-                    self.ended = Some(Ended::Done);
+                    self.ended = Some(InterpreterEnd::Done);
                     return Wake::Event;
                 }
             }
@@ -368,7 +368,7 @@ impl Interpreter {
             process: self.processes[thread],
             held,
         };
-        slot.open = Some(Open {
+        slot.open = Some(InFlightOperation {
             f,
             since_ns: event.time_ns,
             held: is_held,
@@ -377,8 +377,8 @@ impl Interpreter {
         let _ = slot.jobs.try_send(job);
     }
 
-    fn complete(&mut self, finished: Finished) {
-        let Finished {
+    fn complete(&mut self, finished: JobResult) {
+        let JobResult {
             thread,
             process,
             stamp_ns,
@@ -437,7 +437,7 @@ impl Interpreter {
         time_ns: u64,
         value: Value,
         error: Option<OpError>,
-    ) -> (Event, Vec<Held>) {
+    ) -> (Event, Vec<HoldReceiver>) {
         let mut event = Event {
             index: 0,
             time_ns,
@@ -497,14 +497,14 @@ impl Interpreter {
                 format!("a client ignored its deadline in `{f}`; its worker was abandoned")
             });
             self.threads[thread].abort.abort();
-            let fresh = self.hire(thread);
+            let fresh = self.spawn_worker(thread);
             let open = std::mem::replace(&mut self.threads[thread], fresh).open;
             self.threads[thread].open = open;
             let (kind, message) = match which {
                 Abandon::Overdue => ("timeout", format!("no answer within {deadline:?}")),
                 Abandon::All => ("interrupted", "the run was ended at once".to_owned()),
             };
-            self.complete(Finished {
+            self.complete(JobResult {
                 thread,
                 process: self.processes[thread],
                 stamp_ns: now_ns,

@@ -107,7 +107,7 @@ impl Judging<'_> {
         self.try_bytes(&folder, &meta, &mut selected)?;
 
         let (mut results, mut findings) = (Vec::new(), Vec::new());
-        let loading = LimitedBudget::start(self.limits.of_memory());
+        let loading = LimitedBudget::start(self.limits.memory_only());
         let run = match LoadedRun::load_within(folder.clone(), &loading) {
             Ok(mut run) => {
                 for one in selected {
@@ -141,7 +141,7 @@ impl Judging<'_> {
     }
 
     fn select(&self, meta: &Meta) -> Result<Vec<Selected>, JudgeError> {
-        let mut named: Vec<(&str, Value)> = judges::asked(meta);
+        let mut named: Vec<(&str, Value)> = judges::checker_options(meta);
         if let Some(only) = self.checker {
             named.retain(|(name, _)| *name == only);
             if named.is_empty() {
@@ -202,7 +202,7 @@ impl Judging<'_> {
             return Err(JudgeError::FileWithoutChecker { path });
         };
         let checker = registry::checker(name, &self.options)?;
-        let loading = LimitedBudget::start(self.limits.of_memory());
+        let loading = LimitedBudget::start(self.limits.memory_only());
         let unknown = |limit| JudgedFile::unloaded(too_large(name, limit, &loading), Vec::new());
         let bytes = match open(&path) {
             Ok(bytes) => bytes,

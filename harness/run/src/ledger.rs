@@ -11,12 +11,12 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use harness_core::fault::{self, FaultRecord, Header, LedgerLine};
+use harness_core::fault::{self, FaultRecord, LedgerHeader, LedgerLine};
 use harness_nemesis::exec::Ledger;
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::files::{Owner, folder_of, make_folder, sync_folder, write_atomic};
+use crate::files::{FileOwner, folder_of, make_folder, sync_folder, write_atomic};
 
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -45,7 +45,7 @@ pub struct LedgerWriter {
 }
 
 fn header(config: &Value) -> io::Result<Vec<u8>> {
-    let mut bytes = serde_json::to_vec(&Header::new(config.clone()))?;
+    let mut bytes = serde_json::to_vec(&LedgerHeader::new(config.clone()))?;
     bytes.push(b'\n');
     Ok(bytes)
 }
@@ -70,7 +70,7 @@ impl LedgerWriter {
     pub fn create(
         path: &Path,
         active: Option<&Path>,
-        owner: Option<Owner>,
+        owner: Option<FileOwner>,
         config: &Value,
     ) -> Result<Self, LedgerOpenError> {
         let header = header(config).map_err(|source| LedgerOpenError::Io {
@@ -156,7 +156,7 @@ impl LedgerWriter {
         let Some(active) = &self.active else {
             return Ok(true);
         };
-        match refuse(active, FaultRecord::is_open) {
+        match refuse(active, FaultRecord::needs_heal) {
             Err(LedgerOpenError::NotHealed { .. }) => return Ok(false),
             other => other?,
         }

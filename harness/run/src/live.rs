@@ -7,35 +7,35 @@ use std::{
 
 use crate::{
     heartbeat::Heartbeat,
-    sampler::Changes,
-    stats::{Snapshot, Stats},
+    sampler::ViewTracker,
+    stats::{Stats, StatsSnapshot},
 };
 
 #[derive(Default)]
-pub struct Live {
-    inner: Mutex<Inner>,
+pub struct LiveProgress {
+    inner: Mutex<LiveProgressState>,
     leader: Arc<Mutex<Option<String>>>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct LiveProgressState {
     phase: String,
     until: Option<Instant>,
     stats: Option<Arc<Stats>>,
-    faults: Option<Arc<harness_nemesis::exec::Live>>,
-    members: Option<Arc<Changes>>,
+    faults: Option<Arc<harness_nemesis::exec::ActiveFaults>>,
+    members: Option<Arc<ViewTracker>>,
     heartbeat: Option<Arc<Heartbeat>>,
 }
 
 /// A snapshot of a run's progress.
 #[derive(Clone, Debug, Default)]
-pub struct Moment {
+pub struct ProgressSnapshot {
     pub phase: String,
     /// Time left in the phase, if it has a limit.
     pub left: Option<Duration>,
     pub leader: Option<String>,
     /// Operations of this phase so far.
-    pub operations: Snapshot,
+    pub operations: StatsSnapshot,
     /// Labels of the active faults.
     pub faults: Vec<String>,
     /// For each source, the minimum and maximum member count among its non-empty views.
@@ -44,15 +44,15 @@ pub struct Moment {
     pub silent: Vec<(String, Duration)>,
 }
 
-impl Live {
-    fn change(&self, change: impl FnOnce(&mut Inner)) {
+impl LiveProgress {
+    fn change(&self, change: impl FnOnce(&mut LiveProgressState)) {
         change(&mut self.inner.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    pub(crate) fn enter_phase(&self, name: &str, length: Option<Duration>) {
+    pub(crate) fn enter_phase(&self, name: &str, duration: Option<Duration>) {
         self.change(|inner| {
             inner.phase = name.to_owned();
-            inner.until = length.map(|length| Instant::now() + length);
+            inner.until = duration.map(|duration| Instant::now() + duration);
         });
     }
 
@@ -60,11 +60,11 @@ impl Live {
         self.change(|inner| inner.stats = Some(Arc::clone(stats)));
     }
 
-    pub(crate) fn show_faults(&self, faults: Arc<harness_nemesis::exec::Live>) {
+    pub(crate) fn show_faults(&self, faults: Arc<harness_nemesis::exec::ActiveFaults>) {
         self.change(|inner| inner.faults = Some(faults));
     }
 
-    pub(crate) fn show_members(&self, members: Arc<Changes>) {
+    pub(crate) fn show_members(&self, members: Arc<ViewTracker>) {
         self.change(|inner| inner.members = Some(members));
     }
 
@@ -78,9 +78,9 @@ impl Live {
     }
 
     #[must_use]
-    pub fn moment(&self) -> Moment {
+    pub fn snapshot(&self) -> ProgressSnapshot {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        Moment {
+        ProgressSnapshot {
             phase: inner.phase.clone(),
             left: inner
                 .until

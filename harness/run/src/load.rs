@@ -230,8 +230,8 @@ fn load_history(
         path: path.to_owned(),
         source,
     })?;
-    let said = history.remarks.iter();
-    remarks.extend(said.map(|remark| format!("history.jsonl: {remark}")));
+    let file_remarks = history.remarks.iter();
+    remarks.extend(file_remarks.map(|remark| format!("history.jsonl: {remark}")));
     Ok(history)
 }
 
@@ -265,11 +265,15 @@ fn load_views(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<View>, LoadE
         remarks.push("views.jsonl is empty".to_owned());
         return Ok(Vec::new());
     }
-    let (views, said) = view::decode(&bytes).map_err(|source| LoadError::Views {
+    let (views, file_remarks) = view::decode(&bytes).map_err(|source| LoadError::Views {
         path: path.to_owned(),
         source,
     })?;
-    remarks.extend(said.iter().map(|remark| format!("views.jsonl: {remark}")));
+    remarks.extend(
+        file_remarks
+            .iter()
+            .map(|remark| format!("views.jsonl: {remark}")),
+    );
     Ok(views)
 }
 

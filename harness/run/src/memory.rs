@@ -54,7 +54,7 @@ pub struct MemoryLimits {
     /// Memory use when the limits were created.
     before: MemoryUse,
     /// The baseline: resident memory before the first check.
-    least_bytes: u64,
+    baseline_bytes: u64,
     allowed_bytes: u64,
     /// The flag that sets `allowed_bytes`.
     allowed_by: &'static str,
@@ -65,14 +65,14 @@ pub struct MemoryLimits {
 
 /// A memory request that exceeds a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct MemoryRefusal {
     /// The total that the process would need.
     pub needed_bytes: u64,
     limit_bytes: u64,
     source: &'static str,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for MemoryRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The steps after the refused one take a little more.
         let needed = self.needed_bytes + self.needed_bytes / 8;
@@ -93,7 +93,7 @@ impl MemoryLimits {
         let before = MemoryUse::now();
         Self {
             before,
-            least_bytes: *FIRST.get_or_init(|| before.resident_bytes),
+            baseline_bytes: *FIRST.get_or_init(|| before.resident_bytes),
             allowed_bytes,
             allowed_by,
             system_bytes: OnceLock::new(),
@@ -103,7 +103,7 @@ impl MemoryLimits {
 
     /// Returns the limit that growing by `more_bytes` since creation would exceed. `now` is the current use.
     #[must_use]
-    pub fn refusal(&self, now: MemoryUse, more_bytes: u64) -> Option<Refusal> {
+    pub fn refusal(&self, now: MemoryUse, more_bytes: u64) -> Option<MemoryRefusal> {
         let resident = self.before.resident_bytes.saturating_add(more_bytes);
         let resident = resident.max(now.resident_bytes);
         // A growing collection may be about to reallocate to twice its size.
@@ -114,7 +114,7 @@ impl MemoryLimits {
         let space = grown.max(now.space_bytes.saturating_add(more_bytes));
         let left = |limit: u64| limit.saturating_sub(self.before.space_bytes);
         let reserve = |limit| RESERVE_BYTES.min(left(limit) / 2);
-        let is_small = resident <= self.least_bytes + SMALL_BYTES;
+        let is_small = resident <= self.baseline_bytes + SMALL_BYTES;
         let limits = [
             (
                 resident,
@@ -136,7 +136,7 @@ impl MemoryLimits {
             .into_iter()
             .find_map(|(needed_bytes, limit, source)| {
                 let limit_bytes = limit.filter(|limit| needed_bytes > *limit)?;
-                Some(Refusal {
+                Some(MemoryRefusal {
                     needed_bytes,
                     limit_bytes,
                     source,
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_to_is_counted() {
+    fn touched_pages_count_as_resident() {
         const WRITTEN: usize = 64 << 20;
         // Far more than other test threads allocate or free meanwhile.
         const ASKED_FOR: usize = 4 << 30;
@@ -212,7 +212,7 @@ mod tests {
         };
         let limits = MemoryLimits {
             before,
-            least_bytes: before.resident_bytes,
+            baseline_bytes: before.resident_bytes,
             allowed_bytes: 400 * MIB,
             allowed_by: "--memory",
             system_bytes: Some(300 * MIB).into(),
@@ -224,13 +224,13 @@ mod tests {
                 .map(|refusal| refusal.to_string())
         };
         assert_eq!(refused(&limits, before, 290), None);
-        let told = refused(&limits, before, 291).unwrap();
+        let message = refused(&limits, before, 291).unwrap();
         assert_eq!(
-            told,
+            message,
             "this takes about 339 MiB, and the system's free memory allows 300"
         );
-        let told = refused(&limits, before, 1000).unwrap();
-        assert!(told.ends_with("--memory allows 400"), "{told}");
+        let message = refused(&limits, before, 1000).unwrap();
+        assert!(message.ends_with("--memory allows 400"), "{message}");
         // Memory that a checker does not report still counts.
         let grown = MemoryUse {
             resident_bytes: 500 * MIB,
@@ -242,14 +242,17 @@ mod tests {
             ..limits.clone()
         };
         assert_eq!(refused(&tight, before, 4), None);
-        let told = refused(&tight, before, 5).unwrap();
-        assert_eq!(told, "this takes about 17 MiB, and --memory allows 1");
+        let message = refused(&tight, before, 5).unwrap();
+        assert_eq!(message, "this takes about 17 MiB, and --memory allows 1");
         let narrow = MemoryLimits {
             space_bytes: Some(500 * MIB),
             ..limits
         };
         assert_eq!(refused(&narrow, before, 130), None);
-        let told = refused(&narrow, before, 140).unwrap();
-        assert_eq!(told, "this takes about 572 MiB, and ulimit -v allows 500");
+        let message = refused(&narrow, before, 140).unwrap();
+        assert_eq!(
+            message,
+            "this takes about 572 MiB, and ulimit -v allows 500"
+        );
     }
 }

@@ -22,7 +22,9 @@ use harness_core::{
     history, membership,
     meta::Moment,
 };
-use harness_nemesis::exec::{Held, Hold, NemesisEvent, NemesisLog, PhaseEvent, Phases};
+use harness_nemesis::exec::{
+    HoldReceiver, NemesisEvent, NemesisLog, OperationHold, PhaseEvent, Phases,
+};
 use thiserror::Error;
 use tokio::sync::broadcast;
 
@@ -55,36 +57,36 @@ pub enum RecordError {
 
 /// Totals of a finished history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Recorded {
+pub struct RecorderTotals {
     pub events: u64,
     /// Bytes of the file.
     pub bytes: u64,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct RecorderState {
     buffer: Vec<u8>,
     next_index: u64,
     last_ns: u64,
     next_process: u64,
     changes: Vec<Event>,
-    holds: Vec<(String, Held)>,
+    holds: Vec<(String, HoldReceiver)>,
     closed: bool,
     bytes: u64,
     failure: Option<RecordError>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
+struct RecorderShared {
+    state: Mutex<RecorderState>,
     wake: Condvar,
     clock: RunClock,
     phases: broadcast::Sender<PhaseEvent>,
 }
 
-impl Shared {
+impl RecorderShared {
     /// Broadcasts an operation's phase. Does nothing without subscribers.
-    fn tell(&self, event: &Event) {
+    fn publish_phase(&self, event: &Event) {
         if event.process == Process::Nemesis || self.phases.receiver_count() == 0 {
             return;
         }
@@ -106,19 +108,19 @@ impl Shared {
         });
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, RecorderState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Stops the writer when the last handle is dropped.
 #[derive(Debug)]
-struct Closing {
-    shared: Arc<Shared>,
+struct WriterGuard {
+    shared: Arc<RecorderShared>,
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Closing {
+impl WriterGuard {
     fn close(&self) -> Result<(), RecordError> {
         self.shared.lock().closed = true;
         self.shared.wake.notify_all();
@@ -134,7 +136,7 @@ impl Closing {
     }
 }
 
-impl Drop for Closing {
+impl Drop for WriterGuard {
     fn drop(&mut self) {
         let _ = self.close();
     }
@@ -143,8 +145,8 @@ impl Drop for Closing {
 /// A handle to the recorder; clones write to the same history.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    shared: Arc<Shared>,
-    closing: Arc<Closing>,
+    shared: Arc<RecorderShared>,
+    closing: Arc<WriterGuard>,
 }
 
 impl Recorder {
@@ -164,10 +166,10 @@ impl Recorder {
             .map_err(failed)?;
         let header = history::encode_header();
         file.write_all(header.as_bytes()).map_err(failed)?;
-        let shared = Arc::new(Shared {
-            state: Mutex::new(State {
+        let shared = Arc::new(RecorderShared {
+            state: Mutex::new(RecorderState {
                 bytes: header.len() as u64,
-                ..State::default()
+                ..RecorderState::default()
             }),
             wake: Condvar::new(),
             clock,
@@ -178,7 +180,7 @@ impl Recorder {
             .name("history".to_owned())
             .spawn(move || write_all(&theirs, file))
             .map_err(failed)?;
-        let closing = Arc::new(Closing {
+        let closing = Arc::new(WriterGuard {
             shared: Arc::clone(&shared),
             writer: Mutex::new(Some(writer)),
         });
@@ -192,7 +194,7 @@ impl Recorder {
 
     /// Records an event, setting its index and possibly advancing its time. Ignored after [`Self::finish`].
     /// For an invocation, returns the holds that must be released before the operation starts.
-    pub fn record(&self, event: &mut Event) -> Vec<Held> {
+    pub fn record(&self, event: &mut Event) -> Vec<HoldReceiver> {
         let mut state = self.shared.lock();
         if state.closed {
             return Vec::new();
@@ -201,7 +203,7 @@ impl Recorder {
         event.time_ns = event.time_ns.max(state.last_ns);
         state.next_index += 1;
         state.last_ns = event.time_ns;
-        self.shared.tell(event);
+        self.shared.publish_phase(event);
         if membership::change(&event.f).is_some() {
             state.changes.push(event.clone());
         }
@@ -213,7 +215,7 @@ impl Recorder {
         if event.event_type != EventType::Invoke || state.holds.is_empty() {
             return Vec::new();
         }
-        let is_meant = |(f, _): &mut (String, Held)| *f == *event.f;
+        let is_meant = |(f, _): &mut (String, HoldReceiver)| *f == *event.f;
         let meant = state.holds.extract_if(.., is_meant);
         meant.map(|(_, held)| held).collect()
     }
@@ -269,12 +271,12 @@ impl Recorder {
     ///
     /// # Errors
     /// If events were lost, now or before.
-    pub fn finish(&self) -> Result<Recorded, RecordError> {
+    pub fn finish(&self) -> Result<RecorderTotals, RecordError> {
         self.closing.close()?;
         let state = self.shared.lock();
         match &state.failure {
             Some(failure) => Err(failure.clone()),
-            None => Ok(Recorded {
+            None => Ok(RecorderTotals {
                 events: state.next_index,
                 bytes: state.bytes,
             }),
@@ -287,8 +289,8 @@ impl Phases for Recorder {
         self.shared.phases.subscribe()
     }
 
-    fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, Hold) {
-        let (hold, held) = Hold::new();
+    fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, OperationHold) {
+        let (hold, held) = OperationHold::new();
         // Subscribe under the lock, so that the first matching invocation received is the held one.
         let mut state = self.shared.lock();
         state.holds.push((f.to_owned(), held));
@@ -303,12 +305,13 @@ impl NemesisLog for Recorder {
 }
 
 /// The writer thread. After recording a failure it keeps draining the buffer, so memory stays bounded.
-fn write_all(shared: &Shared, mut file: File) {
+fn write_all(shared: &RecorderShared, mut file: File) {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES * 2);
     loop {
         let closed = {
             let state = shared.lock();
-            let idle = |state: &mut State| state.buffer.len() < CHUNK_BYTES && !state.closed;
+            let idle =
+                |state: &mut RecorderState| state.buffer.len() < CHUNK_BYTES && !state.closed;
             let (mut state, _) = shared
                 .wake
                 .wait_timeout_while(state, WRITE_INTERVAL, idle)

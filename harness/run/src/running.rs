@@ -11,7 +11,7 @@ use std::{
 
 use rustix::fs::{FlockOperation, flock};
 
-use crate::files::{Owner, own};
+use crate::files::{FileOwner, own};
 
 /// The file's name in a run's folder.
 pub const FILE: &str = "running";
@@ -20,18 +20,18 @@ const PID_LIMIT_BYTES: u64 = 20;
 
 /// Holds the lock. Dropping it removes the file.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub(crate) struct RunningMarker {
     path: PathBuf,
     /// Locked as long as it is open.
     _file: File,
 }
 
-impl Running {
+impl RunningMarker {
     /// Marks a run's folder.
     ///
     /// # Errors
     /// If the file cannot be created.
-    pub(crate) fn begin(folder: &Path, owner: Option<Owner>) -> io::Result<Self> {
+    pub(crate) fn begin(folder: &Path, owner: Option<FileOwner>) -> io::Result<Self> {
         let path = folder.join(FILE);
         let mut file = File::create_new(&path)?;
         if let Err(error) = flock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -43,7 +43,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningMarker {
     fn drop(&mut self) {
         // An unlocked leftover file also means "not running".
         let _ = fs::remove_file(&self.path);

@@ -22,7 +22,7 @@ use std::{
 use harness_core::view::{self, Member, Reading, Source, UnreadKind, View};
 use harness_lab::{
     Node,
-    capability::{Cost, Place, PlaceReading, Sources},
+    capability::{ReadCost, SourceStore, Sources, StoreReading},
 };
 use thiserror::Error;
 use tokio::{
@@ -80,7 +80,7 @@ pub struct Sampling {
 
 /// A running sampler.
 pub struct Sampler {
-    changes: Arc<Changes>,
+    changes: Arc<ViewTracker>,
     requests: mpsc::Sender<oneshot::Sender<()>>,
     rounds: tokio::task::JoinHandle<Option<String>>,
     views: mpsc::Sender<View>,
@@ -110,13 +110,13 @@ impl Sampler {
             .name("views".to_owned())
             .spawn(move || runtime.block_on(write_all(file, queue)))
             .map_err(failed)?;
-        let (requests, asked) = mpsc::channel(REQUEST_LIMIT);
-        let changes = Arc::new(Changes::default());
+        let (requests, round_requests) = mpsc::channel(REQUEST_LIMIT);
+        let changes = Arc::new(ViewTracker::default());
         let rounds = Rounds::new(sampling, views.clone(), Arc::clone(&changes));
         Ok(Self {
             changes,
             requests,
-            rounds: tokio::spawn(rounds.run(asked)),
+            rounds: tokio::spawn(rounds.run(round_requests)),
             views,
             writer,
         })
@@ -134,7 +134,7 @@ impl Sampler {
     }
 
     /// A live handle to the latest content of every source.
-    pub(crate) fn said(&self) -> Arc<Changes> {
+    pub(crate) fn latest(&self) -> Arc<ViewTracker> {
         Arc::clone(&self.changes)
     }
 
@@ -167,43 +167,43 @@ impl Sampler {
 
 /// The part of a view that is compared to detect changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Says {
+enum ViewContent {
     Members(Vec<Member>),
     Unread(UnreadKind),
 }
 
 /// Node, source and label.
-type Key = (Arc<str>, &'static str, Option<Arc<str>>);
+type ViewKey = (Arc<str>, &'static str, Option<Arc<str>>);
 
 /// The latest contents and the time of the last change.
-struct Seen {
-    last: HashMap<Key, Says>,
+struct LatestContents {
+    last: HashMap<ViewKey, ViewContent>,
     since: Instant,
 }
 
 /// Tracks the latest content of every source.
-pub(crate) struct Changes(std::sync::Mutex<Seen>);
+pub(crate) struct ViewTracker(std::sync::Mutex<LatestContents>);
 
-impl Default for Changes {
+impl Default for ViewTracker {
     fn default() -> Self {
-        Self(std::sync::Mutex::new(Seen {
+        Self(std::sync::Mutex::new(LatestContents {
             last: HashMap::new(),
             since: Instant::now(),
         }))
     }
 }
 
-impl Changes {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Seen> {
+impl ViewTracker {
+    fn lock(&self) -> std::sync::MutexGuard<'_, LatestContents> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// For each source, the minimum and maximum member count. Ignores empty views, which non-members have.
     pub(crate) fn members(&self) -> Vec<(&'static str, usize, usize)> {
-        let seen = self.lock();
+        let latest = self.lock();
         let of = |source: Source| {
-            let counts = seen.last.iter().filter_map(|((_, name, _), says)| {
-                let Says::Members(members) = says else {
+            let counts = latest.last.iter().filter_map(|((_, name, _), content)| {
+                let ViewContent::Members(members) = content else {
                     return None;
                 };
                 (*name == source.as_str() && !members.is_empty()).then_some(members.len())
@@ -223,40 +223,40 @@ impl Changes {
         if view.label.as_deref() == Some(view::LOG) {
             return;
         }
-        let says = match &view.reading {
+        let content = match &view.reading {
             Reading::Members(members) => {
                 let mut members = members.clone();
                 members.sort_unstable();
-                Says::Members(members)
+                ViewContent::Members(members)
             }
-            Reading::Unread { kind, .. } => Says::Unread(*kind),
+            Reading::Unread { kind, .. } => ViewContent::Unread(*kind),
         };
         let key = (
             Arc::clone(&view.node),
             view.source.as_str(),
             view.label.clone(),
         );
-        let mut seen = self.lock();
-        if seen.last.get(&key) != Some(&says) {
-            seen.last.insert(key, says);
-            seen.since = Instant::now();
+        let mut latest = self.lock();
+        if latest.last.get(&key) != Some(&content) {
+            latest.last.insert(key, content);
+            latest.since = Instant::now();
         }
     }
 }
 
 /// One source on one node.
-struct Slot {
+struct SourceSlot {
     node: Node,
-    place: Place,
+    place: SourceStore,
     /// Held while it is read.
     busy: Arc<Mutex<()>>,
 }
 
 struct Rounds {
-    slots: Vec<Slot>,
+    slots: Vec<SourceSlot>,
     sampling: Sampling,
     views: mpsc::Sender<View>,
-    changes: Arc<Changes>,
+    changes: Arc<ViewTracker>,
     round: u64,
     reading: JoinSet<()>,
     /// The first panic of a reader.
@@ -264,9 +264,9 @@ struct Rounds {
 }
 
 impl Rounds {
-    fn new(sampling: Sampling, views: mpsc::Sender<View>, changes: Arc<Changes>) -> Self {
-        let places = sampling.sources.places().to_vec();
-        let slot = |node: &Node, place: &Place| Slot {
+    fn new(sampling: Sampling, views: mpsc::Sender<View>, changes: Arc<ViewTracker>) -> Self {
+        let places = sampling.sources.stores().to_vec();
+        let slot = |node: &Node, place: &SourceStore| SourceSlot {
             node: node.clone(),
             place: *place,
             busy: Arc::default(),
@@ -287,28 +287,31 @@ impl Rounds {
         }
     }
 
-    async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) -> Option<String> {
+    async fn run(
+        mut self,
+        mut round_requests: mpsc::Receiver<oneshot::Sender<()>>,
+    ) -> Option<String> {
         let mut tick = interval(self.sampling.interval);
         // Do not catch up on rounds missed during a stall.
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
-                request = asked.recv() => match request {
-                    Some(done) => self.complete(done),
+                request = round_requests.recv() => match request {
+                    Some(done) => self.start_complete(done),
                     None => break,
                 },
-                _ = tick.tick() => self.usual(),
-                Some(ended) = self.reading.join_next() => self.look(ended),
+                _ = tick.tick() => self.start_periodic(),
+                Some(ended) = self.reading.join_next() => self.record_panic(ended),
             }
         }
         while let Some(ended) = self.reading.join_next().await {
-            self.look(ended);
+            self.record_panic(ended);
         }
         self.panicked
     }
 
-    fn look(&mut self, ended: Result<(), JoinError>) {
+    fn record_panic(&mut self, ended: Result<(), JoinError>) {
         if let Err(error) = ended
             && error.is_panic()
         {
@@ -323,29 +326,29 @@ impl Rounds {
         round
     }
 
-    fn usual(&mut self) {
+    fn start_periodic(&mut self) {
         let round = self.next_round();
         let costly = round.is_multiple_of(COSTLY_ONE_IN);
         for slot in &self.slots {
-            if slot.place.cost == Cost::High && !costly {
+            if slot.place.cost == ReadCost::High && !costly {
                 continue;
             }
-            if let Ok(held) = Arc::clone(&slot.busy).try_lock_owned() {
+            if let Ok(guard) = Arc::clone(&slot.busy).try_lock_owned() {
                 let read = self.read(slot, round);
-                self.reading.spawn(read.hold(held));
+                self.reading.spawn(read.run(guard));
             }
         }
     }
 
-    fn complete(&mut self, done: oneshot::Sender<()>) {
+    fn start_complete(&mut self, done: oneshot::Sender<()>) {
         let round = self.next_round();
         let mut all = JoinSet::new();
         for slot in &self.slots {
             let busy = Arc::clone(&slot.busy);
             let read = self.read(slot, round);
             all.spawn(async move {
-                let held = busy.lock_owned().await;
-                read.hold(held).await;
+                let guard = busy.lock_owned().await;
+                read.run(guard).await;
             });
         }
         self.reading.spawn(async move {
@@ -361,8 +364,8 @@ impl Rounds {
         });
     }
 
-    fn read(&self, slot: &Slot, round: u64) -> Read {
-        Read {
+    fn read(&self, slot: &SourceSlot, round: u64) -> SourceReadTask {
+        SourceReadTask {
             node: slot.node.clone(),
             place: slot.place,
             round,
@@ -377,20 +380,20 @@ impl Rounds {
 }
 
 /// One read of one source on one node.
-struct Read {
+struct SourceReadTask {
     node: Node,
-    place: Place,
+    place: SourceStore,
     round: u64,
     sources: Arc<dyn Sources>,
     deadline: Duration,
     clock: RunClock,
     heartbeat: Option<Arc<Heartbeat>>,
     views: mpsc::Sender<View>,
-    changes: Arc<Changes>,
+    changes: Arc<ViewTracker>,
 }
 
-impl Read {
-    async fn hold(self, held: OwnedMutexGuard<()>) {
+impl SourceReadTask {
+    async fn run(self, guard: OwnedMutexGuard<()>) {
         let start_ns = self.clock.now_ns();
         let reading = self.sources.read(&self.node, &self.place, self.deadline);
         let limit = self.deadline + READ_GRACE;
@@ -403,7 +406,7 @@ impl Read {
         };
         let end_ns = self.clock.now_ns();
         let readings = read.unwrap_or_else(|message| {
-            vec![PlaceReading {
+            vec![StoreReading {
                 label: self.place.label,
                 reading: Reading::Unread {
                     kind: UnreadKind::Timeout,
@@ -427,7 +430,7 @@ impl Read {
             // If the writer is gone, `finish` reports it.
             let _ = self.views.send(view).await;
         }
-        drop(held);
+        drop(guard);
     }
 }
 

@@ -7,7 +7,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::cancel::{Cancel, Level};
+use crate::cancel::{Cancel, CancelLevel};
 
 /// Listens until dropped. Signals are ignored afterwards, because tokio does not restore their handlers.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Drop for Signals {
 /// If the handlers cannot be set.
 pub fn listen(
     cancel: Cancel,
-    said: impl Fn(&'static str, Level) + Send + 'static,
+    on_signal: impl Fn(&'static str, CancelLevel) + Send + 'static,
 ) -> io::Result<Signals> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -36,12 +36,12 @@ pub fn listen(
         loop {
             let name = next(&mut interrupt, &mut terminate, &mut hangup).await;
             let level = if cancel.is_raised() {
-                Level::Leave
+                CancelLevel::Leave
             } else {
-                Level::Stop
+                CancelLevel::Stop
             };
             cancel.raise(level);
-            said(name, level);
+            on_signal(name, level);
         }
     });
     Ok(Signals { task })

@@ -1,6 +1,6 @@
 //! Operation counters for the progress display. Written by the interpreter, readable from any thread.
 //!
-//! Readers compute rates from the difference between two [`Snapshot`]s.
+//! Readers compute rates from the difference between two [`StatsSnapshot`]s.
 
 use std::{
     collections::BTreeMap,
@@ -38,7 +38,7 @@ pub struct Counts {
 impl Counts {
     /// The number of pending operations.
     #[must_use]
-    pub fn open(self) -> u64 {
+    pub fn pending(self) -> u64 {
         self.invoked.saturating_sub(self.ok + self.fail + self.info)
     }
 
@@ -80,7 +80,7 @@ impl Counters {
 
 /// All counters at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Snapshot {
+pub struct StatsSnapshot {
     /// All kinds together.
     pub total: Counts,
     /// By kind of operation.
@@ -116,9 +116,9 @@ impl Stats {
     }
 
     #[must_use]
-    pub fn snapshot(&self) -> Snapshot {
+    pub fn snapshot(&self) -> StatsSnapshot {
         let kinds = self.kinds.read().unwrap_or_else(PoisonError::into_inner);
-        let mut snapshot = Snapshot::default();
+        let mut snapshot = StatsSnapshot::default();
         for (f, counters) in kinds.iter() {
             let counts = counters.read();
             snapshot.total.add(counts);

@@ -26,10 +26,10 @@ use thiserror::Error;
 
 use crate::{
     clock::RunClock,
-    files::{self, Owner},
+    files::{self, FileOwner},
     ledger::{LedgerOpenError, LedgerWriter},
     recorder::{RecordError, Recorder},
-    running::{self, Running},
+    running::{self, RunningMarker},
     utc,
 };
 
@@ -82,7 +82,7 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
 #[derive(Clone, Debug)]
 pub struct RunStore {
     root: PathBuf,
-    owner: Option<Owner>,
+    owner: Option<FileOwner>,
 }
 
 /// One run in a list.
@@ -103,7 +103,7 @@ pub struct RunEntry {
 impl RunStore {
     /// Stores runs in `runs` under `results`. New files are given to `owner`, if any.
     #[must_use]
-    pub fn new(results: &Path, owner: Option<Owner>) -> Self {
+    pub fn new(results: &Path, owner: Option<FileOwner>) -> Self {
         Self {
             root: results.join("runs"),
             owner,
@@ -136,7 +136,7 @@ impl RunStore {
             }
             let settle = || {
                 files::own(self.owner, &path)?;
-                let running = Running::begin(&path, self.owner)?;
+                let running = RunningMarker::begin(&path, self.owner)?;
                 files::sync_folder(&parent)?;
                 files::link_atomic(
                     &Path::new(&kind).join(&id),
@@ -316,9 +316,9 @@ fn plain_name(text: &str) -> String {
 pub struct RunFolder {
     path: PathBuf,
     id: String,
-    owner: Option<Owner>,
+    owner: Option<FileOwner>,
     /// Set if this process is executing the run.
-    running: Option<Arc<Running>>,
+    running: Option<Arc<RunningMarker>>,
 }
 
 impl RunFolder {
@@ -446,7 +446,7 @@ impl RunFolder {
     /// # Errors
     /// On an I/O error.
     pub fn hand_over(&self) -> Result<(), StoreError> {
-        let owner = self.owner.map(|owner| owner.take_tree(&self.path));
+        let owner = self.owner.map(|owner| owner.chown_tree(&self.path));
         owner
             .unwrap_or(Ok(()))
             .map_err(failed("hand over", &self.path))

@@ -19,7 +19,7 @@ use std::{
 };
 
 use harness_core::event::OpError;
-use harness_nemesis::exec::Held;
+use harness_nemesis::exec::HoldReceiver;
 use harness_workloads::client::{Client, Clients, Completion, Invocation};
 use serde_json::Value;
 use tokio::{
@@ -28,7 +28,7 @@ use tokio::{
 };
 
 use crate::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     clock::RunClock,
     deadlines::Deadlines,
 };
@@ -46,11 +46,11 @@ pub(crate) struct Job {
     pub(crate) value: Value,
     pub(crate) process: u64,
     /// Holds that must be released before the operation starts.
-    pub(crate) held: Vec<Held>,
+    pub(crate) held: Vec<HoldReceiver>,
 }
 
 /// The result of a job.
-pub(crate) struct Finished {
+pub(crate) struct JobResult {
     pub(crate) thread: usize,
     pub(crate) process: u64,
     pub(crate) stamp_ns: u64,
@@ -79,14 +79,14 @@ impl Worker {
     pub(crate) async fn run(
         self,
         mut jobs: mpsc::Receiver<Job>,
-        finished: mpsc::UnboundedSender<Finished>,
+        finished: mpsc::UnboundedSender<JobResult>,
     ) {
         let mut client = None;
         let mut backoff = NO_CLIENT_BACKOFF;
         while let Some(mut job) = jobs.recv().await {
             wait_for(std::mem::take(&mut job.held)).await;
             let (completion, failure) = self.perform(&mut client, &mut backoff, &job).await;
-            let done = Finished {
+            let done = JobResult {
                 thread: self.thread,
                 process: job.process,
                 stamp_ns: self.clock.now_ns(),
@@ -174,13 +174,13 @@ impl Worker {
         *backoff = (*backoff * 2).min(NO_CLIENT_BACKOFF_LIMIT);
         tokio::select! {
             () = tokio::time::sleep_until(until) => {}
-            () = self.cancel.reached(Level::Stop) => {}
+            () = self.cancel.reached(CancelLevel::Stop) => {}
         }
     }
 }
 
 /// Waits until all holds are released, at most [`HOLD_LIMIT`].
-async fn wait_for(held: Vec<Held>) {
+async fn wait_for(held: Vec<HoldReceiver>) {
     let released = async {
         for held in held {
             held.released().await;

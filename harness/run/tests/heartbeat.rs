@@ -29,9 +29,9 @@ use harness_run::{
     cancel::Cancel,
     check::{Limits, judge},
     clock,
-    conduct::{Setting, conduct},
-    heartbeat::Pace,
-    live::Live,
+    conduct::{RunSetup, conduct},
+    heartbeat::HeartbeatTiming,
+    live::LiveProgress,
     load::LoadedRun,
     store::RunStore,
 };
@@ -46,7 +46,7 @@ use harness_workloads::{
 };
 use serde_json::{Value, json};
 
-const PACE: Pace = Pace {
+const PACE: HeartbeatTiming = HeartbeatTiming {
     every: Duration::from_millis(50),
     silent_after: Duration::from_millis(400),
     lost_after: Duration::from_millis(800),
@@ -271,7 +271,7 @@ impl Bench {
     }
 
     /// Executes a run and checks it from its folder.
-    async fn run(&self, dies_when_read: bool, live: &Live) -> VerdictFile {
+    async fn run(&self, dies_when_read: bool, live: &LiveProgress) -> VerdictFile {
         let folder = RunStore::new(self.folder.path(), None)
             .create("machines", clock::wall_ns())
             .unwrap();
@@ -281,7 +281,7 @@ impl Bench {
         options["live_nodes"] = json!(names);
         options["recovery_timeout_ms"] = json!(500);
         let dies_when_read = dies_when_read.then(|| Arc::clone(&self.second));
-        let setting = Setting {
+        let setting = RunSetup {
             system: Arc::new(OnMachines {
                 sim: Sim::new(Seed(1), None),
                 dies_when_read,
@@ -335,7 +335,7 @@ fn result<'a>(file: &'a VerdictFile, name: &str) -> &'a CheckResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_stay_are_read_and_the_run_is_valid() {
-    let file = Bench::new().run(false, &Live::default()).await;
+    let file = Bench::new().run(false, &LiveProgress::default()).await;
     assert_eq!(file.verdict, Verdict::Valid, "{file:?}");
     assert_eq!(
         result(&file, "completeness").summary,
@@ -346,18 +346,18 @@ async fn nodes_that_stay_are_read_and_the_run_is_valid() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_dies_in_the_load_is_shown_named_and_not_waited_for() {
     let bench = Bench::new();
-    let live = Arc::new(Live::default());
+    let live = Arc::new(LiveProgress::default());
     let (second, shown) = (Arc::clone(&bench.second), Arc::clone(&live));
     let watching = tokio::spawn(async move {
-        while shown.moment().phase != "load" {
+        while shown.snapshot().phase != "load" {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        assert!(shown.moment().silent.is_empty());
+        assert!(shown.snapshot().silent.is_empty());
         second.is_off.store(true, SeqCst);
-        while shown.moment().silent.is_empty() {
+        while shown.snapshot().silent.is_empty() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        shown.moment()
+        shown.snapshot()
     });
     let began = Instant::now();
     let file = bench.run(false, &live).await;
@@ -365,8 +365,11 @@ async fn a_node_that_dies_in_the_load_is_shown_named_and_not_waited_for() {
     let moment = watching.await.unwrap();
     assert_eq!(moment.silent[0].0, "sim2", "{moment:?}");
     assert_eq!(file.verdict, Verdict::Unknown, "{file:?}");
-    let said = &result(&file, "completeness").summary;
-    assert!(said.starts_with("sim2 has not answered since "), "{said}");
+    let summary = &result(&file, "completeness").summary;
+    assert!(
+        summary.starts_with("sim2 has not answered since "),
+        "{summary}"
+    );
     for name in ["availability", "crashes", "logs"] {
         let found = result(&file, name);
         assert_eq!(found.verdict, Verdict::Unknown, "{found:?}");
@@ -376,20 +379,23 @@ async fn a_node_that_dies_in_the_load_is_shown_named_and_not_waited_for() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_dies_while_it_is_read_makes_the_run_unknown() {
-    let file = Bench::new().run(true, &Live::default()).await;
+    let file = Bench::new().run(true, &LiveProgress::default()).await;
     assert_eq!(file.verdict, Verdict::Unknown, "{file:?}");
-    let said = &result(&file, "completeness").summary;
-    assert!(said.starts_with("sim2 has not answered since "), "{said}");
+    let summary = &result(&file, "completeness").summary;
+    assert!(
+        summary.starts_with("sim2 has not answered since "),
+        "{summary}"
+    );
     assert_eq!(result(&file, "availability").verdict, Verdict::Valid);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_somebody_else_started_anew_makes_the_run_unknown() {
+async fn unexpected_reboot_makes_the_run_unknown() {
     let bench = Bench::new();
-    let live = Arc::new(Live::default());
+    let live = Arc::new(LiveProgress::default());
     let (second, shown) = (Arc::clone(&bench.second), Arc::clone(&live));
     let restarting = tokio::spawn(async move {
-        while shown.moment().operations.total.ok < 30 {
+        while shown.snapshot().operations.total.ok < 30 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         second.boots.store(1, SeqCst);
@@ -397,6 +403,6 @@ async fn a_node_that_somebody_else_started_anew_makes_the_run_unknown() {
     let file = bench.run(false, &live).await;
     restarting.await.unwrap();
     assert_eq!(file.verdict, Verdict::Unknown, "{file:?}");
-    let said = &result(&file, "completeness").summary;
-    assert!(said.contains("sim2 was restarted"), "{said}");
+    let summary = &result(&file, "completeness").summary;
+    assert!(summary.contains("sim2 was restarted"), "{summary}");
 }

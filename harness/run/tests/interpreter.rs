@@ -22,9 +22,9 @@ use harness_core::{
 };
 use harness_nemesis::exec::{NemesisEvent, Phases};
 use harness_run::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     clock::RunClock,
-    interpreter::{Ended, GRACE, Interpreter, InterpreterError, RunSpec, RunSummary},
+    interpreter::{GRACE, Interpreter, InterpreterEnd, InterpreterError, RunSpec, RunSummary},
     recorder::Recorder,
     stats::Stats,
 };
@@ -228,7 +228,7 @@ async fn each_outcome_is_recorded_as_what_it_is() {
         4,
         "a new client after each info only"
     );
-    assert_eq!(summary.ended, Ended::Done);
+    assert_eq!(summary.ended, InterpreterEnd::Done);
     assert_eq!((summary.ok, summary.fail, summary.info), (2, 1, 3));
     assert_eq!(summary.harness_failures.len(), 1, "the panic");
     let hang = &history.operations[3];
@@ -241,7 +241,7 @@ async fn each_outcome_is_recorded_as_what_it_is() {
             total.ok,
             total.fail,
             total.info,
-            total.open()
+            total.pending()
         ),
         (6, 2, 1, 3, 0)
     );
@@ -251,10 +251,10 @@ async fn each_outcome_is_recorded_as_what_it_is() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operation_that_is_held_begins_when_it_is_let_go() {
     let bench = Bench::new();
-    let (mut told, hold) = bench.recorder.subscribe_and_hold("slow");
+    let (mut phase_events, hold) = bench.recorder.subscribe_and_hold("slow");
     let waits = TIMEOUT * 2 + GRACE;
     let watching = tokio::spawn(async move {
-        while &*told.recv().await.unwrap().f != "slow" {}
+        while &*phase_events.recv().await.unwrap().f != "slow" {}
         tokio::time::sleep(waits).await;
         drop(hold);
     });
@@ -294,13 +294,13 @@ async fn cancelling_ends_in_bounded_time_and_leaves_nothing_open() {
     let cancel = bench.cancel.clone();
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        cancel.raise(Level::Stop);
+        cancel.raise(CancelLevel::Stop);
     });
     let start = Instant::now();
     let both = any([repeat(op("hang")).boxed(), repeat(op("slow")).boxed()]);
     let summary = bench.run(both, 8).await;
     assert!(start.elapsed() < TIMEOUT * 3, "{:?}", start.elapsed());
-    assert_eq!(summary.ended, Ended::Cancelled);
+    assert_eq!(summary.ended, InterpreterEnd::Cancelled);
     let history = bench.history();
     assert!(
         history
@@ -318,7 +318,7 @@ async fn leaving_at_once_waits_for_no_deadline() {
     let cancel = bench.cancel.clone();
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        cancel.raise(Level::Leave);
+        cancel.raise(CancelLevel::Leave);
     });
     let start = Instant::now();
     let summary = Interpreter::run(spec).await.unwrap();
@@ -384,9 +384,9 @@ async fn nemesis_events_stand_between() {
 #[tokio::test]
 async fn a_generator_that_waits_in_vain_is_a_failure() {
     let bench = Bench::new();
-    let nobody = repeat(op("ok")).on_threads(Default::default());
-    let summary = bench.run(nobody, 2).await;
-    assert_eq!(summary.ended, Ended::Stuck);
+    let no_threads = repeat(op("ok")).on_threads(Default::default());
+    let summary = bench.run(no_threads, 2).await;
+    assert_eq!(summary.ended, InterpreterEnd::Stuck);
     assert_eq!(summary.harness_failures.len(), 1);
 }
 
@@ -401,7 +401,7 @@ async fn no_threads_are_refused() {
 }
 
 #[tokio::test]
-async fn what_is_recorded_is_soon_in_the_file_and_a_torn_line_is_left_out() {
+async fn events_are_flushed_promptly_and_a_torn_line_is_dropped() {
     let bench = Bench::new();
     bench.run(repeat(op("ok")).limit(10), 2).await;
     tokio::time::sleep(Duration::from_millis(1000)).await;
@@ -452,7 +452,7 @@ proptest! {
                 let cancel = bench.cancel.clone();
                 let stopper = tokio::spawn(async move {
                     tokio::time::sleep(Duration::from_millis(stop_ms + 20)).await;
-                    cancel.raise(Level::Stop);
+                    cancel.raise(CancelLevel::Stop);
                 });
                 let start = Instant::now();
                 let summary = Interpreter::run(spec).await.unwrap();

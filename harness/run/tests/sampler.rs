@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use harness_core::view::{self, Member, Reading, Source, UnreadKind, View};
 use harness_lab::{
     Node,
-    capability::{Cost, Place, PlaceReading, Sources},
+    capability::{ReadCost, SourceStore, Sources, StoreReading},
 };
 use harness_run::{
     clock::RunClock,
@@ -25,37 +25,37 @@ use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_millis(20);
 
-const PLACES: [Place; 2] = [
-    Place {
+const PLACES: [SourceStore; 2] = [
+    SourceStore {
         source: Source::Raft,
         label: Some("socket"),
-        cost: Cost::Low,
+        cost: ReadCost::Low,
     },
-    Place {
+    SourceStore {
         source: Source::Cache,
         label: Some("list"),
-        cost: Cost::High,
+        cost: ReadCost::High,
     },
 ];
 
 /// How a node's reader behaves.
 #[derive(Clone, Copy)]
-enum Mood {
+enum ReaderBehaviour {
     Well,
     Slow(Duration),
     Dead,
     Panicking,
 }
 
-struct Made {
-    moods: BTreeMap<String, Mood>,
+struct FakeSources {
+    moods: BTreeMap<String, ReaderBehaviour>,
     reading: Mutex<BTreeMap<String, usize>>,
     /// Peak number of concurrent reads of one source on one node.
     most: AtomicUsize,
 }
 
-impl Made {
-    fn new(moods: &[(&str, Mood)]) -> Arc<Self> {
+impl FakeSources {
+    fn new(moods: &[(&str, ReaderBehaviour)]) -> Arc<Self> {
         Arc::new(Self {
             moods: moods
                 .iter()
@@ -68,12 +68,17 @@ impl Made {
 }
 
 #[async_trait]
-impl Sources for Made {
-    fn places(&self) -> &[Place] {
+impl Sources for FakeSources {
+    fn stores(&self) -> &[SourceStore] {
         &PLACES
     }
 
-    async fn read(&self, node: &Node, place: &Place, _deadline: Duration) -> Vec<PlaceReading> {
+    async fn read(
+        &self,
+        node: &Node,
+        place: &SourceStore,
+        _deadline: Duration,
+    ) -> Vec<StoreReading> {
         let key = format!("{} {}", node.name, place.source);
         let now = {
             let mut reading = self.reading.lock().unwrap();
@@ -83,14 +88,14 @@ impl Sources for Made {
         };
         self.most.fetch_max(now, Ordering::SeqCst);
         match self.moods.get(node.name.as_str()) {
-            Some(Mood::Slow(time)) => sleep(*time).await,
+            Some(ReaderBehaviour::Slow(time)) => sleep(*time).await,
             // Also ignores its deadline.
-            Some(Mood::Dead) => std::future::pending().await,
-            Some(Mood::Panicking) => panic!("a reader's own fault"),
-            Some(Mood::Well) | None => {}
+            Some(ReaderBehaviour::Dead) => std::future::pending().await,
+            Some(ReaderBehaviour::Panicking) => panic!("a reader's own fault"),
+            Some(ReaderBehaviour::Well) | None => {}
         }
         *self.reading.lock().unwrap().get_mut(&key).unwrap() -= 1;
-        vec![PlaceReading {
+        vec![StoreReading {
             label: place.label,
             reading: Reading::Members(vec![Member {
                 name: Some("n1".to_owned()),
@@ -101,7 +106,7 @@ impl Sources for Made {
     }
 }
 
-fn start(path: &Path, sources: Arc<Made>, read_timeout: Duration) -> Sampler {
+fn start(path: &Path, sources: Arc<FakeSources>, read_timeout: Duration) -> Sampler {
     let sampling = Sampling {
         nodes: harness_workloads::systems::sim::nodes(3),
         sources,
@@ -141,11 +146,14 @@ async fn until(path: &Path, node: &str, source: Source, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_and_a_dead_node_delay_nobody_else() {
+async fn slow_and_dead_nodes_do_not_delay_others() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("views.jsonl");
     let slow = Duration::from_millis(700);
-    let made = Made::new(&[("sim2", Mood::Slow(slow)), ("sim3", Mood::Dead)]);
+    let made = FakeSources::new(&[
+        ("sim2", ReaderBehaviour::Slow(slow)),
+        ("sim3", ReaderBehaviour::Dead),
+    ]);
     let sampler = start(&path, Arc::clone(&made), Duration::from_secs(1));
     until(&path, "sim3", Source::Raft, 1).await;
     sampler.finish().await.unwrap();
@@ -176,10 +184,10 @@ async fn a_slow_and_a_dead_node_delay_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn costly_places_are_read_less_often_but_in_every_complete_round() {
+async fn costly_sources_are_read_less_often_but_in_every_complete_round() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("views.jsonl");
-    let made = Made::new(&[("sim2", Mood::Slow(Duration::from_millis(150)))]);
+    let made = FakeSources::new(&[("sim2", ReaderBehaviour::Slow(Duration::from_millis(150)))]);
     let sampler = start(&path, Arc::clone(&made), Duration::from_secs(5));
     let path = &path;
     until(path, "sim1", Source::Raft, 12).await;
@@ -219,7 +227,7 @@ async fn costly_places_are_read_less_often_but_in_every_complete_round() {
 async fn a_complete_round_has_ended_when_it_says_so() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("views.jsonl");
-    let made = Made::new(&[("sim2", Mood::Slow(Duration::from_millis(300)))]);
+    let made = FakeSources::new(&[("sim2", ReaderBehaviour::Slow(Duration::from_millis(300)))]);
     let sampling = Sampling {
         nodes: harness_workloads::systems::sim::nodes(3),
         sources: made,
@@ -243,17 +251,20 @@ async fn a_complete_round_has_ended_when_it_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_goes_wrong_with_us_is_our_failure() {
+async fn reader_panic_and_create_error_are_harness_failures() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("views.jsonl");
-    let made = Made::new(&[("sim1", Mood::Well), ("sim2", Mood::Panicking)]);
+    let made = FakeSources::new(&[
+        ("sim1", ReaderBehaviour::Well),
+        ("sim2", ReaderBehaviour::Panicking),
+    ]);
     let sampler = start(&path, made, Duration::from_secs(1));
     until(&path, "sim1", Source::Raft, 2).await;
     let ended = sampler.finish().await;
     assert!(matches!(ended, Err(SampleError::Panicked(_))), "{ended:?}");
     assert_eq!(of(&views(&path), "sim2", Source::Raft).count(), 0);
     // The file is there already.
-    let made = Made::new(&[]);
+    let made = FakeSources::new(&[]);
     let sampling = Sampling {
         nodes: Vec::new(),
         sources: made,

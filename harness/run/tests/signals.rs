@@ -5,7 +5,7 @@
 use std::{process::Command, time::Duration};
 
 use harness_run::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     signals::listen,
 };
 use tokio::time::timeout;
@@ -24,24 +24,24 @@ fn send(signal: &str) {
 #[tokio::test]
 async fn the_first_stops_and_the_second_leaves() {
     let cancel = Cancel::new();
-    let (said, mut heard) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let _signals = listen(cancel.clone(), move |name, level| {
-        let _ = said.send((name, level));
+        let _ = sender.send((name, level));
     })
     .unwrap();
     assert!(!*cancel.watch().borrow());
     send("TERM");
-    timeout(Duration::from_secs(5), cancel.reached(Level::Stop))
+    timeout(Duration::from_secs(5), cancel.reached(CancelLevel::Stop))
         .await
         .unwrap();
-    assert_eq!(cancel.level(), Level::Stop);
+    assert_eq!(cancel.level(), CancelLevel::Stop);
     assert!(*cancel.watch().borrow());
     send("HUP");
-    timeout(Duration::from_secs(5), cancel.reached(Level::Leave))
+    timeout(Duration::from_secs(5), cancel.reached(CancelLevel::Leave))
         .await
         .unwrap();
-    assert_eq!(heard.recv().await, Some(("SIGTERM", Level::Stop)));
-    assert_eq!(heard.recv().await, Some(("SIGHUP", Level::Leave)));
-    cancel.raise(Level::Stop);
-    assert_eq!(cancel.level(), Level::Leave, "it never falls");
+    assert_eq!(receiver.recv().await, Some(("SIGTERM", CancelLevel::Stop)));
+    assert_eq!(receiver.recv().await, Some(("SIGHUP", CancelLevel::Leave)));
+    cancel.raise(CancelLevel::Stop);
+    assert_eq!(cancel.level(), CancelLevel::Leave, "it never falls");
 }

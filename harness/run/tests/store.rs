@@ -6,14 +6,14 @@ use std::{fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 use harness_core::{
     event::{Event, EventType, Process},
-    fault::{self, Evidence, Heal, Intent, LedgerLine, Step},
+    fault::{self, Evidence, Heal, Intent, LedgerLine, LedgerStep},
     meta::{Meta, Plan},
     verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Verdict},
 };
 use harness_run::{
     check::{LimitedBudget, Limits, judge, merge},
     clock::RunClock,
-    files::{Owner, link_atomic, write_atomic},
+    files::{FileOwner, link_atomic, write_atomic},
     ledger::{LedgerOpenError, LedgerWriter},
     load::{LoadError, LoadedRun},
     memory::{MIB, MemoryUse},
@@ -52,7 +52,7 @@ fn intend(fault: u32) -> LedgerLine {
         fault,
         time_ns: 1,
         wall_ns: 2,
-        step: Step::Intend(Intent {
+        step: LedgerStep::Intend(Intent {
             kind: "partition".to_owned(),
             label: "partition n2".to_owned(),
             nodes: vec!["n2".to_owned()],
@@ -68,7 +68,7 @@ fn intend(fault: u32) -> LedgerLine {
 
 fn healed(fault: u32) -> LedgerLine {
     LedgerLine {
-        step: Step::Healed {
+        step: LedgerStep::Healed {
             evidence: vec![Evidence {
                 node: "n2".to_owned(),
                 text: "answers".to_owned(),
@@ -121,7 +121,7 @@ fn a_run_comes_back_as_it_was_stored() {
 }
 
 #[test]
-fn the_list_is_newest_first_and_stands_broken_ones() {
+fn list_is_newest_first_and_includes_broken_runs() {
     let (_folder, store) = store();
     assert!(store.list().unwrap().is_empty());
     let old = stored(&store, 1_000_000_000 * SECOND_NS);
@@ -220,7 +220,7 @@ fn the_ledger_is_mirrored_and_open_faults_are_kept() {
     ));
     // Damage to data alone does not block a run, which forms a new cluster.
     let damage = LedgerLine {
-        step: Step::HealFailed {
+        step: LedgerStep::HealFailed {
             reason: "n2 is no member any more".to_owned(),
             only_data: true,
         },
@@ -275,7 +275,7 @@ fn files_become_the_owners() {
     let me = fs::metadata(folder.path()).unwrap();
     // Only root can give files to another user.
     let uid = if me.uid() == 0 { 1234 } else { me.uid() };
-    let owner = Owner { uid, gid: me.gid() };
+    let owner = FileOwner { uid, gid: me.gid() };
     let store = RunStore::new(&folder.path().join("results"), Some(owner));
     let run = stored(&store, SECOND_NS);
     run.hand_over().unwrap();

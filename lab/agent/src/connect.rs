@@ -15,8 +15,8 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Kind,
-    message::{End, Target},
+    CHUNK_BYTES, FrameKind,
+    message::{ConnectTarget, End},
 };
 use rustix::{
     event::{PollFd, PollFlags, poll},
@@ -30,28 +30,28 @@ use crate::stream::{Inbound, Stream};
 const FULL_QUEUE_RETRY: Duration = Duration::from_millis(5);
 
 /// Connects, carries bytes both ways, and ends the stream.
-pub fn run(stream: &Stream, target: &Target, timeout: Duration) {
+pub fn run(stream: &Stream, target: &ConnectTarget, timeout: Duration) {
     let socket = match open(target, timeout) {
         Ok(socket) => socket,
         Err(error) => return stream.fail(&error),
     };
     stream.opened();
-    match carry(stream, &socket) {
+    match relay(stream, &socket) {
         Ok(()) => stream.end(&End::Closed),
         Err(error) => stream.fail(&error),
     }
 }
 
-fn open(target: &Target, timeout: Duration) -> io::Result<OwnedFd> {
+fn open(target: &ConnectTarget, timeout: Duration) -> io::Result<OwnedFd> {
     let socket = match target {
-        Target::Tcp(address) => {
+        ConnectTarget::Tcp(address) => {
             let socket = TcpStream::connect_timeout(address, timeout).map_err(as_kernel_error)?;
             socket.set_nodelay(true)?;
             socket.set_nonblocking(true)?;
             OwnedFd::from(socket)
         }
-        Target::Unix(path) => open_unix(&SocketAddrUnix::new(path.as_str())?, timeout)?,
-        Target::Abstract(name) => open_unix(
+        ConnectTarget::Unix(path) => open_unix(&SocketAddrUnix::new(path.as_str())?, timeout)?,
+        ConnectTarget::Abstract(name) => open_unix(
             &SocketAddrUnix::new_abstract_name(name.as_bytes())?,
             timeout,
         )?,
@@ -86,7 +86,7 @@ fn open_unix(address: &SocketAddrUnix, timeout: Duration) -> io::Result<OwnedFd>
     }
 }
 
-fn carry(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
+fn relay(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
     let mut buffer = vec![0; CHUNK_BYTES];
     let mut outgoing: Vec<u8> = Vec::new();
     let (mut reading, mut writing) = (true, true);
@@ -127,7 +127,7 @@ fn write_once(
     writing: &mut bool,
 ) -> io::Result<bool> {
     if outgoing.is_empty() {
-        match stream.take() {
+        match stream.next_inbound() {
             Inbound::Data(bytes) => *outgoing = bytes,
             Inbound::Eof => {
                 *writing = false;
@@ -144,7 +144,7 @@ fn write_once(
             stream.consumed(count);
             Ok(true)
         }
-        Err(error) => unless_later(error).map(|()| false),
+        Err(error) => ignore_retryable(error).map(|()| false),
     }
 }
 
@@ -166,14 +166,14 @@ fn read_once(
             Ok(true)
         }
         Ok(count) => {
-            stream.send(Kind::Data, &buffer[..count]);
+            stream.send(FrameKind::Data, &buffer[..count]);
             Ok(true)
         }
-        Err(error) => unless_later(error).map(|()| false),
+        Err(error) => ignore_retryable(error).map(|()| false),
     }
 }
 
-fn unless_later(error: Errno) -> io::Result<()> {
+fn ignore_retryable(error: Errno) -> io::Result<()> {
     match error {
         Errno::AGAIN | Errno::INTR => Ok(()),
         error => Err(error.into()),

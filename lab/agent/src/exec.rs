@@ -21,7 +21,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Kind,
+    CHUNK_BYTES, FrameKind,
     message::{End, Ending, ExecEnd, ExecRequest},
 };
 use rustix::{
@@ -39,19 +39,19 @@ use crate::{
 /// Further commands queue, and the wait counts against their timeout.
 const MAX_RUNNING: usize = 128;
 /// Timeout for killed processes to exit. One blocked in the kernel, as on a frozen file system, does not.
-const KILL_PATIENCE: Duration = Duration::from_secs(2);
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Idle time after which pipes that a process outside the group holds open are abandoned.
-const DRAIN_PATIENCE: Duration = Duration::from_millis(300);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(300);
 /// Total time for draining the output after the command has exited.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
 
 /// A semaphore that limits concurrent commands.
-pub struct Turns {
+pub struct ExecSlots {
     free: Mutex<usize>,
     freed: Condvar,
 }
 
-impl Turns {
+impl ExecSlots {
     pub fn new() -> Self {
         Self {
             free: Mutex::new(MAX_RUNNING),
@@ -59,7 +59,7 @@ impl Turns {
         }
     }
 
-    fn take(&self, until: Instant) -> Option<Turn<'_>> {
+    fn acquire(&self, until: Instant) -> Option<ExecSlot<'_>> {
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         while *free == 0 {
             let left = until.saturating_duration_since(Instant::now());
@@ -73,13 +73,13 @@ impl Turns {
                 .0;
         }
         *free -= 1;
-        Some(Turn(self))
+        Some(ExecSlot(self))
     }
 }
 
-struct Turn<'a>(&'a Turns);
+struct ExecSlot<'a>(&'a ExecSlots);
 
-impl Drop for Turn<'_> {
+impl Drop for ExecSlot<'_> {
     fn drop(&mut self) {
         *self.0.free.lock().unwrap_or_else(PoisonError::into_inner) += 1;
         self.0.freed.notify_one();
@@ -87,10 +87,10 @@ impl Drop for Turn<'_> {
 }
 
 /// Runs a command and ends its stream.
-pub fn run(stream: &Stream, request: &ExecRequest, turns: &Turns) {
+pub fn run(stream: &Stream, request: &ExecRequest, slots: &ExecSlots) {
     let begun = Instant::now();
     let deadline = begun + Duration::from_millis(request.timeout_ms);
-    let Some(_turn) = turns.take(deadline) else {
+    let Some(_turn) = slots.acquire(deadline) else {
         return stream.end(&End::Exec(ExecEnd {
             ending: Ending::TimedOut,
             stdout_dropped_bytes: 0,
@@ -99,7 +99,7 @@ pub fn run(stream: &Stream, request: &ExecRequest, turns: &Turns) {
             left_over: 0,
         }));
     };
-    match Running::start(stream, request) {
+    match RunningCommand::start(stream, request) {
         Ok(running) => stream.end(&End::Exec(running.finish(begun, deadline))),
         Err(error) => stream.fail(&error),
     }
@@ -112,13 +112,13 @@ fn elapsed_ns(begun: Instant) -> u64 {
 /// Stdout or stderr.
 struct OutputPipe {
     pipe: Option<OwnedFd>,
-    kind: Kind,
+    kind: FrameKind,
     left_bytes: u64,
     dropped_bytes: u64,
 }
 
 impl OutputPipe {
-    fn new(pipe: OwnedFd, kind: Kind, limit_bytes: u64) -> io::Result<Self> {
+    fn new(pipe: OwnedFd, kind: FrameKind, limit_bytes: u64) -> io::Result<Self> {
         ioctl_fionbio(&pipe, true)?;
         Ok(Self {
             pipe: Some(pipe),
@@ -140,7 +140,7 @@ impl OutputPipe {
     }
 
     /// Counts what it still holds as dropped, and closes it.
-    fn leave(&mut self) {
+    fn abandon(&mut self) {
         if let Some(pipe) = self.pipe.take() {
             // On error there is nothing to count.
             self.dropped_bytes += ioctl_fionread(&pipe).unwrap_or(0);
@@ -180,14 +180,14 @@ impl OutputPipe {
 }
 
 /// The descriptors to poll for a running command.
-struct Watched {
+struct ChildDescriptors {
     pidfd: OwnedFd,
     stdout: OutputPipe,
     stderr: OutputPipe,
     stdin: Option<OwnedFd>,
 }
 
-impl Watched {
+impl ChildDescriptors {
     fn new(pid: Pid, child: &mut Child, limit_bytes: u64) -> io::Result<Self> {
         let stdout = child.stdout.take().ok_or(Errno::BADF)?;
         let stderr = child.stderr.take().ok_or(Errno::BADF)?;
@@ -197,14 +197,14 @@ impl Watched {
         }
         Ok(Self {
             pidfd: pidfd_open(pid, PidfdFlags::empty())?,
-            stdout: OutputPipe::new(stdout.into(), Kind::Data, limit_bytes)?,
-            stderr: OutputPipe::new(stderr.into(), Kind::DataError, limit_bytes)?,
+            stdout: OutputPipe::new(stdout.into(), FrameKind::Data, limit_bytes)?,
+            stderr: OutputPipe::new(stderr.into(), FrameKind::DataError, limit_bytes)?,
             stdin,
         })
     }
 }
 
-struct Running<'a> {
+struct RunningCommand<'a> {
     stream: &'a Stream,
     child: Child,
     pid: Pid,
@@ -217,7 +217,7 @@ struct Running<'a> {
     left_over: u32,
 }
 
-impl<'a> Running<'a> {
+impl<'a> RunningCommand<'a> {
     fn start(stream: &'a Stream, request: &ExecRequest) -> io::Result<Self> {
         let [program, arguments @ ..] = request.argv.as_slice() else {
             return Err(io::Error::from(Errno::INVAL));
@@ -242,7 +242,7 @@ impl<'a> Running<'a> {
             .ok()
             .and_then(Pid::from_raw)
             .ok_or(Errno::SRCH)?;
-        match Watched::new(pid, &mut child, request.output_limit_bytes) {
+        match ChildDescriptors::new(pid, &mut child, request.output_limit_bytes) {
             Ok(watched) => Ok(Self {
                 stream,
                 child,
@@ -257,7 +257,7 @@ impl<'a> Running<'a> {
             }),
             Err(error) => {
                 // Do not leave a command running that cannot be monitored.
-                kill_tree(pid, KILL_PATIENCE);
+                kill_tree(pid, KILL_TIMEOUT);
                 let _ = child.wait();
                 Err(error)
             }
@@ -272,10 +272,10 @@ impl<'a> Running<'a> {
         let mut give_up = deadline;
         loop {
             if self.ending.is_none() {
-                self.look_for_end(deadline);
+                self.poll_end(deadline);
                 if self.ending.is_some() {
                     duration_ns = elapsed_ns(begun);
-                    drain_until = Instant::now() + DRAIN_PATIENCE;
+                    drain_until = Instant::now() + DRAIN_IDLE_TIMEOUT;
                     drain_limit = Instant::now() + DRAIN_LIMIT;
                     // The controller waits only slightly longer than the command's timeout.
                     give_up = deadline.max(Instant::now()) + DRAIN_LIMIT;
@@ -283,9 +283,9 @@ impl<'a> Running<'a> {
             }
             let open = self.stdout.pipe.is_some() || self.stderr.pipe.is_some();
             let starving = self.starves();
-            let patience_ends = if starving { give_up } else { drain_until };
+            let wait_until = if starving { give_up } else { drain_until };
             let unwanted = starving && self.stream.cancelled();
-            if self.ending.is_some() && (!open || unwanted || Instant::now() >= patience_ends) {
+            if self.ending.is_some() && (!open || unwanted || Instant::now() >= wait_until) {
                 break;
             }
             self.feed_input();
@@ -293,20 +293,20 @@ impl<'a> Running<'a> {
             let err = self.stderr.read(self.stream, &mut buffer);
             if out || err {
                 if self.ending.is_some() {
-                    drain_until = drain_limit.min(Instant::now() + DRAIN_PATIENCE);
+                    drain_until = drain_limit.min(Instant::now() + DRAIN_IDLE_TIMEOUT);
                 }
                 continue;
             }
             let waited_from = Instant::now();
-            self.wait(patience_ends);
+            self.wait(wait_until);
             if starving && self.ending.is_some() {
                 let waited = waited_from.elapsed();
                 drain_until += waited;
                 drain_limit += waited;
             }
         }
-        self.stdout.leave();
-        self.stderr.leave();
+        self.stdout.abandon();
+        self.stderr.abandon();
         ExecEnd {
             ending: self.ending.unwrap_or(Ending::Cancelled),
             stdout_dropped_bytes: self.stdout.dropped_bytes,
@@ -323,7 +323,7 @@ impl<'a> Running<'a> {
     }
 
     /// Checks for exit, timeout or cancellation, and then kills the remaining processes.
-    fn look_for_end(&mut self, deadline: Instant) {
+    fn poll_end(&mut self, deadline: Instant) {
         let mut exited = [PollFd::new(&self.pidfd, PollFlags::IN)];
         if poll(&mut exited, Some(&node::timespec(Duration::ZERO))) == Ok(1) {
             // The leader is not yet reaped, so the group id cannot have been reused.
@@ -345,7 +345,7 @@ impl<'a> Running<'a> {
         } else {
             return;
         };
-        self.left_over = kill_tree(self.pid, KILL_PATIENCE);
+        self.left_over = kill_tree(self.pid, KILL_TIMEOUT);
         if self.left_over == 0 {
             let _ = self.child.wait();
         }
@@ -356,7 +356,7 @@ impl<'a> Running<'a> {
     fn feed_input(&mut self) {
         loop {
             if self.input.is_empty() {
-                match self.stream.take() {
+                match self.stream.next_inbound() {
                     Inbound::Data(bytes) => self.input = bytes,
                     Inbound::Eof => {
                         self.stdin = None;

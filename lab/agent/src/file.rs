@@ -12,7 +12,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Kind,
+    CHUNK_BYTES, FrameKind,
     message::{End, Stat},
 };
 use rustix::{fs::OFlags, io::Errno};
@@ -47,7 +47,7 @@ fn send(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) -> io:
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
-        stream.send(Kind::Data, &buffer[..count]);
+        stream.send(FrameKind::Data, &buffer[..count]);
         sent += count as u64;
     }
     Ok(sent)
@@ -107,16 +107,16 @@ fn receive(stream: &Stream, path: &Path, mode: u32) -> io::Result<u64> {
         std::process::id(),
         stream.id()
     ));
-    let partial = Partial(temporary);
+    let partial = PartialFile(temporary);
     let bytes = fill(stream, &partial.0, mode)?;
     fs::rename(&partial.0, path)?;
     Ok(bytes)
 }
 
 /// A file that is removed unless it was renamed.
-struct Partial(PathBuf);
+struct PartialFile(PathBuf);
 
-impl Drop for Partial {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         // Fails harmlessly after the rename.
         let _ = fs::remove_file(&self.0);
@@ -134,7 +134,7 @@ fn fill(stream: &Stream, temporary: &Path, mode: u32) -> io::Result<u64> {
         if stream.cancelled() {
             return Err(Errno::CANCELED.into());
         }
-        match stream.take() {
+        match stream.next_inbound() {
             Inbound::Data(data) => {
                 file.write_all(&data)?;
                 stream.consumed(data.len());

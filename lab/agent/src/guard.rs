@@ -49,7 +49,7 @@ pub const DETACH: &str = "guard-detach";
 pub const WATCH: &str = "guard-watch";
 
 /// Interval between checks of the lease.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const LEASE_POLL: Duration = Duration::from_millis(200);
 /// Timeout for locking `turn`, which is held while all of a node's scripts run.
 const TURN_LIMIT: Duration = Duration::from_secs(170);
 /// Timeout per script, as in `harness lab heal`. Allows for a start after an unfinished stop.
@@ -58,7 +58,7 @@ const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
 const TRIES: u32 = 3;
 const TRY_PAUSE: Duration = Duration::from_secs(1);
 /// Timeout for the guard to start.
-const BEGIN_LIMIT: Duration = Duration::from_secs(5);
+const START_LIMIT: Duration = Duration::from_secs(5);
 /// Interval for polling a lock or a process.
 const POLL: Duration = Duration::from_millis(5);
 /// How much of the end of a failed script's stderr is kept.
@@ -68,7 +68,7 @@ const FILE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The contents of the file `state`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct State {
+struct GuardState {
     run: String,
     lease_ms: u64,
     /// `CLOCK_BOOTTIME` in nanoseconds.
@@ -78,7 +78,7 @@ struct State {
 
 /// Updates the guard and ends the stream with the heals that it has run.
 pub fn run(stream: &Stream, request: &GuardRequest) {
-    match own_folder().and_then(|folder| folder.tell(request)) {
+    match own_folder().and_then(|folder| folder.apply(request)) {
         Ok(end) => stream.end(&End::Guarded(end)),
         Err(error) => stream.fail(&error),
     }
@@ -104,17 +104,17 @@ pub fn main_watch(arguments: &[String]) -> ExitCode {
     let [folder] = arguments else {
         return ExitCode::FAILURE;
     };
-    match Folder(PathBuf::from(folder)).watch() {
+    match GuardFolder(PathBuf::from(folder)).watch() {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
 }
 
 /// The guard's folder is next to the agent's binary, so it is private and is removed with the agent.
-fn own_folder() -> io::Result<Folder> {
+fn own_folder() -> io::Result<GuardFolder> {
     let binary = fs::read_link(OWN_BINARY)?;
     let folder = binary.parent().ok_or(Errno::NOENT)?;
-    Ok(Folder(folder.join("guard")))
+    Ok(GuardFolder(folder.join("guard")))
 }
 
 fn boot_ns() -> i64 {
@@ -125,9 +125,9 @@ fn boot_ns() -> i64 {
         .saturating_add(now.tv_nsec)
 }
 
-struct Folder(PathBuf);
+struct GuardFolder(PathBuf);
 
-impl Folder {
+impl GuardFolder {
     fn file(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
@@ -147,7 +147,7 @@ impl Folder {
     }
 
     /// Applies the controller's request. If it has heal scripts, returns only once a guard is running.
-    fn tell(&self, request: &GuardRequest) -> io::Result<GuardEnd> {
+    fn apply(&self, request: &GuardRequest) -> io::Result<GuardEnd> {
         if request.heals.len() > MAX_HEALS {
             return Err(Errno::TOOBIG.into());
         }
@@ -166,22 +166,22 @@ impl Folder {
         if request.run != self.state().run && !request.heals.is_empty() {
             remove(&self.file("healed"))?;
         }
-        let is_asked = |healed: &GuardHealed| request.purge || healed.run == request.run;
+        let is_requested = |healed: &GuardHealed| request.purge || healed.run == request.run;
         let end = GuardEnd {
             watching: !request.heals.is_empty(),
-            healed: healed.into_iter().filter(is_asked).collect(),
+            healed: healed.into_iter().filter(is_requested).collect(),
         };
         if request.heals.is_empty() {
             self.stand_down(request.purge)?;
             return Ok(end);
         }
-        self.write(&State {
+        self.write(&GuardState {
             run: request.run.clone(),
             lease_ms: request.lease_ms,
             renewed_ns: boot_ns(),
             heals: request.heals.clone(),
         })?;
-        self.begin()?;
+        self.start_guard()?;
         drop(turn);
         Ok(end)
     }
@@ -195,14 +195,14 @@ impl Folder {
             };
         }
         let run = self.state().run;
-        self.write(&State {
+        self.write(&GuardState {
             run,
-            ..State::default()
+            ..GuardState::default()
         })
     }
 
     /// Starts a guard unless there is one, and waits until it watches.
-    fn begin(&self) -> io::Result<()> {
+    fn start_guard(&self) -> io::Result<()> {
         if self.is_watched()? {
             return Ok(());
         }
@@ -219,7 +219,7 @@ impl Folder {
                 "the guard cannot be started: {status}"
             )));
         }
-        let give_up = Instant::now() + BEGIN_LIMIT;
+        let give_up = Instant::now() + START_LIMIT;
         while !self.is_watched()? {
             if Instant::now() >= give_up {
                 return Err(Errno::TIMEDOUT.into());
@@ -240,7 +240,7 @@ impl Folder {
 
     fn watch(&self) -> io::Result<()> {
         let lock = self.open("lock")?;
-        lock_within(&lock, BEGIN_LIMIT)?;
+        lock_within(&lock, START_LIMIT)?;
         loop {
             {
                 // The agent's folder was removed from the node.
@@ -263,11 +263,11 @@ impl Folder {
                     return Ok(());
                 }
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(LEASE_POLL);
         }
     }
 
-    fn heal(&self, state: &State, silent_ms: u64) -> io::Result<()> {
+    fn heal(&self, state: &GuardState, silent_ms: u64) -> io::Result<()> {
         kept::end_all();
         for heal in &state.heals {
             let problem = self.run_script(&heal.script).err();
@@ -284,9 +284,9 @@ impl Folder {
             line.push(b'\n');
             self.open("healed")?.write_all(&line)?;
         }
-        self.write(&State {
+        self.write(&GuardState {
             run: state.run.clone(),
-            ..State::default()
+            ..GuardState::default()
         })
     }
 
@@ -310,14 +310,14 @@ impl Folder {
     /// open.
     fn run_once(&self, script: &str) -> io::Result<Option<String>> {
         let output = self.file("output");
-        let said = File::create(&output)?;
+        let stderr = File::create(&output)?;
         let mut command = Command::new("/bin/sh");
         command
             .args(["-c", script])
             .current_dir("/")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(said)
+            .stderr(stderr)
             .process_group(0);
         if let Some(path) = node::completed_path() {
             command.env("PATH", path);
@@ -342,17 +342,17 @@ impl Folder {
             }
             thread::sleep(POLL);
         };
-        let said = fs::read(&output).unwrap_or_default();
+        let stderr = fs::read(&output).unwrap_or_default();
         remove(&output)?;
         if status.success() {
             return Ok(None);
         }
-        let end = &said[said.len().saturating_sub(PROBLEM_BYTES)..];
+        let end = &stderr[stderr.len().saturating_sub(PROBLEM_BYTES)..];
         let end = String::from_utf8_lossy(end).trim().replace('\n', " ");
         Ok(Some(format!("{status}: {end}")))
     }
 
-    fn state(&self) -> State {
+    fn state(&self) -> GuardState {
         let bytes = read_limited(&self.file("state"));
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
@@ -365,7 +365,7 @@ impl Folder {
             .collect()
     }
 
-    fn write(&self, state: &State) -> io::Result<()> {
+    fn write(&self, state: &GuardState) -> io::Result<()> {
         let new = self.file("state.new");
         fs::write(&new, serde_json::to_vec(state)?)?;
         fs::rename(&new, self.file("state"))

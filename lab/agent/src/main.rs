@@ -59,7 +59,7 @@ fn main() -> ExitCode {
         ) => clock::main(command, rest),
         Some(layer::MOUNT) => layer::main_mount(rest),
         Some(layer::SERVE) => layer::main_serve(rest),
-        Some(layer::TELL) => layer::main_tell(rest),
+        Some(layer::TELL) => layer::main_control(rest),
         Some(netem::CHECK) => netem::main_check(rest),
         Some(netem::START) => netem::main_start(rest),
         Some(netem::SERVE) => netem::main_serve(rest),

@@ -9,7 +9,7 @@ use std::{
 
 use harness_core::frame::{
     PROTOCOL_VERSION,
-    message::{Clock, Hello},
+    message::{ClockReading, Hello},
 };
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
@@ -47,8 +47,8 @@ pub fn hello() -> Hello {
 }
 
 /// Both clocks, read one right after the other.
-pub fn clock() -> Clock {
-    Clock {
+pub fn clock() -> ClockReading {
+    ClockReading {
         wall_ns: nanoseconds(clock_gettime(ClockId::Realtime)),
         monotonic_ns: nanoseconds(clock_gettime(ClockId::Monotonic)),
     }

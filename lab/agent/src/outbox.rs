@@ -11,7 +11,7 @@ use std::{
     sync::{Condvar, Mutex, MutexGuard, PoisonError},
 };
 
-use harness_core::frame::{self, Kind};
+use harness_core::frame::{self, FrameKind};
 use serde::Serialize;
 
 /// Approximate size of one write, which bounds the wait of a control frame.
@@ -33,7 +33,7 @@ struct Queue {
 
 impl Outbox {
     /// Queues a frame that overtakes data.
-    pub fn control(&self, stream: u32, kind: Kind, payload: &[u8]) {
+    pub fn control(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let mut queue = self.lock();
         if frame::encode(stream, kind, payload, &mut queue.control).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
@@ -42,7 +42,7 @@ impl Outbox {
     }
 
     /// Queues a frame behind the data before it.
-    pub fn data(&self, stream: u32, kind: Kind, payload: &[u8]) {
+    pub fn data(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let mut bytes = Vec::with_capacity(frame::HEAD_BYTES + payload.len());
         if frame::encode(stream, kind, payload, &mut bytes).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
@@ -52,7 +52,7 @@ impl Outbox {
     }
 
     /// Queues a frame with a JSON payload behind the data before it.
-    pub fn message(&self, stream: u32, kind: Kind, message: &impl Serialize) {
+    pub fn message(&self, stream: u32, kind: FrameKind, message: &impl Serialize) {
         match serde_json::to_vec(message) {
             Ok(payload) => self.data(stream, kind, &payload),
             Err(error) => eprintln!("harness-agent: a {kind:?} message cannot be written: {error}"),
@@ -111,7 +111,7 @@ mod tests {
 
     use super::*;
 
-    fn next(outbox: &Outbox) -> Vec<(u32, Kind)> {
+    fn next(outbox: &Outbox) -> Vec<(u32, FrameKind)> {
         let mut batch = Vec::new();
         assert!(outbox.next_batch(&mut batch));
         let mut decoder = Decoder::new();
@@ -126,14 +126,14 @@ mod tests {
         let outbox = Outbox::default();
         let chunk = vec![0; CHUNK_BYTES];
         for stream in 1..=6 {
-            outbox.data(stream, Kind::Data, &chunk);
+            outbox.data(stream, FrameKind::Data, &chunk);
         }
-        outbox.control(0, Kind::Pong, &[]);
-        outbox.control(3, Kind::Credit, &[0; 4]);
-        let data = |stream| (stream, Kind::Data);
+        outbox.control(0, FrameKind::Pong, &[]);
+        outbox.control(3, FrameKind::Credit, &[0; 4]);
+        let data = |stream| (stream, FrameKind::Data);
         let expected = [
-            (0, Kind::Pong),
-            (3, Kind::Credit),
+            (0, FrameKind::Pong),
+            (3, FrameKind::Credit),
             data(1),
             data(2),
             data(3),
@@ -141,9 +141,14 @@ mod tests {
         ];
         assert_eq!(next(&outbox), expected);
         // A control frame queued during a write overtakes the remaining data.
-        outbox.control(5, Kind::Opened, &[]);
-        outbox.data(6, Kind::Eof, &[]);
-        let expected = [(5, Kind::Opened), data(5), data(6), (6, Kind::Eof)];
+        outbox.control(5, FrameKind::Opened, &[]);
+        outbox.data(6, FrameKind::Eof, &[]);
+        let expected = [
+            (5, FrameKind::Opened),
+            data(5),
+            data(6),
+            (6, FrameKind::Eof),
+        ];
         assert_eq!(next(&outbox), expected);
     }
 }

@@ -10,7 +10,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-const KILL_LOOK_EVERY: Duration = Duration::from_millis(3);
+const KILL_POLL: Duration = Duration::from_millis(3);
 
 /// Fields of `/proc/PID/stat`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,14 +68,14 @@ fn all() -> Vec<ProcessStat> {
 /// waits until none is alive. Returns how many survived the timeout.
 ///
 /// The leader must be an unreaped child of this process, so that its pid cannot be reused.
-pub fn kill_tree(leader: Pid, patience: Duration) -> u32 {
-    let give_up = Instant::now() + patience;
+pub fn kill_tree(leader: Pid, timeout: Duration) -> u32 {
+    let give_up = Instant::now() + timeout;
     let leader_number = leader.as_raw_nonzero().get();
     let mut tree: HashSet<(i32, u64)> = HashSet::new();
     loop {
-        let everybody = all();
-        grow(&mut tree, &everybody, leader_number);
-        let alive: Vec<&ProcessStat> = everybody
+        let processes = all();
+        grow(&mut tree, &processes, leader_number);
+        let alive: Vec<&ProcessStat> = processes
             .iter()
             .filter(|process| process.is_alive())
             .filter(|process| {
@@ -98,15 +98,15 @@ pub fn kill_tree(leader: Pid, patience: Duration) -> u32 {
         if Instant::now() >= give_up {
             return u32::try_from(alive.len()).unwrap_or(u32::MAX);
         }
-        thread::sleep(KILL_LOOK_EVERY);
+        thread::sleep(KILL_POLL);
     }
 }
 
 /// Adds the leader and all descendants of the processes in `tree`.
-fn grow(tree: &mut HashSet<(i32, u64)>, everybody: &[ProcessStat], leader: i32) {
+fn grow(tree: &mut HashSet<(i32, u64)>, processes: &[ProcessStat], leader: i32) {
     loop {
         let before = tree.len();
-        for process in everybody {
+        for process in processes {
             let child = tree.iter().any(|(pid, _)| *pid == process.parent);
             if child || process.pid == leader {
                 tree.insert((process.pid, process.start_time));

@@ -39,7 +39,7 @@ struct Attr {
 ///
 /// # Errors
 /// Neither policy is permitted or admitted.
-pub fn ask() -> io::Result<()> {
+pub fn enable() -> io::Result<()> {
     deadline().or_else(|_| fifo())
 }
 

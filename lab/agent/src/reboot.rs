@@ -23,23 +23,23 @@ const SYSTEMD: &str = "/run/systemd/system";
 
 /// Reboots. The stream is ended only on failure, since success kills the agent.
 pub fn run(stream: &Stream) {
-    if let Err(error) = boot_anew() {
+    if let Err(error) = reboot_node() {
         stream.fail(&error);
     }
 }
 
-fn boot_anew() -> io::Result<()> {
+fn reboot_node() -> io::Result<()> {
     let is_machine = fs::read_link("/proc/self/ns/pid")?.as_os_str() == FIRST_PID_NAMESPACE;
     if is_machine && Path::new(SYSTEMD).is_dir() {
-        let asked = Command::new("systemctl")
+        let status = Command::new("systemctl")
             .args(["--no-block", "reboot"])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status()?;
-        return match asked.success() {
+        return match status.success() {
             true => Ok(()),
-            false => Err(io::Error::other(format!("systemctl reboot: {asked}"))),
+            false => Err(io::Error::other(format!("systemctl reboot: {status}"))),
         };
     }
     if is_machine {

@@ -18,7 +18,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    Decoder, Frame, Kind, MAGIC, PROTOCOL_VERSION,
+    Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
     message::{End, Failure, Greeting, Request},
 };
 use rustix::event::{PollFd, PollFlags, poll};
@@ -33,8 +33,8 @@ pub const SILENCE_LIMIT: Duration = Duration::from_secs(120);
 /// Streams open at the same time; more are refused.
 const MAX_STREAMS: usize = 1024;
 /// Time for workers to kill what they run when the agent ends.
-const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(4);
-const SHUTDOWN_LOOK_EVERY: Duration = Duration::from_millis(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
+const SHUTDOWN_POLL: Duration = Duration::from_millis(5);
 /// Small, because workers keep their buffers on the heap.
 const WORKER_STACK_BYTES: usize = 256 * 1024;
 const READ_BYTES: usize = 128 * 1024;
@@ -45,10 +45,10 @@ const EXIT_PROTOCOL: u8 = 76;
 /// Serves the controller on stdin and stdout until it disconnects.
 pub fn main() -> ExitCode {
     let outbox = Arc::new(Outbox::default());
-    let server = Arc::new(Server {
+    let server = Arc::new(AgentServer {
         outbox: Arc::clone(&outbox),
         streams: Mutex::default(),
-        turns: exec::Turns::new(),
+        turns: exec::ExecSlots::new(),
         output_broken: AtomicBool::new(false),
     });
     let writer = {
@@ -78,10 +78,10 @@ pub fn main() -> ExitCode {
     }
 }
 
-struct Server {
+struct AgentServer {
     outbox: Arc<Outbox>,
     streams: Mutex<Streams>,
-    turns: exec::Turns,
+    turns: exec::ExecSlots,
     output_broken: AtomicBool,
 }
 
@@ -91,12 +91,12 @@ struct Streams {
     last: u32,
 }
 
-impl Server {
+impl AgentServer {
     /// Magic, hello, then whatever is queued.
     fn write(&self) -> io::Result<()> {
         let mut out = io::stdout().lock();
         io::Write::write_all(&mut out, &MAGIC)?;
-        self.outbox.message(0, Kind::Hello, &node::hello());
+        self.outbox.message(0, FrameKind::Hello, &node::hello());
         self.outbox.run(&mut out)
     }
 
@@ -123,7 +123,7 @@ impl Server {
             decoder.push(&buffer[..count]);
             while let Some(frame) = next_frame(&mut decoder)? {
                 if greeted {
-                    self.take(frame)?;
+                    self.dispatch(frame)?;
                 } else {
                     check_greeting(&frame)?;
                     greeted = true;
@@ -132,25 +132,32 @@ impl Server {
         }
     }
 
-    fn take(self: &Arc<Self>, frame: Frame) -> io::Result<()> {
+    fn dispatch(self: &Arc<Self>, frame: Frame) -> io::Result<()> {
         match frame.kind {
-            Kind::Ping => {
-                self.outbox.control(0, Kind::Pong, &frame.payload);
+            FrameKind::Ping => {
+                self.outbox.control(0, FrameKind::Pong, &frame.payload);
                 Ok(())
             }
-            Kind::Open => self.open(&frame),
-            Kind::Data | Kind::Credit | Kind::Eof | Kind::Cancel => {
+            FrameKind::Open => self.open(&frame),
+            FrameKind::Data | FrameKind::Credit | FrameKind::Eof | FrameKind::Cancel => {
                 let stream = {
                     let streams = self.lock();
                     if frame.stream > streams.last {
-                        return Err(broken(format!("stream {} was never opened", frame.stream)));
+                        return Err(protocol_error(format!(
+                            "stream {} was never opened",
+                            frame.stream
+                        )));
                     }
                     // Frames for an ended stream can still arrive for one round trip.
                     streams.open.get(&frame.stream).cloned()
                 };
-                stream.map_or(Ok(()), |stream| stream.deliver(frame).map_err(broken))
+                stream.map_or(Ok(()), |stream| {
+                    stream.deliver(frame).map_err(protocol_error)
+                })
             }
-            kind => Err(broken(format!("a {kind:?} frame is not for the agent"))),
+            kind => Err(protocol_error(format!(
+                "a {kind:?} frame is not for the agent"
+            ))),
         }
     }
 
@@ -159,7 +166,7 @@ impl Server {
         let too_many = {
             let mut streams = self.lock();
             if id <= streams.last {
-                return Err(broken(format!("stream {id} was opened twice")));
+                return Err(protocol_error(format!("stream {id} was opened twice")));
             }
             streams.last = id;
             streams.open.len() >= MAX_STREAMS
@@ -233,7 +240,7 @@ impl Server {
             errno: None,
             message,
         });
-        self.outbox.message(id, Kind::End, &end);
+        self.outbox.message(id, FrameKind::End, &end);
     }
 
     fn orphan_all(&self) {
@@ -243,7 +250,7 @@ impl Server {
     }
 
     fn wait_for_workers(&self) {
-        let give_up = Instant::now() + SHUTDOWN_PATIENCE;
+        let give_up = Instant::now() + SHUTDOWN_TIMEOUT;
         loop {
             let (waits, keeps) = {
                 let open = &self.lock().open;
@@ -256,7 +263,7 @@ impl Server {
             if !waits || (!keeps && Instant::now() >= give_up) {
                 return;
             }
-            thread::sleep(SHUTDOWN_LOOK_EVERY);
+            thread::sleep(SHUTDOWN_POLL);
         }
     }
 
@@ -268,16 +275,16 @@ impl Server {
 fn next_frame(decoder: &mut Decoder) -> io::Result<Option<Frame>> {
     decoder
         .next_frame()
-        .map_err(|error| broken(decoder.explain(&error)))
+        .map_err(|error| protocol_error(decoder.explain(&error)))
 }
 
 fn check_greeting(frame: &Frame) -> io::Result<()> {
-    if frame.kind != Kind::Hello {
-        return Err(broken("the controller does not say hello"));
+    if frame.kind != FrameKind::Hello {
+        return Err(protocol_error("the controller does not say hello"));
     }
-    let greeting: Greeting = serde_json::from_slice(&frame.payload).map_err(broken)?;
+    let greeting: Greeting = serde_json::from_slice(&frame.payload).map_err(protocol_error)?;
     if greeting.protocol != PROTOCOL_VERSION {
-        return Err(broken(format!(
+        return Err(protocol_error(format!(
             "the controller speaks protocol {}, this agent {PROTOCOL_VERSION}",
             greeting.protocol
         )));
@@ -285,6 +292,6 @@ fn check_greeting(frame: &Frame) -> io::Result<()> {
     Ok(())
 }
 
-fn broken(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+fn protocol_error(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }

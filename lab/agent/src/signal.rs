@@ -105,7 +105,7 @@ fn wait_until(at_ns: i64) -> io::Result<()> {
     }
     // Best effort: without these, the wake-up has normal scheduling latency.
     let _ = set_current_timer_slack(Some(TIMER_SLACK_NS));
-    let _ = realtime::ask();
+    let _ = realtime::enable();
     let at = Timespec {
         tv_sec: at_ns / NS_PER_S,
         tv_nsec: at_ns % NS_PER_S,

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - the frame reader only calls [`Stream::deliver`], which never waits;
 //! - a worker waits on [`Stream::wake_fd`] together with whatever else it waits for;
-//! - each stream ends with exactly one [`Kind::End`], sent by its worker.
+//! - each stream ends with exactly one [`FrameKind::End`], sent by its worker.
 
 use std::{
     collections::VecDeque,
@@ -14,7 +14,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    Frame, Kind,
+    Frame, FrameKind,
     message::{End, Failure},
     window::{ReceiveWindow, SendWindow, WindowError},
 };
@@ -35,11 +35,11 @@ pub struct Stream {
     id: u32,
     outbox: Arc<Outbox>,
     wake: OwnedFd,
-    state: Mutex<State>,
+    state: Mutex<AgentStreamState>,
 }
 
 #[derive(Default)]
-struct State {
+struct AgentStreamState {
     inbox: VecDeque<Vec<u8>>,
     eof: bool,
     cancelled: bool,
@@ -75,13 +75,13 @@ impl Stream {
         {
             let mut state = self.lock();
             match frame.kind {
-                Kind::Data if !state.eof => {
+                FrameKind::Data if !state.eof => {
                     state.receive.receive(frame.payload.len())?;
                     state.inbox.push_back(frame.payload);
                 }
-                Kind::Eof => state.eof = true,
-                Kind::Cancel => state.cancelled = true,
-                Kind::Credit => state.send.grant(frame.credit().unwrap_or(0))?,
+                FrameKind::Eof => state.eof = true,
+                FrameKind::Cancel => state.cancelled = true,
+                FrameKind::Credit => state.send.grant(frame.credit().unwrap_or(0))?,
                 _ => {}
             }
         }
@@ -130,7 +130,7 @@ impl Stream {
     }
 
     /// Returns the next input. Call [`Stream::consumed`] once the bytes are used.
-    pub fn take(&self) -> Inbound {
+    pub fn next_inbound(&self) -> Inbound {
         let mut state = self.lock();
         match state.inbox.pop_front() {
             Some(bytes) => Inbound::Data(bytes),
@@ -144,7 +144,7 @@ impl Stream {
         let grant = self.lock().receive.consume(bytes);
         if let Some(grant) = grant {
             self.outbox
-                .control(self.id, Kind::Credit, &grant.to_be_bytes());
+                .control(self.id, FrameKind::Credit, &grant.to_be_bytes());
         }
     }
 
@@ -154,23 +154,23 @@ impl Stream {
     }
 
     /// Sends bytes, which must fit in [`Stream::credit_bytes`].
-    pub fn send(&self, kind: Kind, bytes: &[u8]) {
+    pub fn send(&self, kind: FrameKind, bytes: &[u8]) {
         self.lock().send.take(bytes.len());
         self.outbox.data(self.id, kind, bytes);
     }
 
     /// Reports that the connection or watch is established.
     pub fn opened(&self) {
-        self.outbox.control(self.id, Kind::Opened, &[]);
+        self.outbox.control(self.id, FrameKind::Opened, &[]);
     }
 
     pub fn eof(&self) {
-        self.outbox.data(self.id, Kind::Eof, &[]);
+        self.outbox.data(self.id, FrameKind::Eof, &[]);
     }
 
     /// Sends the stream's last frame.
     pub fn end(&self, end: &End) {
-        self.outbox.message(self.id, Kind::End, end);
+        self.outbox.message(self.id, FrameKind::End, end);
     }
 
     /// Ends the stream with an error.
@@ -199,7 +199,7 @@ impl Stream {
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, AgentStreamState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -154,7 +154,7 @@ pub fn main_supervisor(arguments: &[String]) -> ExitCode {
         }
     };
     answer(&End::Spawned { pid: child.id() });
-    match let_go().and_then(|()| files.watch(child)) {
+    match detach_stdio().and_then(|()| files.watch(child)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
@@ -169,7 +169,7 @@ fn answer(end: &End) {
 }
 
 /// Redirects stdio to `/dev/null`. The caller sees EOF, which marks the end of the reply.
-fn let_go() -> io::Result<()> {
+fn detach_stdio() -> io::Result<()> {
     let nothing = OpenOptions::new()
         .read(true)
         .write(true)
@@ -257,14 +257,14 @@ impl<'a> Files<'a> {
     fn write_pid(&self, pid: u32) -> io::Result<()> {
         let number = i32::try_from(pid).map_err(|_| Errno::SRCH)?;
         let start_time = ProcessStat::read(number)?.start_time;
-        write_whole(self.pid_file, &format!("{pid} {start_time}\n"))
+        write_atomically(self.pid_file, &format!("{pid} {start_time}\n"))
     }
 
     fn watch(&self, mut child: Child) -> io::Result<()> {
         let pid = child.id();
         let status = child.wait()?;
         let record = ExitRecord::new(pid, status);
-        write_whole(self.exit_file, &(serde_json::to_string(&record)? + "\n"))
+        write_atomically(self.exit_file, &(serde_json::to_string(&record)? + "\n"))
     }
 }
 
@@ -283,7 +283,7 @@ impl ExitRecord {
     }
 }
 
-fn write_whole(path: &Path, text: &str) -> io::Result<()> {
+fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(format!(".{}", std::process::id()));
     let mut file = File::create(&temporary)?;

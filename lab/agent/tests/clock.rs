@@ -10,7 +10,7 @@ use std::{
     fs, os::unix::process::CommandExt, path::Path, process::Command, thread, time::Duration,
 };
 
-use teller::{AGENT, TELLER, Teller, agent, each_way, rounds, tell};
+use teller::{AGENT, ClockPrinter, TELLER, agent, check_each_shift, print_clocks, rounds};
 
 /// A user without rights.
 const NOBODY: u32 = 65_534;
@@ -18,33 +18,33 @@ const NOBODY: u32 = 65_534;
 #[test]
 fn a_process_tells_the_right_time() {
     if let Ok(threads) = std::env::var(TELLER) {
-        tell(threads.parse().unwrap());
+        print_clocks(threads.parse().unwrap());
     }
-    let mut teller = Teller::new("clock-right", 0);
+    let mut teller = ClockPrinter::new("clock-right", 0);
     teller.assert_off(0);
-    assert_eq!(teller.look(), "unseen nothing was rewritten");
+    assert_eq!(teller.observe(), "unseen nothing was rewritten");
     assert_eq!(teller.restore(), "no clock was shifted");
 }
 
 #[test]
-fn each_way_is_felt_by_the_process_and_by_nobody_else() {
-    let mut other = Teller::new("clock-other", 0);
-    let mut teller = Teller::new("clock-each", 2);
+fn each_shift_affects_only_its_process() {
+    let mut other = ClockPrinter::new("clock-other", 0);
+    let mut teller = ClockPrinter::new("clock-each", 2);
     teller.shift(&["jump", "60000000000"]);
     other.assert_off(0);
     teller.restore();
-    each_way(&mut teller);
+    check_each_shift(&mut teller);
 }
 
 /// Busy readers are almost always inside the vDSO while it is rewritten.
 #[test]
 fn threads_that_read_the_clock_all_the_time_survive_two_hundred_rounds() {
-    rounds(&mut Teller::new("clock-rounds", 8), 200);
+    rounds(&mut ClockPrinter::new("clock-rounds", 8), 200);
 }
 
 #[test]
-fn a_process_that_stands_still_goes_on_standing_still() {
-    let mut teller = Teller::new("clock-stopped", 0);
+fn a_stopped_process_stays_stopped() {
+    let mut teller = ClockPrinter::new("clock-stopped", 0);
     let pid = rustix::process::Pid::from_child(&teller.child);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     while teller.state() != 'T' {
@@ -60,38 +60,38 @@ fn a_process_that_stands_still_goes_on_standing_still() {
 }
 
 #[test]
-fn what_is_gone_or_another_one_has_nothing_to_be_undone() {
-    let mut teller = Teller::new("clock-gone", 0);
+fn an_exited_or_replaced_process_is_not_restored() {
+    let mut teller = ClockPrinter::new("clock-gone", 0);
     teller.shift(&["jump", "60000000000"]);
     let notes = fs::read_to_string(teller.notes()).unwrap();
     teller.child.kill().unwrap();
     teller.child.wait().unwrap();
-    assert!(teller.look().contains("has ended"));
+    assert!(teller.observe().contains("has ended"));
     assert!(teller.restore().contains("is gone, and its clock with it"));
 
     // Simulates a reused pid. Start times have a resolution of 10 ms, so wait to make them differ.
     thread::sleep(Duration::from_millis(20));
-    let other = Teller::new("clock-another", 0);
-    let pid = |teller: &Teller| format!("\"pid\":{},", teller.child.id());
+    let other = ClockPrinter::new("clock-another", 0);
+    let pid = |teller: &ClockPrinter| format!("\"pid\":{},", teller.child.id());
     let changed = notes.replace(&pid(&teller), &pid(&other));
     assert_ne!(changed, notes);
     fs::write(other.notes(), changed).unwrap();
     let own = other.vdso();
-    let said = other.restore();
-    assert!(said.contains("is gone, and its clock with it"), "{said}");
+    let text = other.restore();
+    assert!(text.contains("is gone, and its clock with it"), "{text}");
     assert_eq!(other.vdso(), own);
 }
 
 #[test]
-fn what_somebody_else_wrote_is_neither_run_nor_overwritten() {
-    let teller = Teller::new("clock-strange", 0);
+fn foreign_code_is_neither_run_nor_overwritten() {
+    let teller = ClockPrinter::new("clock-strange", 0);
     teller.shift(&["jump", "60000000000"]);
     let notes = fs::read_to_string(teller.notes()).unwrap();
     let strange = notes.replace("60000000000", "50000000000");
     assert_ne!(strange, notes);
     fs::write(teller.notes(), strange).unwrap();
-    let (done, said) = agent(&["clock-look", teller.notes().to_str().unwrap()]);
-    assert!(!done && said.contains("notes"), "{said}");
+    let (done, text) = agent(&["clock-look", teller.notes().to_str().unwrap()]);
+    assert!(!done && text.contains("notes"), "{text}");
     fs::write(teller.notes(), notes).unwrap();
     let again = agent(&[
         "clock-shift",
@@ -107,7 +107,7 @@ fn what_somebody_else_wrote_is_neither_run_nor_overwritten() {
 #[test]
 fn it_is_tried_on_a_child_and_refused_where_it_is_not_allowed() {
     assert_eq!(agent(&["clock-check"]), (true, String::new()));
-    let teller = Teller::new("clock-check", 0);
+    let teller = ClockPrinter::new("clock-check", 0);
     let pid = teller.child.id().to_string();
     assert_eq!(agent(&["clock-check", &pid]), (true, String::new()));
     if !rustix::process::geteuid().is_root() {
@@ -127,9 +127,9 @@ fn it_is_tried_on_a_child_and_refused_where_it_is_not_allowed() {
     command.args(["clock-check", &pid]).uid(NOBODY).gid(NOBODY);
     let output = command.output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let text = String::from_utf8_lossy(&output.stderr).into_owned();
     let expected = format!("the memory of process {pid} cannot be written");
-    assert!(said.contains(&expected), "{said}");
+    assert!(text.contains(&expected), "{text}");
 }
 
 #[test]
@@ -141,10 +141,10 @@ fn commands_that_make_no_sense_are_refused() {
         &["clock-shift", "1", "/nowhere", "strobe", "1"],
         &["clock-look"],
     ] {
-        let (done, said) = agent(arguments);
+        let (done, text) = agent(arguments);
         assert!(
-            !done && said.contains("invalid arguments for a clock command"),
-            "{said}"
+            !done && text.contains("invalid arguments for a clock command"),
+            "{text}"
         );
     }
 }

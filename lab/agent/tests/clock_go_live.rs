@@ -8,7 +8,7 @@ mod teller;
 
 use std::{fs, process::Command};
 
-use teller::{Teller, each_way, rounds};
+use teller::{ClockPrinter, check_each_shift, rounds};
 
 #[test]
 fn a_program_in_go_feels_it_and_survives_it() {
@@ -21,13 +21,13 @@ fn a_program_in_go_feels_it_and_survives_it() {
         .env("GOPROXY", "off")
         .output()
         .expect("Go is installed");
-    let said = String::from_utf8_lossy(&built.stderr);
-    assert!(built.status.success(), "{said}");
+    let errors = String::from_utf8_lossy(&built.stderr);
+    assert!(built.status.success(), "{errors}");
     let start = |unique: &str, readers: &str| {
         let mut command = Command::new(folder.path().join("teller"));
         command.arg(readers);
-        Teller::of(command, unique)
+        ClockPrinter::of(command, unique)
     };
-    each_way(&mut start("clock-go", "2"));
+    check_each_shift(&mut start("clock-go", "2"));
     rounds(&mut start("clock-go-rounds", "8"), 200);
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    Decoder, Frame, Kind, MAGIC, PROTOCOL_VERSION,
+    Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
     guard::{GuardEnd, GuardHeal, GuardRequest},
     message::{End, Greeting, Request},
 };
@@ -52,7 +52,7 @@ impl Node {
     }
 
     /// Starts an agent, sends one request, and waits for the agent to exit.
-    fn tell(&self, request: GuardRequest) -> GuardEnd {
+    fn send(&self, request: GuardRequest) -> GuardEnd {
         let (name, value) = self.mark.assignment().split_once('=').unwrap();
         let mut child = Command::new(self.file("agent"))
             .arg("serve")
@@ -68,8 +68,8 @@ impl Node {
         let mut input = child.stdin.take().unwrap();
         let request = serde_json::to_vec(&Request::Guard(request)).unwrap();
         for (stream, kind, payload) in [
-            (0, Kind::Hello, serde_json::to_vec(&greeting).unwrap()),
-            (1, Kind::Open, request),
+            (0, FrameKind::Hello, serde_json::to_vec(&greeting).unwrap()),
+            (1, FrameKind::Open, request),
         ] {
             let frame = Frame {
                 stream,
@@ -110,7 +110,7 @@ fn end_of(output: &mut impl Read) -> GuardEnd {
     let mut buffer = [0; 4096];
     loop {
         while let Some(frame) = decoder.next_frame().unwrap() {
-            if frame.kind == Kind::End {
+            if frame.kind == FrameKind::End {
                 match serde_json::from_slice(&frame.payload).unwrap() {
                     End::Guarded(end) => return end,
                     other => panic!("{other:?}"),
@@ -133,14 +133,14 @@ fn soon(what: &str, is_so: impl Fn() -> bool) {
 }
 
 #[test]
-fn what_nobody_renews_is_undone_in_order_and_told_to_its_run_only() {
+fn an_expired_lease_heals_in_order_and_reports_only_to_its_run() {
     let node = Node::new("guard-heals");
     let scripts = [
         "echo one >>HERE/done",
         "echo no >&2; exit 3",
         "echo two >>HERE/done",
     ];
-    let end = node.tell(node.request("a", 700, &scripts));
+    let end = node.send(node.request("a", 700, &scripts));
     assert_eq!(
         end,
         GuardEnd {
@@ -151,9 +151,9 @@ fn what_nobody_renews_is_undone_in_order_and_told_to_its_run_only() {
     assert_eq!(node.guards(), 1, "it outlives its agent");
     soon("the guard did not heal and exit", || node.guards() == 0);
     assert_eq!(fs::read_to_string(node.file("done")).unwrap(), "one\ntwo\n");
-    let other = node.tell(node.request("b", 700, &[]));
+    let other = node.send(node.request("b", 700, &[]));
     assert_eq!(other.healed, []);
-    let healed = node.tell(node.request("a", 700, &[])).healed;
+    let healed = node.send(node.request("a", 700, &[])).healed;
     let problems: Vec<bool> = healed
         .iter()
         .map(|healed| healed.problem.is_some())
@@ -171,22 +171,22 @@ fn what_nobody_renews_is_undone_in_order_and_told_to_its_run_only() {
             .all(|healed| healed.fault == 7 && healed.silent_ms >= 700)
     );
     // Fault ids repeat across runs, so a new run clears the old run's records.
-    node.tell(node.request("b", 60_000, &["true"]));
-    assert_eq!(node.tell(node.request("a", 700, &[])).healed, []);
+    node.send(node.request("b", 60_000, &["true"]));
+    assert_eq!(node.send(node.request("a", 700, &[])).healed, []);
     soon("an idle guard did not exit", || node.guards() == 0);
 }
 
 #[test]
-fn while_it_is_renewed_nothing_is_undone_and_there_is_one() {
+fn renewals_keep_one_guard_and_heal_nothing() {
     let node = Node::new("guard-renews");
     let until = Instant::now() + Duration::from_secs(4);
     while Instant::now() < until {
-        node.tell(node.request("a", 2_000, &["touch HERE/done"]));
+        node.send(node.request("a", 2_000, &["touch HERE/done"]));
         assert_eq!(node.guards(), 1);
         thread::sleep(Duration::from_millis(100));
     }
     assert!(!node.file("done").exists());
-    node.tell(node.request("a", 2_000, &[]));
+    node.send(node.request("a", 2_000, &[]));
     soon("an idle guard did not exit", || node.guards() == 0);
     assert!(!node.file("done").exists());
 }
@@ -194,17 +194,17 @@ fn while_it_is_renewed_nothing_is_undone_and_there_is_one() {
 #[test]
 fn nothing_is_left_where_it_is_purged_or_its_folder_is_removed() {
     let node = Node::new("guard-purged");
-    node.tell(node.request("a", 60_000, &["touch HERE/done"]));
-    node.tell(GuardRequest {
+    node.send(node.request("a", 60_000, &["touch HERE/done"]));
+    node.send(GuardRequest {
         purge: true,
         ..GuardRequest::default()
     });
     soon("the guard survived a purge", || node.guards() == 0);
     assert!(!node.file("guard").exists());
-    node.tell(node.request("a", 60_000, &["touch HERE/done"]));
+    node.send(node.request("a", 60_000, &["touch HERE/done"]));
     fs::remove_dir_all(node.file("guard")).unwrap();
     soon("the guard outlived its folder", || node.guards() == 0);
     // A request without scripts creates no files.
-    assert_eq!(node.tell(GuardRequest::default()), GuardEnd::default());
+    assert_eq!(node.send(GuardRequest::default()), GuardEnd::default());
     assert!(!node.file("guard").exists() && !node.file("done").exists());
 }

@@ -30,7 +30,7 @@ use rustix::{
 };
 
 #[test]
-fn it_is_as_the_folder_beneath() {
+fn the_layer_behaves_like_the_backing_folder() {
     let plain = Layer::bare();
     let layered = Layer::new();
     let expected = conform(&plain.folder());
@@ -45,7 +45,7 @@ fn it_is_as_the_folder_beneath() {
 }
 
 #[test]
-fn rights_are_those_of_whoever_asks() {
+fn permissions_are_those_of_the_caller() {
     let layer = Layer::new();
     fs::set_permissions(
         layer.folder().parent().unwrap(),
@@ -75,7 +75,7 @@ fn rights_are_those_of_whoever_asks() {
 }
 
 #[test]
-fn what_is_to_fail_fails_and_nothing_else() {
+fn only_the_requested_io_fails() {
     let layer = Layer::new();
     fs::write(layer.file("f"), vec![1; 8192]).unwrap();
     let file = open(&layer.file("f"), OFlags::empty()).unwrap();
@@ -105,7 +105,7 @@ fn what_is_to_fail_fails_and_nothing_else() {
         ),
         ("EIO sync 100", [None, None, io, io, None, None, io]),
     ] {
-        layer.tell(&format!("refuse {rule}"));
+        layer.control(&format!("refuse {rule}"));
         assert_eq!(tries(), expected, "{rule}");
         // Directory operations are not affected.
         fs::write(layer.file("other"), b"").unwrap();
@@ -113,7 +113,7 @@ fn what_is_to_fail_fails_and_nothing_else() {
     }
     assert!(
         layer
-            .tell("look")
+            .control("look")
             .starts_with("rule EIO sync 100\nrefused 0 0 3\n")
     );
     fs::write(layer.file(".harness-trial"), b"x").unwrap();
@@ -125,15 +125,19 @@ fn what_is_to_fail_fails_and_nothing_else() {
         ),
         io
     );
-    assert!(layer.tell("pass").starts_with("rule none\nrefused 0 0 3\n"));
+    assert!(
+        layer
+            .control("pass")
+            .starts_with("rule none\nrefused 0 0 3\n")
+    );
     assert_eq!(tries(), [None; 7]);
-    layer.tell("refuse EIO write 50");
+    layer.control("refuse EIO write 50");
     let failed = (0..400).filter(|_| file.write_at(b"x", 0).is_err()).count();
     assert!((100..300).contains(&failed), "{failed} of 400");
 }
 
 #[test]
-fn what_was_not_synced_is_lost_and_nothing_else() {
+fn only_unsynced_data_is_lost() {
     let layer = Layer::bare();
     fs::write(layer.file("before"), b"before the layer").unwrap();
     layer.mount();
@@ -195,9 +199,9 @@ fn what_was_not_synced_is_lost_and_nothing_else() {
     fs::write(name("over.tmp"), b"new content").unwrap();
     fs::rename(name("over.tmp"), name("over")).unwrap();
 
-    let told = layer::agent(&["layer-tell", &layer.folder().display().to_string(), "lose"]);
-    let said = String::from_utf8(told.stderr).unwrap();
-    assert!(said.contains("is still open to be written"), "{said}");
+    let output = layer::agent(&["layer-tell", &layer.folder().display().to_string(), "lose"]);
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("is still open to be written"), "{stderr}");
     assert_eq!(fs::read(name("new")).unwrap(), b"never synced");
     drop((segment, plain, hole));
     let lost = layer.lose();
@@ -241,7 +245,7 @@ fn what_was_not_synced_is_lost_and_nothing_else() {
 
 /// Dirty pages are written back on unmap, but that is not a sync.
 #[test]
-fn what_was_mapped_and_not_synced_is_lost() {
+fn unsynced_mapped_pages_are_lost() {
     let layer = Layer::new();
     put(&layer.file("f"), 0, &[1; 8192]);
     sync(&layer.file("f"));
@@ -287,7 +291,7 @@ struct Model {
 }
 
 #[test]
-fn losing_gives_what_a_model_says() {
+fn rollback_agrees_with_a_model() {
     let layer = Layer::new();
     // Detect whether this kernel follows an `O_DSYNC` write with a sync of the whole file.
     put(&layer.file("whole"), 0, b"plain");
@@ -364,7 +368,7 @@ fn losing_gives_what_a_model_says() {
 }
 
 #[test]
-fn it_ends_with_its_mount_and_a_dead_one_is_mended() {
+fn the_layer_exits_on_unmount_and_a_stale_mount_is_replaced() {
     let layer = Layer::new();
     fs::write(layer.file("f"), b"text").unwrap();
     layer.mount();
@@ -381,9 +385,9 @@ fn it_ends_with_its_mount_and_a_dead_one_is_mended() {
         }
     };
     assert_eq!(dead, ErrorKind::NotConnected);
-    let told = layer::agent(&["layer-tell", &layer.folder().display().to_string(), "look"]);
+    let output = layer::agent(&["layer-tell", &layer.folder().display().to_string(), "look"]);
     assert!(
-        String::from_utf8(told.stderr)
+        String::from_utf8(output.stderr)
             .unwrap()
             .contains("does not answer")
     );
@@ -396,14 +400,14 @@ fn it_ends_with_its_mount_and_a_dead_one_is_mended() {
 }
 
 #[test]
-fn what_cannot_be_layered_is_told() {
+fn mount_errors_are_reported() {
     let nowhere = layer::agent(&["layer-mount", "/proc/nonexistent/data"]);
     assert!(!nowhere.status.success());
     let layer = Layer::bare();
     fs::remove_dir(layer.folder()).unwrap();
     let output = layer::agent(&["layer-mount", &layer.folder().display().to_string()]);
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("no layer can be made over"), "{said}");
-    assert!(said.contains("No such file"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("no layer can be made over"), "{stderr}");
+    assert!(stderr.contains("No such file"), "{stderr}");
     assert!(layer.processes().is_empty());
 }

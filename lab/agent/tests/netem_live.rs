@@ -104,19 +104,19 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
     let address = receiver.local_addr().unwrap();
     let begun = Instant::now();
     let listening = thread::spawn(move || {
-        let mut came = Vec::new();
+        let mut received = Vec::new();
         let mut bytes = [0; 64];
         loop {
             match receiver.recv(&mut bytes) {
                 Ok(12) => {
                     let number = u32::from_ne_bytes(bytes[..4].try_into().unwrap());
                     let sent = u64::from_ne_bytes(bytes[4..12].try_into().unwrap());
-                    came.push((number, begun.elapsed() - Duration::from_nanos(sent)));
+                    received.push((number, begun.elapsed() - Duration::from_nanos(sent)));
                 }
                 Err(error)
                     if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) =>
                 {
-                    return came;
+                    return received;
                 }
                 other => panic!("{other:?}"),
             }
@@ -144,7 +144,7 @@ fn checksum_errors() -> u64 {
 }
 
 #[test]
-fn packets_are_treated_as_asked() {
+fn packets_are_impaired_as_requested() {
     let own = std::env::current_exe().unwrap();
     let inside = [
         "-n",
@@ -167,15 +167,15 @@ fn in_a_network_of_its_own() {
     twice();
     out_of_order();
     damaged();
-    a_stream_is_whole_and_not_held_up_by_what_waits();
+    delay_does_not_stall_or_corrupt_tcp();
     without_a_relay_packets_pass();
 }
 
 fn late() {
     let relay = Relay::new("slow 60 10");
-    let came = send(PEER, 100);
-    assert_eq!(came.len(), 100);
-    for (number, late) in &came {
+    let received = send(PEER, 100);
+    assert_eq!(received.len(), 100);
+    for (number, late) in &received {
         assert!(
             (Duration::from_millis(50)..Duration::from_millis(70) + SLACK).contains(late),
             "{number} {late:?}"
@@ -198,12 +198,12 @@ fn late() {
 
 fn twice() {
     let relay = Relay::new("duplicate 40");
-    let came = send(PEER, 200);
+    let received = send(PEER, 200);
     let counts = relay.counts();
     assert!((50..110).contains(&counts[1]), "{counts:?}");
     assert_eq!(counts[2], 200 + counts[1]);
-    assert_eq!(came.len() as u64, counts[2]);
-    let again = came
+    assert_eq!(received.len() as u64, counts[2]);
+    let again = received
         .windows(2)
         .filter(|pair| pair[0].0 == pair[1].0)
         .count();
@@ -212,26 +212,26 @@ fn twice() {
 
 fn out_of_order() {
     let relay = Relay::new("reorder 25 50");
-    let came = send(PEER, 200);
+    let received = send(PEER, 200);
     let counts = relay.counts();
-    assert_eq!(came.len(), 200);
-    let early = came
+    assert_eq!(received.len(), 200);
+    let early = received
         .iter()
         .filter(|(_, late)| *late < Duration::from_millis(45))
         .count();
-    assert_eq!(early as u64, counts[1], "{came:?}");
+    assert_eq!(early as u64, counts[1], "{received:?}");
     assert!(
-        came.windows(2).any(|pair| pair[0].0 > pair[1].0),
-        "{came:?}"
+        received.windows(2).any(|pair| pair[0].0 > pair[1].0),
+        "{received:?}"
     );
 }
 
 fn damaged() {
     let relay = Relay::new("corrupt 30");
     let before = checksum_errors();
-    let came = send(PEER, 200);
+    let received = send(PEER, 200);
     let counts = relay.counts();
-    let lost = 200 - came.len() as u64;
+    let lost = 200 - received.len() as u64;
     // Packets with a flipped port or length bit are lost without counting as checksum errors.
     assert_eq!(lost, counts[1], "{counts:?}");
     let found = checksum_errors() - before;
@@ -239,7 +239,7 @@ fn damaged() {
 }
 
 /// Delayed packets count as sent, so TCP does not stall after two of them.
-fn a_stream_is_whole_and_not_held_up_by_what_waits() {
+fn delay_does_not_stall_or_corrupt_tcp() {
     const BYTES: usize = 4 << 20;
     let _relay = Relay::new("slow 50 0");
     let listener = TcpListener::bind((PEER, 0)).unwrap();
@@ -275,7 +275,10 @@ fn without_a_relay_packets_pass() {
     let relay = Relay::new("slow 5000 0");
     run("kill", &["-9", &relay.pid()]);
     thread::sleep(QUIET);
-    let came = send(PEER, 20);
-    assert_eq!(came.len(), 20);
-    assert!(came.iter().all(|(_, late)| *late < SLACK), "{came:?}");
+    let received = send(PEER, 20);
+    assert_eq!(received.len(), 20);
+    assert!(
+        received.iter().all(|(_, late)| *late < SLACK),
+        "{received:?}"
+    );
 }

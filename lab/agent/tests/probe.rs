@@ -12,7 +12,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    Decoder, Frame, Kind, MAGIC, PROTOCOL_VERSION,
+    Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
     message::{End, Failure, Greeting, Request},
     probe::{Fire, MAX_SITES, ProbeRequest, ProbeSignal, Site},
 };
@@ -50,10 +50,10 @@ fn refused(request: ProbeRequest) -> Failure {
     };
     let mut input = child.stdin.take().unwrap();
     for (stream, kind, payload) in [
-        (0, Kind::Hello, serde_json::to_vec(&greeting).unwrap()),
+        (0, FrameKind::Hello, serde_json::to_vec(&greeting).unwrap()),
         (
             1,
-            Kind::Open,
+            FrameKind::Open,
             serde_json::to_vec(&Request::Probe(request)).unwrap(),
         ),
     ] {
@@ -77,8 +77,8 @@ fn end_of(output: &mut impl Read) -> Failure {
     let mut buffer = [0; 4096];
     loop {
         while let Some(frame) = decoder.next_frame().unwrap() {
-            assert_ne!(frame.kind, Kind::Data, "it was armed");
-            if frame.kind == Kind::End {
+            assert_ne!(frame.kind, FrameKind::Data, "it was armed");
+            if frame.kind == FrameKind::End {
                 match serde_json::from_slice(&frame.payload).unwrap() {
                     End::Failed(failure) => return failure,
                     other => panic!("{other:?}"),

@@ -14,7 +14,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Decoder, Frame, Kind, MAGIC, MagicFinder, PROTOCOL_VERSION,
+    CHUNK_BYTES, Decoder, Frame, FrameKind, MAGIC, MagicFinder, PROTOCOL_VERSION,
     message::{End, Ending, ExecEnd, ExecRequest, Greeting, Hello, Request},
 };
 
@@ -62,7 +62,7 @@ impl Agent {
     fn greeted() -> Self {
         let mut agent = Self::start();
         agent.greet(PROTOCOL_VERSION);
-        assert_eq!(agent.frame().kind, Kind::Hello);
+        assert_eq!(agent.frame().kind, FrameKind::Hello);
         agent
     }
 
@@ -71,10 +71,10 @@ impl Agent {
             protocol,
             version: "test".into(),
         };
-        self.send(0, Kind::Hello, &serde_json::to_vec(&greeting).unwrap());
+        self.send(0, FrameKind::Hello, &serde_json::to_vec(&greeting).unwrap());
     }
 
-    fn send(&mut self, stream: u32, kind: Kind, payload: &[u8]) {
+    fn send(&mut self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let frame = Frame {
             stream,
             kind,
@@ -88,7 +88,11 @@ impl Agent {
     }
 
     fn open(&mut self, stream: u32, request: &Request) {
-        self.send(stream, Kind::Open, &serde_json::to_vec(request).unwrap());
+        self.send(
+            stream,
+            FrameKind::Open,
+            &serde_json::to_vec(request).unwrap(),
+        );
     }
 
     fn frame(&mut self) -> Frame {
@@ -195,17 +199,17 @@ fn its_version_is_that_of_the_workspace() {
 fn a_command_finds_the_agent_that_started_it() {
     let mut agent = Agent::greeted();
     agent.open(1, &exec("exec \"/proc/$PPID/exe\" --version"));
-    let mut said = Vec::new();
+    let mut stdout = Vec::new();
     loop {
         let frame = agent.frame();
         match frame.kind {
-            Kind::Data => said.extend(frame.payload),
-            Kind::End => break,
+            FrameKind::Data => stdout.extend(frame.payload),
+            FrameKind::End => break,
             _ => {}
         }
     }
-    let said = String::from_utf8_lossy(&said);
-    assert!(said.starts_with("harness-agent "), "{said}");
+    let stdout = String::from_utf8_lossy(&stdout);
+    assert!(stdout.starts_with("harness-agent "), "{stdout}");
 }
 
 #[test]
@@ -219,16 +223,19 @@ fn it_says_hello_runs_a_command_and_ends_with_its_input() {
     let data = agent.frame();
     assert_eq!(
         (data.stream, data.kind, data.payload.as_slice()),
-        (1, Kind::Data, &b"out\n"[..])
+        (1, FrameKind::Data, &b"out\n"[..])
     );
     let end = agent.frame();
-    assert_eq!((end.stream, end.kind), (1, Kind::End));
+    assert_eq!((end.stream, end.kind), (1, FrameKind::End));
     match serde_json::from_slice(&end.payload).unwrap() {
         End::Exec(end) => assert_eq!(end.ending, Ending::Code(4)),
         other => panic!("{other:?}"),
     }
-    agent.send(0, Kind::Ping, b"12");
-    assert_eq!((agent.frame().kind, agent.frame_free()), (Kind::Pong, 0));
+    agent.send(0, FrameKind::Ping, b"12");
+    assert_eq!(
+        (agent.frame().kind, agent.frame_free()),
+        (FrameKind::Pong, 0)
+    );
     agent.input = None;
     assert_eq!(agent.ends().code(), Some(0));
 }
@@ -258,7 +265,7 @@ fn a_command_dies_with_the_input() {
 fn a_cancelled_command_dies_and_says_so() {
     let mut agent = Agent::greeted();
     agent.open(1, &exec("sleep 1000"));
-    agent.send(1, Kind::Cancel, &[]);
+    agent.send(1, FrameKind::Cancel, &[]);
     match serde_json::from_slice(&agent.frame().payload).unwrap() {
         End::Exec(end) => assert_eq!(end.ending, Ending::Cancelled),
         other => panic!("{other:?}"),
@@ -266,12 +273,12 @@ fn a_cancelled_command_dies_and_says_so() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused_and_the_rest_goes_on() {
+fn malformed_requests_fail_only_their_stream() {
     let mut agent = Agent::greeted();
     for (stream, payload) in [(1, "{"), (2, "{}"), (3, r#"{"later":{}}"#), (4, "\u{0}")] {
-        agent.send(stream, Kind::Open, payload.as_bytes());
+        agent.send(stream, FrameKind::Open, payload.as_bytes());
         let end = agent.frame();
-        assert_eq!((end.stream, end.kind), (stream, Kind::End));
+        assert_eq!((end.stream, end.kind), (stream, FrameKind::End));
         assert!(matches!(
             serde_json::from_slice(&end.payload).unwrap(),
             End::Failed(_)
@@ -291,13 +298,13 @@ fn a_broken_protocol_ends_it() {
     let window = harness_core::frame::window::INITIAL_WINDOW_BYTES as usize;
     let table: [(&str, Act); 7] = [
         ("noise", &|agent| agent.bytes(&[0xff; 64])),
-        ("no hello", &|agent| agent.send(1, Kind::Open, b"{}")),
+        ("no hello", &|agent| agent.send(1, FrameKind::Open, b"{}")),
         ("another protocol", &|agent| {
             agent.greet(PROTOCOL_VERSION + 1)
         }),
         ("a stream that is not open", &|agent| {
             agent.greet(PROTOCOL_VERSION);
-            agent.send(9, Kind::Data, b"x");
+            agent.send(9, FrameKind::Data, b"x");
         }),
         ("a stream opened twice", &|agent| {
             agent.greet(PROTOCOL_VERSION);
@@ -306,7 +313,7 @@ fn a_broken_protocol_ends_it() {
         }),
         ("a frame for the controller", &|agent| {
             agent.greet(PROTOCOL_VERSION);
-            agent.send(1, Kind::End, b"{}");
+            agent.send(1, FrameKind::End, b"{}");
         }),
         ("more than the credit", &|agent| {
             agent.greet(PROTOCOL_VERSION);
@@ -316,8 +323,8 @@ fn a_broken_protocol_ends_it() {
             request.stdin = true;
             agent.open(1, &Request::Exec(request));
             let piece = vec![0; window / 2 + 1];
-            agent.send(1, Kind::Data, &piece);
-            agent.send(1, Kind::Data, &piece);
+            agent.send(1, FrameKind::Data, &piece);
+            agent.send(1, FrameKind::Data, &piece);
         }),
     ];
     for (what, act) in table {
@@ -346,15 +353,15 @@ fn a_pong_does_not_wait_behind_data() {
     for flag in &flags {
         flag.wait();
     }
-    agent.send(0, Kind::Ping, b"quick");
+    agent.send(0, FrameKind::Ping, b"quick");
     std::thread::sleep(Duration::from_millis(200));
     let (mut in_front_bytes, mut all_bytes, mut ends) = (None, 0, 0);
     while ends < STREAMS {
         let frame = agent.frame();
         match frame.kind {
-            Kind::Pong => in_front_bytes = Some(all_bytes),
-            Kind::Data => all_bytes += frame.payload.len(),
-            Kind::End => ends += 1,
+            FrameKind::Pong => in_front_bytes = Some(all_bytes),
+            FrameKind::Data => all_bytes += frame.payload.len(),
+            FrameKind::End => ends += 1,
             kind => panic!("{kind:?}"),
         }
     }
@@ -369,14 +376,14 @@ fn data_until_end(agent: &mut Agent, stream: u32, generous: bool) -> (u64, ExecE
     loop {
         let frame = agent.frame();
         match frame.kind {
-            Kind::Data => {
+            FrameKind::Data => {
                 bytes += frame.payload.len() as u64;
                 let credit = u32::try_from(frame.payload.len()).unwrap();
                 if generous {
-                    agent.send(stream, Kind::Credit, &credit.to_be_bytes());
+                    agent.send(stream, FrameKind::Credit, &credit.to_be_bytes());
                 }
             }
-            Kind::End => match serde_json::from_slice(&frame.payload).unwrap() {
+            FrameKind::End => match serde_json::from_slice(&frame.payload).unwrap() {
                 End::Exec(end) => return (bytes, end),
                 other => panic!("{other:?}"),
             },
@@ -414,7 +421,7 @@ fn output_that_credit_never_comes_for_is_counted() {
     // A cancelled stream does not wait for credit.
     agent.open(2, &exec_with_output(&script, 60_000));
     std::thread::sleep(Duration::from_millis(600));
-    agent.send(2, Kind::Cancel, &[]);
+    agent.send(2, FrameKind::Cancel, &[]);
     let begun = Instant::now();
     data_until_end(&mut agent, 2, false);
     assert!(begun.elapsed() < Duration::from_secs(2));

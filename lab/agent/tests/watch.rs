@@ -10,7 +10,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    Decoder, Frame, Kind, MAGIC, PROTOCOL_VERSION,
+    Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
     message::{End, Greeting, Request},
     watch::{FileEvent, WatchEnd, WatchRequest, WatchTarget},
 };
@@ -27,7 +27,7 @@ struct Agent {
 }
 
 impl Agent {
-    fn asked(what: WatchTarget, nth: u64) -> Self {
+    fn request_watch(what: WatchTarget, nth: u64) -> Self {
         let mut child = Command::new(AGENT)
             .arg("serve")
             .stdin(Stdio::piped())
@@ -47,27 +47,31 @@ impl Agent {
             protocol: PROTOCOL_VERSION,
             version: "test".into(),
         };
-        agent.send(0, Kind::Hello, &serde_json::to_vec(&greeting).unwrap());
-        assert_eq!(agent.frame().kind, Kind::Hello);
+        agent.send(0, FrameKind::Hello, &serde_json::to_vec(&greeting).unwrap());
+        assert_eq!(agent.frame().kind, FrameKind::Hello);
         let request = Request::Watch(WatchRequest { what, nth });
-        agent.send(STREAM, Kind::Open, &serde_json::to_vec(&request).unwrap());
+        agent.send(
+            STREAM,
+            FrameKind::Open,
+            &serde_json::to_vec(&request).unwrap(),
+        );
         agent
     }
 
     /// Returns once the watch is established, so no later event is missed.
     fn watching(what: WatchTarget, nth: u64) -> Self {
-        let mut agent = Self::asked(what, nth);
+        let mut agent = Self::request_watch(what, nth);
         let opened = agent.frame();
         assert_eq!(
             opened.kind,
-            Kind::Opened,
+            FrameKind::Opened,
             "{}",
             String::from_utf8_lossy(&opened.payload)
         );
         agent
     }
 
-    fn send(&mut self, stream: u32, kind: Kind, payload: &[u8]) {
+    fn send(&mut self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let frame = Frame {
             stream,
             kind,
@@ -94,7 +98,7 @@ impl Agent {
 
     fn end(&mut self) -> End {
         let frame = self.frame();
-        assert_eq!(frame.kind, Kind::End);
+        assert_eq!(frame.kind, FrameKind::End);
         serde_json::from_slice(&frame.payload).unwrap()
     }
 
@@ -108,7 +112,7 @@ impl Agent {
 
     /// Stops a watch that has not fired and returns its number of matches.
     fn stop(&mut self) -> u64 {
-        self.send(STREAM, Kind::Eof, &[]);
+        self.send(STREAM, FrameKind::Eof, &[]);
         match self.end() {
             End::Watched(WatchEnd { hit: None, seen }) => seen,
             end => panic!("{end:?}"),
@@ -153,7 +157,7 @@ fn append(path: &Path, text: &str) {
 }
 
 #[test]
-fn a_line_counts_from_then_on_and_when_it_is_whole() {
+fn only_new_complete_lines_match() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a.log");
     append(&path, "old leader 1\n");
@@ -243,7 +247,7 @@ fn folders_that_come_later_are_watched_too_and_each_file_counts_once() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_watches_are_refused() {
     let some = Path::new("/tmp/x");
     for (what, nth, fragment) in [
         (log(some, "("), 1, "not a regular expression"),
@@ -262,7 +266,7 @@ fn what_makes_no_sense_is_refused() {
             "0 logs",
         ),
     ] {
-        match Agent::asked(what, nth).end() {
+        match Agent::request_watch(what, nth).end() {
             End::Failed(failure) => assert!(failure.message.contains(fragment), "{failure:?}"),
             end => panic!("{end:?}"),
         }

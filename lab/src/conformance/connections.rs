@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{
     CaseError, ensure, script,
-    support::{Node, noise},
+    support::{TestNode, noise},
 };
 use crate::transport::{Address, NodeStream, TransportError};
 
@@ -28,7 +28,7 @@ const STALL: Duration = Duration::from_secs(1);
 const MANY: u64 = 10;
 
 /// Sends bytes, closes that direction, and expects the same bytes and then the end.
-async fn echoes(node: &Node, address: &Address, seed: u64) -> Result<(), CaseError> {
+async fn echoes(node: &TestNode, address: &Address, seed: u64) -> Result<(), CaseError> {
     let bytes = noise(seed, 2_500_000);
     let stream = node.transport.connect(address, CONNECT_TIMEOUT).await?;
     let (mut from, mut to) = tokio::io::split(stream);
@@ -58,27 +58,27 @@ async fn ping(stream: &mut Box<dyn NodeStream>, message: &[u8]) -> Result<(), Ca
     Ok(())
 }
 
-pub(super) async fn connect_tcp(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_tcp(node: &TestNode) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     echoes(node, &address, 5).await?;
     node.kill(pid).await
 }
 
-pub(super) async fn connect_unix(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_unix(node: &TestNode) -> Result<(), CaseError> {
     let path = node.path("socket");
     let (_, pid) = node.echo(&format!("unix:{}", path.display())).await?;
     echoes(node, &Address::Unix(path), 6).await?;
     node.kill(pid).await
 }
 
-pub(super) async fn connect_abstract(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_abstract(node: &TestNode) -> Result<(), CaseError> {
     let name = node.token();
     let (_, pid) = node.echo(&format!("abstract:{name}")).await?;
     echoes(node, &Address::Abstract(name), 7).await?;
     node.kill(pid).await
 }
 
-pub(super) async fn connect_refusals(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_refusals(node: &TestNode) -> Result<(), CaseError> {
     let closed = Address::Tcp(([127, 0, 0, 1], 1).into());
     let missing = Address::Unix(PathBuf::from("/no/such/socket"));
     let nobody = Address::Abstract(node.token());
@@ -97,7 +97,7 @@ pub(super) async fn connect_refusals(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn connect_peer_that_dies(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_peer_that_dies(node: &TestNode) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     let mut stream = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
     ping(&mut stream, b"still there").await?;
@@ -111,7 +111,7 @@ pub(super) async fn connect_peer_that_dies(node: &Node) -> Result<(), CaseError>
     }
 }
 
-pub(super) async fn connect_slow_stream_blocks_nobody(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_slow_stream_blocks_nobody(node: &TestNode) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     let slow = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
     let mut quick = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
@@ -126,13 +126,13 @@ pub(super) async fn connect_slow_stream_blocks_nobody(node: &Node) -> Result<(),
             "{written} bytes were buffered without backpressure"
         );
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for number in 0..100_u32 {
         ping(&mut quick, &number.to_le_bytes()).await?;
     }
     let output = node.exec(script("echo quick")).await?;
     ensure!(output.stdout == b"quick\n", "a command gave {output:?}");
-    let took = begun.elapsed();
+    let took = started_at.elapsed();
     ensure!(took < Duration::from_secs(3), "the others took {took:?}");
     // No buffered byte is lost.
     to.shutdown().await?;
@@ -149,20 +149,20 @@ pub(super) async fn connect_slow_stream_blocks_nobody(node: &Node) -> Result<(),
     node.kill(pid).await
 }
 
-pub(super) async fn connect_small_messages_never_wait(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_small_messages_never_wait(node: &TestNode) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     let mut stream = node.transport.connect(&address, CONNECT_TIMEOUT).await?;
     for number in 0..PING_PONGS {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         ping(&mut stream, &[7; 100]).await?;
-        let took = begun.elapsed();
+        let took = started_at.elapsed();
         // A lost wake-up stalls the stream for seconds, until the link's next ping.
         ensure!(took < STALL, "message {number} took {took:?}");
     }
     node.kill(pid).await
 }
 
-pub(super) async fn connect_many_at_once(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn connect_many_at_once(node: &TestNode) -> Result<(), CaseError> {
     let (address, pid) = node.echo_tcp().await?;
     let all = (0..MANY).map(|seed| echoes(node, &address, 100 + seed));
     let mut running: Vec<_> = all.map(Box::pin).collect();
@@ -186,7 +186,7 @@ pub(super) async fn connect_many_at_once(node: &Node) -> Result<(), CaseError> {
     node.kill(pid).await
 }
 
-pub(super) async fn clock_offset_is_sane(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn clock_offset_is_sane(node: &TestNode) -> Result<(), CaseError> {
     let first = node.transport.clock_offset().await?;
     let second = node.transport.clock_offset().await?;
     for offset in [first, second] {

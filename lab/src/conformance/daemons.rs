@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CaseError, ensure, script, support::Node};
+use super::{CaseError, ensure, script, support::TestNode};
 use crate::transport::TransportError;
 
 /// From errno(3).
@@ -20,7 +20,7 @@ while [ "$p" -gt 1 ]; do
 done
 echo "no sshd above" >&2; exit 9"#;
 
-pub(super) async fn daemon_pid_log_and_exit_files(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn daemon_pid_log_and_exit_files(node: &TestNode) -> Result<(), CaseError> {
     let mut daemon = node.daemon(&[
         "/bin/sh",
         "-c",
@@ -31,7 +31,7 @@ pub(super) async fn daemon_pid_log_and_exit_files(node: &Node) -> Result<(), Cas
         let pid = node.transport.spawn(daemon.clone()).await?;
         let pid_file = node.content_of(&daemon.pid_file).await?;
         let start_time = node
-            .says(format!(
+            .stdout_of(format!(
                 "s=$(cat /proc/{pid}/stat); set -- ${{s##*) }}; echo ${{20}}"
             ))
             .await?;
@@ -53,11 +53,11 @@ pub(super) async fn daemon_pid_log_and_exit_files(node: &Node) -> Result<(), Cas
     Ok(())
 }
 
-pub(super) async fn daemon_killed_by_a_signal(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn daemon_killed_by_a_signal(node: &TestNode) -> Result<(), CaseError> {
     let daemon = node.daemon(&["sleep", "1000"]);
     let pid = node.transport.spawn(daemon.clone()).await?;
     let session = node
-        .says(format!(
+        .stdout_of(format!(
             "s=$(cat /proc/{pid}/stat); set -- ${{s##*) }}; echo $3 $4"
         ))
         .await?;
@@ -76,7 +76,7 @@ pub(super) async fn daemon_killed_by_a_signal(node: &Node) -> Result<(), CaseErr
     Ok(())
 }
 
-pub(super) async fn daemon_that_cannot_run(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn daemon_that_cannot_run(node: &TestNode) -> Result<(), CaseError> {
     let daemon = node.daemon(&["/no/such/daemon"]);
     match node.transport.spawn(daemon.clone()).await {
         Err(TransportError::Refused { source, .. }) if source.raw_os_error() == Some(ENOENT) => {}
@@ -87,7 +87,7 @@ pub(super) async fn daemon_that_cannot_run(node: &Node) -> Result<(), CaseError>
     Ok(())
 }
 
-pub(super) async fn daemon_survives_a_lost_session(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn daemon_survives_a_lost_session(node: &TestNode) -> Result<(), CaseError> {
     let token = node.token();
     let daemon = node.daemon(&["/bin/sh", "-c", "while :; do sleep 0.1; done"]);
     let pid = node.transport.spawn(daemon.clone()).await?;
@@ -98,7 +98,7 @@ pub(super) async fn daemon_survives_a_lost_session(node: &Node) -> Result<(), Ca
             .timeout(Duration::from_secs(30)),
     );
     let killer = async {
-        node.some_run_with(&token).await?;
+        node.wait_for_process(&token).await?;
         Ok::<_, CaseError>(node.transport.exec(script(KILL_OWN_SSHD)).await)
     };
     let (pending, killer) = tokio::join!(pending, killer);
@@ -111,7 +111,7 @@ pub(super) async fn daemon_survives_a_lost_session(node: &Node) -> Result<(), Ca
     }
 
     let alive = node
-        .says(format!(
+        .stdout_of(format!(
             "s=$(cat /proc/{pid}/stat); set -- ${{s##*) }}; echo {pid} ${{20}} $1"
         ))
         .await?;
@@ -120,20 +120,20 @@ pub(super) async fn daemon_survives_a_lost_session(node: &Node) -> Result<(), Ca
         "the daemon was {before}, and is {alive}"
     );
     // The lost session's agent has exited and killed its commands.
-    node.none_left_with(&token).await?;
+    node.wait_for_no_process(&token).await?;
     node.kill(pid).await?;
     let exit = node.content_of(&daemon.exit_file).await?;
     ensure!(exit.contains(r#""signal":9"#), "the exit file says {exit}");
     Ok(())
 }
 
-pub(super) async fn session_close_and_come_back(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn session_close_and_come_back(node: &TestNode) -> Result<(), CaseError> {
     let token = node.token();
     let pending = node
         .transport
         .exec(script(format!("sh -c 'while :; do sleep 1; done' {token}")));
     let close = async {
-        node.some_run_with(&token).await?;
+        node.wait_for_process(&token).await?;
         node.transport.close().await;
         Ok::<_, CaseError>(())
     };
@@ -143,7 +143,7 @@ pub(super) async fn session_close_and_come_back(node: &Node) -> Result<(), CaseE
         matches!(pending, Err(TransportError::Lost { .. })),
         "the pending call gave {pending:?}"
     );
-    let back = node.says("echo back").await?;
+    let back = node.stdout_of("echo back").await?;
     ensure!(back == "back", "it said {back}");
-    node.none_left_with(&token).await
+    node.wait_for_no_process(&token).await
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{
     CaseError, ensure, script,
-    support::{Node, noise},
+    support::{TestNode, noise},
 };
 use crate::transport::{Exec, ExitStatus, TIMEOUT_GRACE, TransportError};
 
@@ -19,7 +19,7 @@ fn stubborn(token: &str) -> String {
     format!(r#"sh -c 'trap "" TERM HUP INT; while :; do sleep 1; done' {token}"#)
 }
 
-pub(super) async fn exec_exit_codes(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_exit_codes(node: &TestNode) -> Result<(), CaseError> {
     for code in [0, 1, 7, 127, 255] {
         let output = node.exec(script(format!("exit {code}"))).await?;
         ensure!(
@@ -38,7 +38,7 @@ pub(super) async fn exec_exit_codes(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_signals(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_signals(node: &TestNode) -> Result<(), CaseError> {
     for signal in [9, 15, 1, 11, 13] {
         let output = node.exec(script(format!("kill -{signal} $$"))).await?;
         ensure!(
@@ -50,7 +50,7 @@ pub(super) async fn exec_signals(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_programs_that_cannot_run(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_programs_that_cannot_run(node: &TestNode) -> Result<(), CaseError> {
     for (program, errno) in [
         ("/no/such/program", ENOENT),
         ("no-such-program", ENOENT),
@@ -67,7 +67,7 @@ pub(super) async fn exec_programs_that_cannot_run(node: &Node) -> Result<(), Cas
     Ok(())
 }
 
-pub(super) async fn exec_environment(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_environment(node: &TestNode) -> Result<(), CaseError> {
     let mut exec = script(
         r#"printf '%s|' "$HARNESS_ONE" "$HARNESS_TWO"; [ -n "$PATH" ] && [ "$(pwd)" ] && echo set"#,
     );
@@ -82,7 +82,7 @@ pub(super) async fn exec_environment(node: &Node) -> Result<(), CaseError> {
         output.stdout_text()
     );
     for folder in ["/usr/sbin", "/sbin"] {
-        let path = node.says("echo $PATH").await?;
+        let path = node.stdout_of("echo $PATH").await?;
         ensure!(
             path.split(':').any(|part| part == folder),
             "{folder} is not in {path}"
@@ -91,7 +91,7 @@ pub(super) async fn exec_environment(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_mixed_output(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_mixed_output(node: &TestNode) -> Result<(), CaseError> {
     const ROUNDS: usize = 48;
     const PIECE_BYTES: usize = 65_536;
     let text = format!(
@@ -129,7 +129,7 @@ pub(super) async fn exec_mixed_output(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_output_limit(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_output_limit(node: &TestNode) -> Result<(), CaseError> {
     let mut exec = script("head -c 3000000 /dev/zero; head -c 5000 /dev/zero >&2");
     exec.output_limit_bytes = 1000;
     let output = node.exec(exec).await?;
@@ -157,7 +157,7 @@ pub(super) async fn exec_output_limit(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_stdin(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_stdin(node: &TestNode) -> Result<(), CaseError> {
     let bytes = noise(1, 3 * 1024 * 1024);
     let output = node.exec(Exec::new(["cat"]).stdin(bytes.clone())).await?;
     ensure!(output.stdout == bytes, "cat changed {} bytes", bytes.len());
@@ -179,13 +179,13 @@ pub(super) async fn exec_stdin(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_time_out(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_time_out(node: &TestNode) -> Result<(), CaseError> {
     let timeout = Duration::from_millis(300);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let output = node
         .exec(script("echo before; sleep 1000").timeout(timeout))
         .await?;
-    let took = begun.elapsed();
+    let took = started_at.elapsed();
     ensure!(
         output.status == ExitStatus::TimedOut,
         "it ended with {:?}",
@@ -199,7 +199,7 @@ pub(super) async fn exec_time_out(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn exec_time_out_leaves_nothing(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_time_out_leaves_nothing(node: &TestNode) -> Result<(), CaseError> {
     let token = node.token();
     let stubborn = stubborn(&token);
     // A child, a double-forked orphan in the same group, and a child in a group of its own.
@@ -227,9 +227,9 @@ pub(super) async fn exec_time_out_leaves_nothing(node: &Node) -> Result<(), Case
     Ok(())
 }
 
-pub(super) async fn exec_end_leaves_nothing(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_end_leaves_nothing(node: &TestNode) -> Result<(), CaseError> {
     let token = node.token();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let output = node
         .exec(script(format!(
             "{} & echo started; exit 3",
@@ -243,26 +243,26 @@ pub(super) async fn exec_end_leaves_nothing(node: &Node) -> Result<(), CaseError
     );
     ensure!(output.stdout == b"started\n", "what it printed is lost");
     ensure!(
-        begun.elapsed() < Duration::from_secs(5),
+        started_at.elapsed() < Duration::from_secs(5),
         "it waited for what it left behind: {:?}",
-        begun.elapsed()
+        started_at.elapsed()
     );
-    node.none_left_with(&token).await
+    node.wait_for_no_process(&token).await
 }
 
-pub(super) async fn exec_given_up_leaves_nothing(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_given_up_leaves_nothing(node: &TestNode) -> Result<(), CaseError> {
     let token = node.token();
     tokio::select! {
         output = node.exec(script(stubborn(&token))) => {
             return Err(format!("it ended by itself: {output:?}").into());
         }
         // Drop the call's future once the command runs.
-        seen = node.some_run_with(&token) => seen?,
+        seen = node.wait_for_process(&token) => seen?,
     }
-    node.none_left_with(&token).await
+    node.wait_for_no_process(&token).await
 }
 
-pub(super) async fn exec_many_at_once(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn exec_many_at_once(node: &TestNode) -> Result<(), CaseError> {
     let tasks: Vec<_> = (0..MANY)
         .map(|number| {
             let transport = std::sync::Arc::clone(&node.transport);

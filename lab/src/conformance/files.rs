@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     CaseError, ensure,
-    support::{Node, noise},
+    support::{TestNode, noise},
 };
 use crate::transport::TransportError;
 
@@ -32,7 +32,7 @@ fn refused<T: std::fmt::Debug>(
     }
 }
 
-pub(super) async fn file_write_and_read(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn file_write_and_read(node: &TestNode) -> Result<(), CaseError> {
     let path = node.path("a/b c/file");
     for (seed, count) in [(1, 10), (2, 0), (3, 2_500_000)] {
         let bytes = noise(seed, count);
@@ -56,15 +56,15 @@ pub(super) async fn file_write_and_read(node: &Node) -> Result<(), CaseError> {
         beyond.len()
     );
     let shown = path.display();
-    let mode = node.says(format!("stat -c %a '{shown}'")).await?;
+    let mode = node.stdout_of(format!("stat -c %a '{shown}'")).await?;
     ensure!(mode == "640", "its mode is {mode}");
     let folder = path.parent().unwrap_or(Path::new("/")).display();
-    let listed = node.says(format!("ls -A '{folder}'")).await?;
+    let listed = node.stdout_of(format!("ls -A '{folder}'")).await?;
     ensure!(listed == "file", "the folder has {listed}");
     Ok(())
 }
 
-pub(super) async fn file_refusals(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn file_refusals(node: &TestNode) -> Result<(), CaseError> {
     let transport = &node.transport;
     let missing = transport.read_file(Path::new("/no/such/file"), 0, 10).await;
     refused("a missing file", ENOENT, missing)?;
@@ -80,12 +80,12 @@ pub(super) async fn file_refusals(node: &Node) -> Result<(), CaseError> {
     transport
         .write_file(&pipe.with_extension("x"), 0o600, b"")
         .await?;
-    node.says(format!("mkfifo {}", pipe.display())).await?;
+    node.stdout_of(format!("mkfifo {}", pipe.display())).await?;
     let read = transport.read_file(&pipe, 0, 10).await;
     refused("a pipe without a writer", EINVAL, read)
 }
 
-pub(super) async fn file_of_proc(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn file_of_proc(node: &TestNode) -> Result<(), CaseError> {
     let stat = node
         .transport
         .read_file(Path::new("/proc/1/stat"), 0, 4096)
@@ -98,7 +98,7 @@ pub(super) async fn file_of_proc(node: &Node) -> Result<(), CaseError> {
     Ok(())
 }
 
-pub(super) async fn file_upload_and_download(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn file_upload_and_download(node: &TestNode) -> Result<(), CaseError> {
     let bytes = noise(4, LARGE_BYTES);
     let hash: String = Sha256::digest(&bytes)
         .iter()
@@ -113,9 +113,13 @@ pub(super) async fn file_upload_and_download(node: &Node) -> Result<(), CaseErro
     std::fs::write(&here, &bytes)?;
     let sent = node.transport.upload(&here, &there, 0o755).await?;
     ensure!(sent == LARGE_BYTES as u64, "{sent} bytes were sent");
-    let sum = node.says(format!("sha256sum <{}", there.display())).await?;
+    let sum = node
+        .stdout_of(format!("sha256sum <{}", there.display()))
+        .await?;
     ensure!(sum.starts_with(&hash), "the node has {sum}, not {hash}");
-    let mode = node.says(format!("stat -c %a {}", there.display())).await?;
+    let mode = node
+        .stdout_of(format!("stat -c %a {}", there.display()))
+        .await?;
     ensure!(mode == "755", "its mode is {mode}");
     let got = node
         .transport
@@ -126,7 +130,7 @@ pub(super) async fn file_upload_and_download(node: &Node) -> Result<(), CaseErro
     Ok(())
 }
 
-pub(super) async fn file_download_limit(node: &Node) -> Result<(), CaseError> {
+pub(super) async fn file_download_limit(node: &TestNode) -> Result<(), CaseError> {
     let there = node.path("limited");
     node.transport.write_file(&there, 0o600, &[7; 1001]).await?;
     let scratch = Scratch::new()?;

@@ -12,21 +12,21 @@ use std::{
 use super::{CaseError, script};
 use crate::transport::{Address, Daemon, Exec, Output, Transport};
 
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-const SOON: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of small files that are read whole.
 const SMALL_FILE_BYTES: usize = 64 * 1024;
 /// The agent's binary, as a path that the agent can execute.
 const AGENT: &str = "/proc/self/exe";
 
 /// The node under test, and what the suite made there.
-pub(super) struct Node {
+pub(super) struct TestNode {
     pub(super) transport: Arc<dyn Transport>,
     run: String,
     next: AtomicU32,
 }
 
-impl Node {
+impl TestNode {
     pub(super) fn new(transport: Arc<dyn Transport>) -> Self {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// Runs a script that must succeed, and returns its trimmed stdout.
-    pub(super) async fn says(&self, text: impl Into<String>) -> Result<String, CaseError> {
+    pub(super) async fn stdout_of(&self, text: impl Into<String>) -> Result<String, CaseError> {
         let text = text.into();
         let output = self.exec(script(text.clone())).await?;
         if !output.status.success() {
@@ -90,46 +90,46 @@ done"#
     }
 
     /// Waits until some process has the token in its arguments.
-    pub(super) async fn some_run_with(&self, token: &str) -> Result<(), CaseError> {
-        let begun = Instant::now();
+    pub(super) async fn wait_for_process(&self, token: &str) -> Result<(), CaseError> {
+        let started_at = Instant::now();
         while self.processes_with(token).await?.is_empty() {
-            if begun.elapsed() > SOON {
+            if started_at.elapsed() > WAIT_TIMEOUT {
                 return Err(format!("nothing with {token} ever ran").into());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Waits until no process has the token in its arguments.
-    pub(super) async fn none_left_with(&self, token: &str) -> Result<(), CaseError> {
-        let begun = Instant::now();
+    pub(super) async fn wait_for_no_process(&self, token: &str) -> Result<(), CaseError> {
+        let started_at = Instant::now();
         loop {
             let left = self.processes_with(token).await?;
             if left.is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() > SOON {
+            if started_at.elapsed() > WAIT_TIMEOUT {
                 return Err(format!("still running: {}", left.join("; ")).into());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until a small file has at least one line, and returns its content.
     pub(super) async fn content_of(&self, path: &std::path::Path) -> Result<String, CaseError> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         loop {
             let read = self.transport.read_file(path, 0, SMALL_FILE_BYTES).await;
             match read {
                 Ok(bytes) if bytes.ends_with(b"\n") => {
                     return Ok(String::from_utf8_lossy(&bytes).into_owned());
                 }
-                Err(error) if begun.elapsed() > SOON => return Err(error.into()),
-                Ok(_) if begun.elapsed() > SOON => {
+                Err(error) if started_at.elapsed() > WAIT_TIMEOUT => return Err(error.into()),
+                Ok(_) if started_at.elapsed() > WAIT_TIMEOUT => {
                     return Err(format!("{} stays empty", path.display()).into());
                 }
-                _ => tokio::time::sleep(LOOK_EVERY).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -165,7 +165,7 @@ done"#
     }
 
     pub(super) async fn kill(&self, pid: u32) -> Result<(), CaseError> {
-        self.says(format!("kill -9 {pid}")).await?;
+        self.stdout_of(format!("kill -9 {pid}")).await?;
         Ok(())
     }
 
@@ -187,7 +187,9 @@ done 2>/dev/null
 rm -rf {folder}"#
         );
         // By stdin, so that it does not find itself.
-        let exec = Exec::new(["/bin/sh", "-s"]).stdin(script).timeout(SOON);
+        let exec = Exec::new(["/bin/sh", "-s"])
+            .stdin(script)
+            .timeout(WAIT_TIMEOUT);
         // It is a temporary folder: what cannot be removed is not a failure of the transport.
         let _ = self.exec(exec).await;
     }

@@ -11,7 +11,7 @@ use rustix::fs::{Access, access};
 
 use super::{Check, Subject};
 use crate::{
-    host::{self, QUICK},
+    host::{self, QUICK_TIMEOUT},
     image::{self, Suite, free_bytes},
     keys,
     provider::{check_subnet, routes},
@@ -97,12 +97,12 @@ fn check_tool(tool: &str, why: &str, needed: bool) -> Check {
     if let Some(path) = host::find(tool) {
         return Check::pass(tool, path.display().to_string());
     }
-    let mend = format!("lab/install, or apt-get install {}", host::package(tool));
+    let remedy = format!("lab/install, or apt-get install {}", host::package(tool));
     let detail = format!("not installed; it {why}");
     if needed {
-        Check::fail(tool, detail, mend)
+        Check::fail(tool, detail, remedy)
     } else {
-        Check::warn(tool, detail, mend)
+        Check::warn(tool, detail, remedy)
     }
 }
 
@@ -111,7 +111,7 @@ fn root() -> Check {
     if rustix::process::geteuid().is_root() {
         return Check::pass(NAME, "running as root");
     }
-    match host::run("sudo", &["-n", "true"], QUICK) {
+    match host::run("sudo", &["-n", "true"], QUICK_TIMEOUT) {
         Ok(_) => Check::pass(NAME, "sudo works without a password"),
         Err(error) => Check::fail(
             NAME,
@@ -166,12 +166,12 @@ fn space(name: &str, path: &Path) -> Check {
         );
     };
     let detail = format!("{} MiB free at {}", free >> 20, path.display());
-    let mend = "free some, or set HARNESS_STATE, HARNESS_IMAGES or --results to another disk";
+    let remedy = "free some, or set HARNESS_STATE, HARNESS_IMAGES or --results to another disk";
     if free < SPACE_FAIL_BYTES {
-        return Check::fail(name, detail, mend);
+        return Check::fail(name, detail, remedy);
     }
     if free < SPACE_WARN_BYTES {
-        return Check::warn(name, detail, mend);
+        return Check::warn(name, detail, remedy);
     }
     Check::pass(name, detail)
 }
@@ -285,7 +285,7 @@ fn bridge_filter() -> Check {
             "traffic between nodes does not pass this machine's firewall",
         );
     }
-    let chains = host::run("nft", &["-j", "list", "chains"], QUICK).unwrap_or_default();
+    let chains = host::run("nft", &["-j", "list", "chains"], QUICK_TIMEOUT).unwrap_or_default();
     let legacy = fs::read_to_string("/proc/net/ip_tables_names").unwrap_or_default();
     if !drops_forwarded(&chains) && legacy.trim().is_empty() {
         return Check::pass(
@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_a_run_would_make_is_looked_for_above() {
+    fn missing_folder_uses_space_of_ancestor() {
         for path in ["results-that-nobody-made", "none/of/these"] {
             let check = space("disk of the results", Path::new(path));
             assert!(check.detail.contains("MiB free"), "{check:?}");

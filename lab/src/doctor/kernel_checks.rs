@@ -9,10 +9,10 @@ use std::{
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use super::{Check, Status, Subject};
+use super::{Check, CheckStatus, Subject};
 use crate::{
     agent_image,
-    host::{self, QUICK},
+    host::{self, QUICK_TIMEOUT},
 };
 
 /// An optional kernel feature. Each fault lists those that it needs.
@@ -62,28 +62,28 @@ impl KernelFeature {
     /// Whether the agent's relay provides it here, because the kernel does not.
     #[must_use]
     pub fn is_relayed(self) -> bool {
-        self == Self::Netem && kernel_netem().status != Status::Pass && relay().is_ok()
+        self == Self::Netem && kernel_netem().status != CheckStatus::Pass && relay().is_ok()
     }
 }
 
 pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     vec![
         overlay(subject.state.root()),
-        in_namespace(&Trial {
+        in_namespace(&NamespaceCheck {
             name: "network namespaces",
             module: None,
             script: "ip link set dev lo up",
-            without: Status::Fail,
+            failure_status: CheckStatus::Fail,
             detail: "a process can have a network of its own",
-            mend: "run where network namespaces are allowed, such as a virtual machine",
+            remedy: "run where network namespaces are allowed, such as a virtual machine",
         }),
-        in_namespace(&Trial {
+        in_namespace(&NamespaceCheck {
             name: "bridge and veth",
             module: Some("veth"),
             script: "ip link add name hd0 type bridge && ip link add name hd1 type veth peer name hd2 && ip link set dev hd1 master hd0",
-            without: Status::Fail,
+            failure_status: CheckStatus::Fail,
             detail: "nodes can be joined by a bridge",
-            mend: "use a kernel with bridge and veth",
+            remedy: "use a kernel with bridge and veth",
         }),
         in_namespace(&NFTABLES),
         netem(),
@@ -103,7 +103,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
 /// Packet delay, duplication, reordering and corruption, by the kernel or the agent's relay.
 fn netem() -> Check {
     let kernel = kernel_netem();
-    if kernel.status == Status::Pass {
+    if kernel.status == CheckStatus::Pass {
         return kernel;
     }
     match relay() {
@@ -135,48 +135,52 @@ fn relay() -> Result<(), String> {
         "nft 'add table ip harness_trial; add chain ip harness_trial held' && exec /proc/self/fd/{} netem-check harness_trial",
         agent.as_raw_fd()
     );
-    host::run("unshare", &["--net", "--", "/bin/sh", "-c", &script], QUICK)
-        .map(drop)
-        .map_err(|error| error.to_string())
+    host::run(
+        "unshare",
+        &["--net", "--", "/bin/sh", "-c", &script],
+        QUICK_TIMEOUT,
+    )
+    .map(drop)
+    .map_err(|error| error.to_string())
 }
 
 /// Partitions.
-pub(super) const NFTABLES: Trial = Trial {
+pub(super) const NFTABLES: NamespaceCheck = NamespaceCheck {
     name: "nftables",
     module: Some("nf_tables"),
     script: "printf 'table inet harness {\\n chain in {\\n type filter hook input priority 0;\\n ip saddr { 192.0.2.1, 192.0.2.2 } counter drop\\n }\\n}\\n' | nft -f -",
-    without: Status::Fail,
+    failure_status: CheckStatus::Fail,
     detail: "partitions work: sets, counters and drops in the inet family",
-    mend: "use a kernel with nftables; is nft installed?",
+    remedy: "use a kernel with nftables; is nft installed?",
 };
 
-pub(super) const NETEM: Trial = Trial {
+pub(super) const NETEM: NamespaceCheck = NamespaceCheck {
     name: "netem",
     module: Some("sch_netem"),
     script: "ip link set dev lo up && tc qdisc add dev lo root netem delay 1ms",
-    without: Status::Warn,
+    failure_status: CheckStatus::Warn,
     detail: "delaying and altering packets",
-    mend: "sudo harness doctor",
+    remedy: "sudo harness doctor",
 };
 
 /// Bandwidth limits.
-pub(super) const HTB: Trial = Trial {
+pub(super) const HTB: NamespaceCheck = NamespaceCheck {
     name: "htb",
     module: Some("sch_htb"),
     script: "ip link set dev lo up && tc qdisc add dev lo root htb",
-    without: Status::Warn,
+    failure_status: CheckStatus::Warn,
     detail: "limiting bandwidth",
-    mend: "use a kernel with sch_htb",
+    remedy: "use a kernel with sch_htb",
 };
 
 /// Random packet loss.
-pub(super) const NUMGEN: Trial = Trial {
+pub(super) const NUMGEN: NamespaceCheck = NamespaceCheck {
     name: "nft numgen",
     module: Some("nft_numgen"),
     script: "printf 'table inet harness {\n chain out {\n type filter hook output priority 0;\n ip daddr 192.0.2.1 numgen random mod 100 < 30 counter drop\n }\n}\n' | nft -f -",
-    without: Status::Warn,
+    failure_status: CheckStatus::Warn,
     detail: "dropping packets at random",
-    mend: "use a kernel with nft_numgen",
+    remedy: "use a kernel with nft_numgen",
 };
 
 /// Size-limited data folders are loop mounts.
@@ -213,18 +217,18 @@ fn fuse() -> Check {
     )
 }
 
-pub(super) struct Trial {
+pub(super) struct NamespaceCheck {
     pub(super) name: &'static str,
     /// The module that would be loaded for it, if it is one.
     pub(super) module: Option<&'static str>,
     pub(super) script: &'static str,
     /// The status if the script fails.
-    pub(super) without: Status,
+    pub(super) failure_status: CheckStatus,
     pub(super) detail: &'static str,
-    pub(super) mend: &'static str,
+    pub(super) remedy: &'static str,
 }
 
-fn in_namespace(trial: &Trial) -> Check {
+fn in_namespace(trial: &NamespaceCheck) -> Check {
     if trial.module.is_some_and(is_loadable) {
         return Check::pass(
             trial.name,
@@ -237,13 +241,13 @@ fn in_namespace(trial: &Trial) -> Check {
     match host::run(
         "unshare",
         &["--net", "--", "/bin/sh", "-c", trial.script],
-        QUICK,
+        QUICK_TIMEOUT,
     ) {
         Ok(_) => Check::pass(trial.name, trial.detail),
-        Err(error) if trial.without == Status::Fail => {
-            Check::fail(trial.name, error.to_string(), trial.mend)
+        Err(error) if trial.failure_status == CheckStatus::Fail => {
+            Check::fail(trial.name, error.to_string(), trial.remedy)
         }
-        Err(error) => Check::warn(trial.name, error.to_string(), trial.mend),
+        Err(error) => Check::warn(trial.name, error.to_string(), trial.remedy),
     }
 }
 
@@ -317,7 +321,7 @@ fn try_overlay(beneath: &Path) -> Result<(), host::HostError> {
             "sh",
             path.as_ref(),
         ],
-        QUICK,
+        QUICK_TIMEOUT,
     )
     .map(drop)
 }
@@ -358,7 +362,7 @@ fn process_clock() -> Check {
     const NAME: &str = KernelFeature::ProcessClock.name();
     let tried = agent_in_memory().and_then(|agent| {
         let script = format!("exec /proc/self/fd/{} clock-check", agent.as_raw_fd());
-        host::run("/bin/sh", &["-c", &script], QUICK).map_err(|error| error.to_string())
+        host::run("/bin/sh", &["-c", &script], QUICK_TIMEOUT).map_err(|error| error.to_string())
     });
     match tried {
         Ok(_) => Check::pass(NAME, "shifting the clock of one process in a container"),
@@ -399,11 +403,11 @@ fn bpf() -> Check {
     const NAME: &str = KernelFeature::Bpf.name();
     let lockdown = fs::read_to_string("/sys/kernel/security/lockdown").unwrap_or_default();
     if lockdown.contains("[confidentiality]") {
-        let mend = "boot without lockdown=confidentiality";
+        let remedy = "boot without lockdown=confidentiality";
         return Check::warn(
             NAME,
             "the kernel is locked down, so crash points are not possible",
-            mend,
+            remedy,
         );
     }
     if Path::new("/proc/sys/kernel/unprivileged_bpf_disabled").exists() {
@@ -424,22 +428,23 @@ fn core_pattern() -> Check {
 /// Reports where core dumps go. The pattern is machine-wide, so the harness never sets it.
 fn judge_core_pattern(pattern: &str) -> Check {
     const NAME: &str = "core dumps";
-    const MEND: &str = "if you may change it: sysctl kernel.core_pattern=core (harness never does)";
+    const REMEDY: &str =
+        "if you may change it: sysctl kernel.core_pattern=core (harness never does)";
     match pattern.chars().next() {
         None => Check::warn(
             NAME,
             "core_pattern is empty: cores are lost unless core_uses_pid is set",
-            MEND,
+            REMEDY,
         ),
         Some('|') => {
             let program = pattern[1..].split(' ').next().unwrap_or_default();
             let detail = format!(
                 "cores go to {program} on this machine, not to the node's files; a run's verdict on cores will be unknown"
             );
-            Check::warn(NAME, detail, MEND)
+            Check::warn(NAME, detail, REMEDY)
         }
         Some('/') if pattern.starts_with("/dev/null") => {
-            Check::warn(NAME, "cores are thrown away", MEND)
+            Check::warn(NAME, "cores are thrown away", REMEDY)
         }
         Some('/') => Check::pass(NAME, format!("{pattern} in the node's own file system")),
         Some(_) => Check::pass(NAME, format!("{pattern} in the process' working folder")),
@@ -466,12 +471,15 @@ mod tests {
     #[test]
     fn core_patterns_that_lose_cores_warn() {
         let table = [
-            ("core", Status::Pass),
-            ("core.%p", Status::Pass),
-            ("/var/crash/core.%p", Status::Pass),
-            ("", Status::Warn),
-            ("/dev/null", Status::Warn),
-            ("|/usr/lib/systemd/systemd-coredump %P %u", Status::Warn),
+            ("core", CheckStatus::Pass),
+            ("core.%p", CheckStatus::Pass),
+            ("/var/crash/core.%p", CheckStatus::Pass),
+            ("", CheckStatus::Warn),
+            ("/dev/null", CheckStatus::Warn),
+            (
+                "|/usr/lib/systemd/systemd-coredump %P %u",
+                CheckStatus::Warn,
+            ),
         ];
         for (pattern, status) in table {
             assert_eq!(judge_core_pattern(pattern).status, status, "{pattern}");

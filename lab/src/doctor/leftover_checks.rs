@@ -4,10 +4,10 @@ use std::fs;
 
 use super::{Check, Subject};
 use crate::{
-    host::{self, QUICK},
-    provider::{LabPhase, down_of, links, lxc::container_names, routes, stray_blackholes},
+    host::{self, QUICK_TIMEOUT},
+    provider::{LabPhase, down_command, links, lxc::container_names, routes, stray_blackholes},
     remedy,
-    state::{State, StateError},
+    state::{StateError, StateFolder},
 };
 
 pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
@@ -25,7 +25,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
 
 const DOWN: &str = "harness lab down";
 
-fn lab(state: &State) -> Check {
+fn lab(state: &StateFolder) -> Check {
     const NAME: &str = "lab";
     let holder = state.holder().ok().flatten();
     let busy = holder
@@ -48,16 +48,16 @@ fn lab(state: &State) -> Check {
                 DOWN,
             )
         }
-        Err(error) => of_error(NAME, &error),
+        Err(error) => warning_from(NAME, &error),
     }
 }
 
-fn of_error(name: &str, error: &StateError) -> Check {
+fn warning_from(name: &str, error: &StateError) -> Check {
     let (detail, remedy) = remedy::split(error);
     Check::warn(name, detail, remedy.unwrap_or_else(|| DOWN.to_owned()))
 }
 
-fn ledger(state: &State) -> Check {
+fn ledger(state: &StateFolder) -> Check {
     const NAME: &str = "faults";
     match state.active_ledger() {
         Ok(None) => Check::pass(NAME, "none active"),
@@ -72,11 +72,11 @@ fn ledger(state: &State) -> Check {
             );
             Check::warn(NAME, detail, "harness lab heal")
         }
-        Err(error) => of_error(NAME, &error),
+        Err(error) => warning_from(NAME, &error),
     }
 }
 
-fn containers(state: &State) -> Check {
+fn containers(state: &StateFolder) -> Check {
     const NAME: &str = "left containers";
     let names = container_names(state);
     if names.is_empty() || matches!(state.read_lab(), Ok(Some(_))) {
@@ -89,7 +89,7 @@ fn containers(state: &State) -> Check {
     )
 }
 
-fn network(state: &State) -> Check {
+fn network(state: &StateFolder) -> Check {
     const NAME: &str = "left bridges and routes";
     let (Ok(links), Ok(routes)) = (links(), routes()) else {
         return Check::warn(
@@ -107,7 +107,7 @@ fn network(state: &State) -> Check {
         };
         if recorded.as_deref() != Some(lab) {
             left.push(format!("{} of lab {lab} in {folder}", link.ifname));
-            commands.push(down_of(folder));
+            commands.push(down_command(folder));
         }
     }
     for subnet in stray_blackholes(&routes) {
@@ -128,7 +128,7 @@ fn table() -> Check {
     if !rustix::process::geteuid().is_root() {
         return Check::pass(NAME, "only root can check");
     }
-    match host::run_any("nft", &["list", "table", "inet", "harness"], QUICK) {
+    match host::run_any("nft", &["list", "table", "inet", "harness"], QUICK_TIMEOUT) {
         Ok(ran) if ran.code == Some(0) => Check::warn(
             NAME,
             "this machine itself has a table inet harness",
@@ -138,7 +138,7 @@ fn table() -> Check {
     }
 }
 
-fn mounts(state: &State) -> Check {
+fn mounts(state: &StateFolder) -> Check {
     const NAME: &str = "left mounts";
     let prefix = format!("{}/", state.root().display());
     let text = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
@@ -154,7 +154,7 @@ fn mounts(state: &State) -> Check {
     Check::warn(NAME, left.join(", "), format!("umount {}", left.join(" ")))
 }
 
-fn builds(state: &State) -> Check {
+fn builds(state: &StateFolder) -> Check {
     const NAME: &str = "left builds";
     let entries = fs::read_dir(state.images()).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());

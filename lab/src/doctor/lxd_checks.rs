@@ -23,7 +23,7 @@ fn server(spec: &LxdSpec) -> Vec<Check> {
         .enable_all()
         .build();
     let seen = match runtime {
-        Ok(runtime) => runtime.block_on(lxd::look(spec)),
+        Ok(runtime) => runtime.block_on(lxd::inspect(spec)),
         Err(error) => {
             return vec![Check::fail(
                 NAME,
@@ -58,7 +58,7 @@ mod tests {
     use crate::provider::lxd::{DEFAULT_SUBNET, Remote};
 
     #[test]
-    fn a_server_that_does_not_answer_fails_with_the_mend_where_mends_go() {
+    fn unreachable_server_fails_with_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
         let remote = Remote::Unix(folder.path().join("none"));
         let spec = LxdSpec::new(remote, DEFAULT_SUBNET.parse().unwrap());
@@ -66,7 +66,7 @@ mod tests {
         let [check] = &checks[..] else {
             panic!("{checks:?}")
         };
-        assert_eq!(check.status, super::super::Status::Fail);
+        assert_eq!(check.status, super::super::CheckStatus::Fail);
         assert!(
             check
                 .detail

@@ -23,14 +23,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     provider::{LabSpec, ProviderKind},
-    state::State,
+    state::StateFolder,
     subnet::Subnet,
 };
 
 /// Ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Status {
+pub enum CheckStatus {
     Pass,
     /// The lab works, with limits.
     Warn,
@@ -42,7 +42,7 @@ pub enum Status {
 pub struct Check {
     /// Such as `overlayfs`.
     pub name: String,
-    pub status: Status,
+    pub status: CheckStatus,
     pub detail: String,
     /// The remedy; `None` if the check passed.
     pub mend: Option<String>,
@@ -55,7 +55,7 @@ impl Check {
     fn pass(name: &str, detail: impl Into<String>) -> Self {
         Self {
             name: name.to_owned(),
-            status: Status::Pass,
+            status: CheckStatus::Pass,
             detail: detail.into(),
             mend: None,
             nodes: Vec::new(),
@@ -66,7 +66,7 @@ impl Check {
         let mend = Some(mend.into());
         Self {
             name: name.to_owned(),
-            status: Status::Warn,
+            status: CheckStatus::Warn,
             detail: detail.into(),
             mend,
             nodes: Vec::new(),
@@ -75,7 +75,7 @@ impl Check {
 
     fn fail(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
         Self {
-            status: Status::Fail,
+            status: CheckStatus::Fail,
             ..Self::warn(name, detail, mend)
         }
     }
@@ -83,19 +83,19 @@ impl Check {
 
 /// The worst of all checks; `pass` if there are none.
 #[must_use]
-pub fn worst(checks: &[Check]) -> Status {
+pub fn worst(checks: &[Check]) -> CheckStatus {
     checks
         .iter()
         .map(|check| check.status)
         .max()
-        .unwrap_or(Status::Pass)
+        .unwrap_or(CheckStatus::Pass)
 }
 
 /// The configuration to check.
 #[derive(Clone, Debug)]
 pub struct Subject<'a> {
-    /// The state folder; it need not exist. See [`State::look_at`].
-    pub state: &'a State,
+    /// The state folder; it need not exist. See [`StateFolder::locate`].
+    pub state: &'a StateFolder,
     /// Where runs will be written; it need not exist.
     pub results: &'a Path,
     /// The subnet that a lab would use.
@@ -141,16 +141,16 @@ mod tests {
         let pass = Check::pass("a", "b");
         let warn = Check::warn("a", "b", "c");
         let fail = Check::fail("a", "b", "c");
-        assert_eq!(worst(&[]), Status::Pass);
-        assert_eq!(worst(std::slice::from_ref(&pass)), Status::Pass);
-        assert_eq!(worst(&[warn.clone(), pass.clone()]), Status::Warn);
-        assert_eq!(worst(&[warn, fail.clone(), pass]), Status::Fail);
+        assert_eq!(worst(&[]), CheckStatus::Pass);
+        assert_eq!(worst(std::slice::from_ref(&pass)), CheckStatus::Pass);
+        assert_eq!(worst(&[warn.clone(), pass.clone()]), CheckStatus::Warn);
+        assert_eq!(worst(&[warn, fail.clone(), pass]), CheckStatus::Fail);
         assert_eq!(fail.mend.as_deref(), Some("c"));
     }
 
     #[test]
-    fn the_kernel_says_of_a_fault_what_doctor_says() {
-        let state = State::look_at("/nonexistent").unwrap();
+    fn kernel_feature_check_matches_doctor() {
+        let state = StateFolder::locate("/nonexistent").unwrap();
         let subject = Subject {
             state: &state,
             results: Path::new("/"),
@@ -169,9 +169,9 @@ mod tests {
     }
 
     #[test]
-    fn every_check_that_is_not_well_names_its_mend() {
+    fn warnings_and_failures_have_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::look_at(folder.path().join("none")).unwrap();
+        let state = StateFolder::locate(folder.path().join("none")).unwrap();
         let subject = Subject {
             state: &state,
             results: folder.path(),
@@ -184,7 +184,7 @@ mod tests {
         assert!(checks.len() > 15, "{}", checks.len());
         for check in &checks {
             assert_eq!(
-                check.status == Status::Pass,
+                check.status == CheckStatus::Pass,
                 check.mend.is_none(),
                 "{check:?}"
             );

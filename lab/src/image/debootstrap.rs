@@ -19,7 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{BuildOptions, Contents, ImageError, Phase, Progress, Suite};
+use super::{BuildOptions, BuildPhase, BuildProgress, Contents, ImageError, Suite};
 use crate::host::{self, HostError};
 
 /// Time that a whole build may take.
@@ -55,7 +55,7 @@ pub(super) fn run(
     contents: &Contents,
     options: &BuildOptions,
     rootfs: &Path,
-    progress: &mut dyn FnMut(&Progress),
+    progress: &mut dyn FnMut(&BuildProgress),
 ) -> Result<(), ImageError> {
     let suite = contents.recipe.suite();
     let line = format!("debootstrap {suite}");
@@ -65,7 +65,7 @@ pub(super) fn run(
     };
     let mut child = command(contents, options, rootfs)?.spawn().map_err(start)?;
     let lines = lines(&mut child);
-    let mut reader = Reader::default();
+    let mut reader = ProgressParser::default();
     let deadline = Instant::now() + BUILD_TIMEOUT;
     let left = || deadline.saturating_duration_since(Instant::now());
     while let Ok(text) = lines.recv_timeout(left()) {
@@ -81,10 +81,10 @@ pub(super) fn run(
         .into()),
         Some(Some(0)) => Ok(()),
         Some(code) => {
-            let said = reader.said(rootfs);
+            let output = reader.error_output(rootfs);
             Err(ImageError::Build {
                 suite,
-                source: host::failed(&line, code, "", &said),
+                source: host::failed(&line, code, "", &output),
             })
         }
     }
@@ -156,7 +156,7 @@ fn lines(child: &mut Child) -> mpsc::Receiver<String> {
 
 /// Turns debootstrap's lines into progress.
 #[derive(Default)]
-struct Reader {
+struct ProgressParser {
     /// Packages downloaded and checked, which is how many there are to unpack and configure.
     packages: usize,
     extracted: usize,
@@ -165,8 +165,8 @@ struct Reader {
     last: VecDeque<String>,
 }
 
-impl Reader {
-    fn line(&mut self, line: &str) -> Option<Progress> {
+impl ProgressParser {
+    fn line(&mut self, line: &str) -> Option<BuildProgress> {
         if self.last.len() == KEPT_LINES {
             self.last.pop_front();
         }
@@ -176,23 +176,23 @@ impl Reader {
         // `Unpacking libacl1:amd64...` is a package, `Unpacking the base system...` is not.
         let single = name.ends_with("...");
         let (phase, counter) = match verb {
-            "Retrieving" => (Phase::Download, None),
-            "Validating" => (Phase::Download, Some(&mut self.packages)),
-            "Extracting" if single => (Phase::Extract, Some(&mut self.extracted)),
-            "Unpacking" if single => (Phase::Unpack, Some(&mut self.unpacked)),
-            "Configuring" if single => (Phase::Configure, Some(&mut self.configured)),
+            "Retrieving" => (BuildPhase::Download, None),
+            "Validating" => (BuildPhase::Download, Some(&mut self.packages)),
+            "Extracting" if single => (BuildPhase::Extract, Some(&mut self.extracted)),
+            "Unpacking" if single => (BuildPhase::Unpack, Some(&mut self.unpacked)),
+            "Configuring" if single => (BuildPhase::Configure, Some(&mut self.configured)),
             _ => return None,
         };
         if let Some(counter) = counter {
             *counter += 1;
         }
         let (done, total) = match phase {
-            Phase::Unpack => (self.unpacked, Some(self.packages.max(self.unpacked))),
-            Phase::Configure => (self.configured, Some(self.packages.max(self.configured))),
-            Phase::Extract => (self.extracted, None),
+            BuildPhase::Unpack => (self.unpacked, Some(self.packages.max(self.unpacked))),
+            BuildPhase::Configure => (self.configured, Some(self.packages.max(self.configured))),
+            BuildPhase::Extract => (self.extracted, None),
             _ => (self.packages, None),
         };
-        Some(Progress {
+        Some(BuildProgress {
             phase,
             done,
             total,
@@ -201,17 +201,17 @@ impl Reader {
     }
 
     /// Recent errors and warnings (or else the last lines), followed by the end of the log.
-    fn said(&self, rootfs: &Path) -> String {
+    fn error_output(&self, rootfs: &Path) -> String {
         let loud = |line: &&String| line.starts_with("E:") || line.starts_with("W:");
-        let mut said: Vec<String> = self.last.iter().filter(loud).cloned().collect();
-        if said.is_empty() {
-            said = self.last.iter().cloned().collect();
+        let mut output: Vec<String> = self.last.iter().filter(loud).cloned().collect();
+        if output.is_empty() {
+            output = self.last.iter().cloned().collect();
         }
         let log = rootfs.join("debootstrap/debootstrap.log");
         if let Ok(text) = std::fs::read_to_string(log) {
-            said.push(host::last_lines(&text));
+            output.push(host::last_lines(&text));
         }
-        said.join("\n")
+        output.join("\n")
     }
 }
 
@@ -221,37 +221,46 @@ mod tests {
 
     #[test]
     fn debootstraps_lines_become_progress() {
-        let mut reader = Reader::default();
+        let mut reader = ProgressParser::default();
         let table = [
             ("I: Target architecture can be executed", None),
-            ("I: Retrieving InRelease", Some((Phase::Download, 0, None))),
+            (
+                "I: Retrieving InRelease",
+                Some((BuildPhase::Download, 0, None)),
+            ),
             (
                 "I: Retrieving libacl1 2.3.1-3",
-                Some((Phase::Download, 0, None)),
+                Some((BuildPhase::Download, 0, None)),
             ),
             (
                 "I: Validating libacl1 2.3.1-3",
-                Some((Phase::Download, 1, None)),
+                Some((BuildPhase::Download, 1, None)),
             ),
             (
                 "I: Validating adduser 3.134",
-                Some((Phase::Download, 2, None)),
+                Some((BuildPhase::Download, 2, None)),
             ),
-            ("I: Extracting libacl1...", Some((Phase::Extract, 1, None))),
+            (
+                "I: Extracting libacl1...",
+                Some((BuildPhase::Extract, 1, None)),
+            ),
             ("I: Unpacking required packages...", None),
             (
                 "I: Unpacking libacl1:amd64...",
-                Some((Phase::Unpack, 1, Some(2))),
+                Some((BuildPhase::Unpack, 1, Some(2))),
             ),
             (
                 "I: Configuring libacl1:amd64...",
-                Some((Phase::Configure, 1, Some(2))),
+                Some((BuildPhase::Configure, 1, Some(2))),
             ),
             ("I: Unpacking the base system...", None),
-            ("I: Unpacking adduser...", Some((Phase::Unpack, 2, Some(2)))),
+            (
+                "I: Unpacking adduser...",
+                Some((BuildPhase::Unpack, 2, Some(2))),
+            ),
             (
                 "I: Configuring adduser...",
-                Some((Phase::Configure, 2, Some(2))),
+                Some((BuildPhase::Configure, 2, Some(2))),
             ),
             ("W: something", None),
         ];
@@ -261,6 +270,9 @@ mod tests {
                 .map(|now| (now.phase, now.done, now.total));
             assert_eq!(got, expected, "{line}");
         }
-        assert_eq!(reader.said(Path::new("/nonexistent")), "W: something");
+        assert_eq!(
+            reader.error_output(Path::new("/nonexistent")),
+            "W: something"
+        );
     }
 }

@@ -158,7 +158,7 @@ impl GoProgram {
             folder.join("bin"),
             folder.join("pkg/tool"),
         ];
-        host::run::<PathBuf>("chmod", &programs, host::QUICK)?;
+        host::run::<PathBuf>("chmod", &programs, host::QUICK_TIMEOUT)?;
         Ok(folder.join("bin/go"))
     }
 }

@@ -38,7 +38,7 @@ pub use self::{
 };
 use crate::{
     host::{self, HostError},
-    state::{self, State, StateError},
+    state::{self, StateError, StateFolder},
 };
 
 /// How long a build waits for another one of the same recipe.
@@ -101,7 +101,7 @@ pub struct BuildOptions {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Phase {
+pub enum BuildPhase {
     /// Another process builds the same image.
     Wait,
     /// Packages are found and downloaded.
@@ -121,8 +121,8 @@ pub enum Phase {
 
 /// One step of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Progress {
-    pub phase: Phase,
+pub struct BuildProgress {
+    pub phase: BuildPhase,
     /// Steps of the phase that are done.
     pub done: usize,
     /// Steps of the phase, where they are known.
@@ -131,8 +131,8 @@ pub struct Progress {
     pub detail: String,
 }
 
-impl Progress {
-    fn at(phase: Phase, detail: &str) -> Self {
+impl BuildProgress {
+    fn at(phase: BuildPhase, detail: &str) -> Self {
         Self {
             phase,
             done: 0,
@@ -175,7 +175,7 @@ pub struct ImageStore {
 
 impl ImageStore {
     #[must_use]
-    pub fn new(state: &State) -> Self {
+    pub fn new(state: &StateFolder) -> Self {
         Self {
             folder: state.images().to_owned(),
         }
@@ -228,7 +228,7 @@ impl ImageStore {
         &self,
         recipe: &Recipe,
         options: &BuildOptions,
-        progress: &mut dyn FnMut(&Progress),
+        progress: &mut dyn FnMut(&BuildProgress),
     ) -> Result<Image, ImageError> {
         let contents = recipe.resolve(options.catalog)?;
         let name = contents.name();
@@ -247,10 +247,10 @@ impl ImageStore {
         &self,
         contents: &Contents,
         options: &BuildOptions,
-        progress: &mut dyn FnMut(&Progress),
+        progress: &mut dyn FnMut(&BuildProgress),
     ) -> Result<Image, ImageError> {
         self.check_space()?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let (recipe, name) = (&contents.recipe, contents.name());
         let building = self.folder.join(format!(".building-{name}"));
         // Remove the folder of a killed build; its processes and mounts died with it.
@@ -261,14 +261,14 @@ impl ImageStore {
             state::remove_folder(&building)?;
             return Err(error);
         }
-        progress(&Progress::at(Phase::Finish, "cleaning up"));
+        progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
         finish::run(&rootfs, recipe.suite())?;
         let meta = ImageMeta {
             format_version: state::STATE_FORMAT_VERSION,
             recipe: recipe.clone(),
             hash: contents.hash(),
             built_unix_ms: state::now_unix_ms(),
-            build_ms: u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
+            build_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
             size_bytes: size_bytes(&rootfs)?,
             packages: finish::packages(&rootfs)?,
         };
@@ -310,18 +310,22 @@ impl ImageStore {
         Ok(())
     }
 
-    fn lock(&self, name: &str, progress: &mut dyn FnMut(&Progress)) -> Result<File, ImageError> {
+    fn lock(
+        &self,
+        name: &str,
+        progress: &mut dyn FnMut(&BuildProgress),
+    ) -> Result<File, ImageError> {
         let path = self.folder.join(format!(".lock-{name}"));
         let file = File::create(&path).map_err(StateError::io("cannot open", &path))?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
-            if begun.elapsed() > WAIT_FOR_OTHER {
+            if started_at.elapsed() > WAIT_FOR_OTHER {
                 return Err(ImageError::Waited {
                     name: name.to_owned(),
                 });
             }
-            progress(&Progress::at(
-                Phase::Wait,
+            progress(&BuildProgress::at(
+                BuildPhase::Wait,
                 "another process builds the same image",
             ));
             std::thread::sleep(WAIT_POLL);
@@ -346,7 +350,7 @@ fn fill(
     contents: &Contents,
     options: &BuildOptions,
     rootfs: &Path,
-    progress: &mut dyn FnMut(&Progress),
+    progress: &mut dyn FnMut(&BuildProgress),
 ) -> Result<(), ImageError> {
     // Report a missing compiler before the slow package installation.
     if contents.programs().next().is_some() {
@@ -355,7 +359,7 @@ fn fill(
     debootstrap::run(contents, options, rootfs, progress)?;
     let rootfs = fs::canonicalize(rootfs).map_err(StateError::io("cannot find", rootfs))?;
     for program in contents.programs() {
-        progress(&Progress::at(Phase::Compile, program.name));
+        progress(&BuildProgress::at(BuildPhase::Compile, program.name));
         program.build(&program.write_source(&rootfs)?, &rootfs)?;
     }
     Ok(())
@@ -369,7 +373,11 @@ pub(crate) fn free_bytes(path: &Path) -> Option<u64> {
 
 fn size_bytes(folder: &Path) -> Result<u64, HostError> {
     let path = folder.to_string_lossy();
-    let text = host::run("du", &["-s", "-x", "-B1", path.as_ref()], host::QUICK)?;
+    let text = host::run(
+        "du",
+        &["-s", "-x", "-B1", path.as_ref()],
+        host::QUICK_TIMEOUT,
+    )?;
     Ok(text
         .split_whitespace()
         .next()
@@ -396,9 +404,9 @@ mod tests {
     use super::{software::tests::CATALOG, *};
 
     #[test]
-    fn half_an_image_is_no_image() {
+    fn incomplete_image_is_ignored() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         let store = ImageStore::new(&state);
         assert!(store.list().unwrap().is_empty());
         let recipe = Recipe::of("dqlite");
@@ -420,7 +428,7 @@ mod tests {
     #[test]
     fn an_image_with_its_description_is_found_listed_and_removed() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         let store = ImageStore::new(&state);
         let recipe = Recipe::of("dqlite");
         let contents = recipe.resolve(CATALOG).unwrap();

@@ -261,7 +261,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_cannot_be_built_is_refused_with_what_can() {
+    fn invalid_recipe_error_lists_alternatives() {
         for (result, message) in [
             (
                 recipe(Forky, &["lxd"], &[]),

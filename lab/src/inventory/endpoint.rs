@@ -11,7 +11,7 @@ use serde::{
     de::{Error as _, SeqAccess, Visitor},
 };
 
-use crate::host::at_once;
+use crate::host::in_parallel;
 
 /// Timeout for resolving all names.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
@@ -113,7 +113,7 @@ impl<'de> Visitor<'de> for HostTextVisitor {
 
 /// Looks names up by the system's resolver, all at once.
 pub(super) fn look_up(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
-    let found = at_once(names, LOOKUP_LIMIT, |name: String| {
+    let found = in_parallel(names, LOOKUP_LIMIT, |name: String| {
         let found = (name.as_str(), 0).to_socket_addrs();
         found
             .map(|all| all.map(|address| address.ip()).collect())
@@ -128,7 +128,7 @@ pub(super) fn look_up(names: Vec<String>) -> Vec<Result<Vec<IpAddr>, String>> {
 
 /// Picks the address that other nodes use, regardless of the order of `found`. Prefers IPv4, which every
 /// fault supports; link-local addresses come last.
-pub(super) fn chosen(mut found: Vec<IpAddr>) -> Option<IpAddr> {
+pub(super) fn preferred_address(mut found: Vec<IpAddr>) -> Option<IpAddr> {
     found.retain(|address| unreachable(*address).is_none());
     let of_link = |address: &IpAddr| matches!(address, IpAddr::V4(it) if it.is_link_local());
     found
@@ -192,10 +192,10 @@ mod tests {
             "a/b",
             "http://a",
         ] {
-            let said = Endpoint::parse(text).unwrap_err();
+            let message = Endpoint::parse(text).unwrap_err();
             assert!(
-                said.contains("write") || said.contains("one can"),
-                "{text}: {said}"
+                message.contains("write") || message.contains("one can"),
+                "{text}: {message}"
             );
         }
     }
@@ -213,7 +213,7 @@ mod tests {
             ("127.0.1.1 ::1 fe80::1", None),
         ] {
             assert_eq!(
-                chosen(all(found)),
+                preferred_address(all(found)),
                 expected.map(|it| it.parse().unwrap()),
                 "{found}"
             );

@@ -29,7 +29,7 @@ use std::{
 
 use serde::Deserialize;
 
-use super::{Provider, Reader, machines::RawJump};
+use super::{InventoryReader, RawProvider, machines::RawJump};
 use crate::{
     image::Suite,
     provider::lxd::{DEFAULT_SERVER_PORT, DEFAULT_SUBNET, Https, Instance, LxdSpec, Remote},
@@ -44,7 +44,7 @@ const FINGERPRINT_DIGITS: usize = 64;
 #[serde(deny_unknown_fields)]
 struct RawLxd {
     #[serde(rename = "provider")]
-    _provider: Provider,
+    _provider: RawProvider,
     nodes: Option<usize>,
     suite: Option<Suite>,
     with: Option<BTreeSet<String>>,
@@ -69,7 +69,7 @@ struct RawLxd {
     jump: Option<RawJump>,
 }
 
-impl Reader<'_> {
+impl InventoryReader<'_> {
     pub(super) fn lxd(&self) -> Result<LxdSpec, YamlError> {
         let mut raw: RawLxd = self.document.parse()?;
         if raw.image.is_some() {
@@ -236,7 +236,7 @@ fn host_and_port(address: &str) -> Option<(String, u16)> {
 mod tests {
     use super::{super::parse, *};
     use crate::{
-        access::{Credential, KnownBy},
+        access::{Credential, HostVerification},
         provider::LabSpec,
     };
 
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_far_away_is_known_by_its_certificate() {
+    fn remote_server_is_pinned_by_fingerprint() {
         let fingerprint = "AB:".repeat(31) + "CD";
         let spec = read(&format!(
             "provider: lxd\nremote: https://[fd00::1]\ncertificate: c.pem\nkey: /k.pem\nfingerprint: {fingerprint}\n\
@@ -283,7 +283,10 @@ mod tests {
             (jump.user.as_str(), &jump.credential),
             ("ops", &Credential::Agent)
         );
-        assert_eq!(jump.known_by, KnownBy::HostKey("ssh-ed25519 AAAA".into()));
+        assert_eq!(
+            jump.known_by,
+            HostVerification::HostKey("ssh-ed25519 AAAA".into())
+        );
         let targets: Vec<_> = (0..3).map(|ordinal| spec.target_of(ordinal)).collect();
         assert_eq!(targets, [Some("m1"), Some("m2"), Some("m1")]);
     }
@@ -301,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_inventory_is_answered_with_place_field_and_remedy() {
+    fn errors_name_position_field_and_remedy() {
         let https = |fields: &str| format!("provider: lxd\nremote: https://h\n{fields}");
         let table = [
             (
@@ -382,9 +385,9 @@ mod tests {
             ),
         ];
         for (text, expected) in table {
-            let said = read(&text).unwrap_err();
-            assert!(said.starts_with("/etc/lab.yaml:"), "{text}\n{said}");
-            assert!(said.contains(expected), "{text}\n{said}");
+            let message = read(&text).unwrap_err();
+            assert!(message.starts_with("/etc/lab.yaml:"), "{text}\n{message}");
+            assert!(message.contains(expected), "{text}\n{message}");
         }
     }
 }

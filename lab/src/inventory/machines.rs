@@ -15,12 +15,12 @@ use serde::{
 };
 
 use super::{
-    Provider, Reader,
+    InventoryReader, RawProvider,
     endpoint::{self, Endpoint, HostText},
 };
 use crate::{
-    access::{Access, Credential, Hop, KnownBy},
-    host::shell_word,
+    access::{Access, Credential, HostVerification, JumpAccess},
+    host::shell_quote,
     node::NodeName,
     provider::{MAX_NODES, NodeRecord, SshSpec},
     remedy,
@@ -28,7 +28,7 @@ use crate::{
         DEFAULT_SSH_PORT,
         keyfile::{self, KeyFileError},
     },
-    yaml::{Step, YamlError},
+    yaml::{YamlError, YamlStep},
 };
 
 /// Longest name of a node, in bytes.
@@ -38,7 +38,7 @@ pub const MAX_NAME_BYTES: usize = 32;
 #[serde(deny_unknown_fields)]
 struct RawMachines {
     #[serde(rename = "provider")]
-    _provider: Provider,
+    _provider: RawProvider,
     defaults: Option<RawDefaults>,
     nodes: Vec<RawNode>,
 }
@@ -134,18 +134,18 @@ impl<'de> Visitor<'de> for JumpVisitor {
 
 /// The credential and host-key fields of one mapping; `at` is the mapping's path.
 #[derive(Clone)]
-pub(super) struct Proofs<'a> {
-    at: Vec<Step<'a>>,
+pub(super) struct AuthFields<'a> {
+    at: Vec<YamlStep<'a>>,
     key: Option<PathBuf>,
     agent: Option<bool>,
     host_key: Option<String>,
     known_hosts: Option<PathBuf>,
 }
 
-impl<'a> Proofs<'a> {
-    fn field(&self, name: &'a str) -> Vec<Step<'a>> {
+impl<'a> AuthFields<'a> {
+    fn field(&self, name: &'a str) -> Vec<YamlStep<'a>> {
         let mut path = self.at.clone();
-        path.push(Step::Field(name));
+        path.push(YamlStep::Field(name));
         path
     }
 
@@ -161,7 +161,7 @@ impl<'a> Proofs<'a> {
     }
 }
 
-impl Reader<'_> {
+impl InventoryReader<'_> {
     pub(super) fn machines(&self) -> Result<SshSpec, YamlError> {
         let raw: RawMachines = self.document.parse()?;
         if raw.nodes.is_empty() || raw.nodes.len() > MAX_NODES {
@@ -177,7 +177,7 @@ impl Reader<'_> {
             let record = self.node(ordinal, node, &endpoint, address, &defaults)?;
             let here = |field, problem: String| {
                 self.document.error(
-                    &["nodes".into(), ordinal.into(), Step::Field(field)],
+                    &["nodes".into(), ordinal.into(), YamlStep::Field(field)],
                     problem,
                 )
             };
@@ -231,7 +231,7 @@ impl Reader<'_> {
                 },
                 Err(_) => match found.next().unwrap_or_else(|| Err("it was not looked up".to_owned())) {
                     Err(why) => return Err(wrong(ordinal, format!("`{host}` cannot be looked up here: {why}; correct the name, or write an IP address"))),
-                    Ok(all) => endpoint::chosen(all.clone()).ok_or_else(|| {
+                    Ok(all) => endpoint::preferred_address(all.clone()).ok_or_else(|| {
                         let all: Vec<String> = all.iter().map(ToString::to_string).collect();
                         wrong(ordinal, format!("`{host}` is {} for this machine, where the other nodes cannot reach it; write its IP address", all.join(", ")))
                     })?,
@@ -250,8 +250,8 @@ impl Reader<'_> {
         ip: IpAddr,
         defaults: &RawDefaults,
     ) -> Result<NodeRecord, YamlError> {
-        let at: Vec<Step<'_>> = vec!["nodes".into(), ordinal.into()];
-        let here = |field| [&at[..], &[Step::Field(field)]].concat();
+        let at: Vec<YamlStep<'_>> = vec!["nodes".into(), ordinal.into()];
+        let here = |field| [&at[..], &[YamlStep::Field(field)]].concat();
         check_name(&raw.name).map_err(|problem| self.document.error(&here("name"), problem))?;
         // A user or port in `host` overrides one in `address`. A resolved name is not resolved again.
         let known_as = (raw.host.is_none() && address.host.parse::<IpAddr>().is_err())
@@ -271,14 +271,14 @@ impl Reader<'_> {
                 }
             }
         };
-        let own = Proofs {
+        let own = AuthFields {
             at: at.clone(),
             key: raw.key,
             agent: raw.agent,
             host_key: raw.host_key,
             known_hosts: raw.known_hosts,
         };
-        let shared = Proofs {
+        let shared = AuthFields {
             at: vec!["defaults".into()],
             key: defaults.key.clone(),
             agent: defaults.agent,
@@ -331,15 +331,15 @@ impl Reader<'_> {
     pub(super) fn hop<'a>(
         &self,
         raw: RawHop,
-        at: Vec<Step<'a>>,
+        at: Vec<YamlStep<'a>>,
         user: &str,
         credential: Option<&Credential>,
-        known: &[Proofs<'a>],
-    ) -> Result<Hop, YamlError> {
+        known: &[AuthFields<'a>],
+    ) -> Result<JumpAccess, YamlError> {
         let endpoint =
             Endpoint::parse(&raw.host.0).map_err(|problem| self.document.error(&at, problem))?;
         let what = format!("jump host {}", endpoint.host);
-        let own = Proofs {
+        let own = AuthFields {
             at,
             key: raw.key,
             agent: raw.agent,
@@ -350,8 +350,8 @@ impl Reader<'_> {
             Some(credential) if own.key.is_none() && own.agent.is_none() => credential.clone(),
             _ => self.credential(&what, &[&own])?,
         };
-        let known: Vec<&Proofs<'_>> = std::iter::once(&own).chain(known).collect();
-        Ok(Hop {
+        let known: Vec<&AuthFields<'_>> = std::iter::once(&own).chain(known).collect();
+        Ok(JumpAccess {
             port: raw.port.or(endpoint.port).unwrap_or(DEFAULT_SSH_PORT),
             user: raw
                 .user
@@ -364,27 +364,31 @@ impl Reader<'_> {
     }
 
     /// Uses the first mapping that sets `key` or `agent`: setting either overrides both defaults.
-    fn credential(&self, who: &str, said: &[&Proofs<'_>]) -> Result<Credential, YamlError> {
-        let own = said
+    fn credential(
+        &self,
+        host_label: &str,
+        mappings: &[&AuthFields<'_>],
+    ) -> Result<Credential, YamlError> {
+        let own = mappings
             .iter()
             .find(|it| it.key.is_some() || it.agent.is_some());
-        let missing = |at: &Proofs<'_>| {
+        let missing = |at: &AuthFields<'_>| {
             let problem =
-                format!("is missing for {who}; name a private key, or write `agent: true`");
+                format!("is missing for {host_label}; name a private key, or write `agent: true`");
             Err(self.document.error(&at.field("key"), problem))
         };
         let Some(own) = own else {
-            return missing(said[0]);
+            return missing(mappings[0]);
         };
         match (&own.key, own.agent.unwrap_or(false)) {
             (Some(_), true) => Err(self.document.error(
                 &own.field("agent"),
-                format!("{who} has a `key` too; keep one"),
+                format!("{host_label} has a `key` too; keep one"),
             )),
             (Some(key), false) => {
                 let file = self.path(key);
                 // A key in an unknown format may still work; the login decides.
-                if let Err(error) = keyfile::look(&file)
+                if let Err(error) = keyfile::inspect(&file)
                     && !matches!(error, KeyFileError::Other { .. })
                 {
                     self.note_file(&own.field("key"), remedy::chain(&error));
@@ -397,36 +401,40 @@ impl Reader<'_> {
     }
 
     /// Uses the first mapping that sets `host_key` or `known_hosts`.
-    fn known_by(&self, who: &str, said: &[&Proofs<'_>]) -> Result<KnownBy, YamlError> {
-        let own = said
+    fn known_by(
+        &self,
+        host_label: &str,
+        mappings: &[&AuthFields<'_>],
+    ) -> Result<HostVerification, YamlError> {
+        let own = mappings
             .iter()
             .find(|it| it.host_key.is_some() || it.known_hosts.is_some());
         match own.map(|own| (own, &own.host_key, &own.known_hosts)) {
             None => {
                 let problem = format!(
-                    "is missing for {who}; write its public host key, or name a file by `known_hosts`, such as ~/.ssh/known_hosts"
+                    "is missing for {host_label}; write its public host key, or name a file by `known_hosts`, such as ~/.ssh/known_hosts"
                 );
-                Err(self.document.error(&said[0].field("host_key"), problem))
+                Err(self.document.error(&mappings[0].field("host_key"), problem))
             }
             Some((own, Some(_), Some(_))) => Err(self.document.error(
                 &own.field("known_hosts"),
-                format!("{who} has a `host_key` too; keep one"),
+                format!("{host_label} has a `host_key` too; keep one"),
             )),
             Some((own, Some(key), None)) => host_key(key)
-                .map(KnownBy::HostKey)
+                .map(HostVerification::HostKey)
                 .map_err(|problem| self.document.error(&own.field("host_key"), problem)),
             Some((own, None, file)) => {
                 let file = self.path(file.as_deref().unwrap_or(Path::new("")));
                 if let Err(error) = File::open(&file) {
                     self.note_file(&own.field("known_hosts"), no_known_hosts(&file, &error));
                 }
-                Ok(KnownBy::KnownHosts(file))
+                Ok(HostVerification::KnownHosts(file))
             }
         }
     }
 
     /// Records an unusable file, once per field.
-    fn note_file(&self, field: &[Step<'_>], problem: String) {
+    fn note_file(&self, field: &[YamlStep<'_>], problem: String) {
         let error = self.document.error(field, problem);
         let mut files = self.files.borrow_mut();
         if !files.contains(&error) {
@@ -436,7 +444,7 @@ impl Reader<'_> {
 }
 
 fn no_known_hosts(file: &Path, error: &io::Error) -> String {
-    let word = shell_word(&file.to_string_lossy());
+    let word = shell_quote(&file.to_string_lossy());
     match error.kind() {
         io::ErrorKind::NotFound => format!(
             "{} does not exist (remedy: name another, or ssh-keyscan HOST >>{word} with each host, and compare the keys with those on the hosts)",

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_yaml::{Mapping, Value};
 
 use crate::{
-    access::{Access, Credential, Hop, KnownBy},
+    access::{Access, Credential, HostVerification, JumpAccess},
     image::Recipe,
     provider::{LabSpec, lxd::Remote},
 };
@@ -12,7 +12,7 @@ use crate::{
 /// The text of a `lab.yaml` that [`super::parse`] reads as this lab.
 #[must_use]
 pub fn write(spec: &LabSpec) -> String {
-    let mut fields = Fields::default();
+    let mut fields = MappingBuilder::default();
     match spec {
         LabSpec::Lxc(spec) => {
             fields.add("provider", "lxc");
@@ -48,7 +48,7 @@ pub fn write(spec: &LabSpec) -> String {
         LabSpec::Ssh(spec) => {
             fields.add("provider", "ssh");
             let nodes = spec.nodes.iter().map(|node| {
-                let mut fields = Fields::default();
+                let mut fields = MappingBuilder::default();
                 fields.add("name", node.name.as_str());
                 match &node.access.known_as {
                     // Its host key may be known under the name only.
@@ -66,9 +66,9 @@ pub fn write(spec: &LabSpec) -> String {
 
 /// The fields of a mapping in the order in which they are added.
 #[derive(Default)]
-struct Fields(Mapping);
+struct MappingBuilder(Mapping);
 
-impl Fields {
+impl MappingBuilder {
     /// Adds a field unless its value is `None`.
     fn add(&mut self, name: &str, value: impl Serialize) {
         // All values here are representable in YAML.
@@ -91,28 +91,28 @@ impl Fields {
         self.add("port", access.port);
         self.add("user", &access.user);
         self.add("sudo", access.sudo);
-        self.proofs(&access.credential, &access.known_by);
+        self.auth_fields(&access.credential, &access.known_by);
         self.add("jump", access.jump.as_ref().map(hop));
     }
 
-    fn proofs(&mut self, credential: &Credential, known_by: &KnownBy) {
+    fn auth_fields(&mut self, credential: &Credential, known_by: &HostVerification) {
         match credential {
             Credential::Key(path) => self.add("key", path),
             Credential::Agent => self.add("agent", true),
         }
         match known_by {
-            KnownBy::HostKey(key) => self.add("host_key", key),
-            KnownBy::KnownHosts(path) => self.add("known_hosts", path),
+            HostVerification::HostKey(key) => self.add("host_key", key),
+            HostVerification::KnownHosts(path) => self.add("known_hosts", path),
         }
     }
 }
 
-fn hop(hop: &Hop) -> Mapping {
-    let mut fields = Fields::default();
+fn hop(hop: &JumpAccess) -> Mapping {
+    let mut fields = MappingBuilder::default();
     fields.add("host", &hop.host);
     fields.add("port", hop.port);
     fields.add("user", &hop.user);
-    fields.proofs(&hop.credential, &hop.known_by);
+    fields.auth_fields(&hop.credential, &hop.known_by);
     fields.0
 }
 
@@ -139,7 +139,7 @@ mod tests {
 
     /// Sets every field to a non-default value, so a field that is not written fails the comparison.
     #[test]
-    fn what_is_written_is_read_as_the_same_lab() {
+    fn inventory_round_trips() {
         let key = "ssh-ed25519 AAAA";
         for text in [
             "provider: lxc".to_owned(),

@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::{LabError, LxcSpec};
 use crate::{
-    host::{self, HostError, QUICK},
+    host::{self, HostError, QUICK_TIMEOUT},
     state::STATE_VARIABLE,
     subnet::{self, Route, Subnet},
 };
@@ -26,7 +26,7 @@ const ALIAS: &str = "harness";
 
 /// One interface of `ip -j -d link show` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Link {
+pub(crate) struct IpLink {
     pub ifname: String,
     #[serde(default)]
     pub ifalias: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct Link {
     pub master: Option<String>,
 }
 
-impl Link {
+impl IpLink {
     /// The state folder and the lab that it belongs to, if it is a bridge of ours.
     pub(crate) fn owner(&self) -> Option<(&str, &str)> {
         let mut words = self.ifalias.as_deref()?.split(' ');
@@ -47,19 +47,23 @@ impl Link {
 }
 
 /// All interfaces.
-pub(crate) fn links() -> Result<Vec<Link>, HostError> {
-    let text = host::run("ip", &["-j", "link", "show"], QUICK)?;
+pub(crate) fn links() -> Result<Vec<IpLink>, HostError> {
+    let text = host::run("ip", &["-j", "link", "show"], QUICK_TIMEOUT)?;
     Ok(serde_json::from_str(&text).unwrap_or_default())
 }
 
 /// All IPv4 routes of all tables.
 pub(crate) fn routes() -> Result<Vec<Route>, HostError> {
-    let text = host::run("ip", &["-j", "-4", "route", "show", "table", "all"], QUICK)?;
+    let text = host::run(
+        "ip",
+        &["-j", "-4", "route", "show", "table", "all"],
+        QUICK_TIMEOUT,
+    )?;
     Ok(serde_json::from_str(&text).unwrap_or_default())
 }
 
 fn ip(args: &[&str]) -> Result<(), HostError> {
-    host::run("ip", args, QUICK).map(drop)
+    host::run("ip", args, QUICK_TIMEOUT).map(drop)
 }
 
 fn is_our_blackhole(route: &Route) -> bool {
@@ -67,10 +71,10 @@ fn is_our_blackhole(route: &Route) -> bool {
 }
 
 /// The command that takes down the lab of another state folder.
-pub(crate) fn down_of(folder: &str) -> String {
+pub(crate) fn down_command(folder: &str) -> String {
     format!(
         "{STATE_VARIABLE}={} harness lab down",
-        host::shell_word(folder)
+        host::shell_quote(folder)
     )
 }
 
@@ -144,7 +148,7 @@ fn check_owner(bridge: &str, state: &Path, lab: &str) -> Result<bool, LabError> 
         Some((folder, _)) if Path::new(folder) == state && !has_ports => Ok(true),
         Some((folder, its_lab)) => Err(taken(
             format!("lab {its_lab} of {folder} has it"),
-            down_of(folder),
+            down_command(folder),
         )),
         // No alias, address or ports: `up` was killed right after creating it.
         None if is_bare(link, has_ports)? => Ok(true),
@@ -156,7 +160,7 @@ fn check_owner(bridge: &str, state: &Path, lab: &str) -> Result<bool, LabError> 
 }
 
 /// Whether a bridge looks created but not yet marked.
-fn is_bare(link: &Link, has_ports: bool) -> Result<bool, HostError> {
+fn is_bare(link: &IpLink, has_ports: bool) -> Result<bool, HostError> {
     Ok(link.ifalias.is_none() && !has_ports && controller_subnet(&link.ifname)?.is_none())
 }
 
@@ -260,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_bridge_is_ours_by_its_alias() {
-        let link = |alias: Option<&str>| Link {
+        let link = |alias: Option<&str>| IpLink {
             ifname: "harness0".into(),
             ifalias: alias.map(str::to_owned),
             master: None,

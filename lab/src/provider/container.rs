@@ -20,9 +20,9 @@ use rustix::{
 
 use super::{LabError, LxcSpec, NodeRecord, identity::SSH_PORT};
 use crate::{
-    host::{self, QUICK},
+    host::{self, QUICK_TIMEOUT},
     node::NodeName,
-    state::{self, State},
+    state::{self, StateFolder},
 };
 
 /// How long a started node may take until its SSH server answers.
@@ -60,11 +60,11 @@ pub(super) struct Container {
 }
 
 impl Container {
-    pub(super) fn new(state: &State, spec: &LxcSpec, node: &NodeName) -> Self {
+    pub(super) fn new(state: &StateFolder, spec: &LxcSpec, node: &NodeName) -> Self {
         Self::named(state, &format!("{}-{node}", spec.bridge))
     }
 
-    pub(super) fn named(state: &State, name: &str) -> Self {
+    pub(super) fn named(state: &StateFolder, name: &str) -> Self {
         let lxcpath = state.nodes();
         Self {
             folder: lxcpath.join(name),
@@ -73,11 +73,11 @@ impl Container {
         }
     }
 
-    fn lxc(&self, tool: &str, args: &[&str]) -> Result<host::Ran, host::HostError> {
+    fn lxc(&self, tool: &str, args: &[&str]) -> Result<host::ToolOutput, host::HostError> {
         let path = self.lxcpath.to_string_lossy();
         let mut all = vec!["-P", path.as_ref(), "-n", &self.name];
         all.extend(args);
-        host::run_any(tool, &all, QUICK)
+        host::run_any(tool, &all, QUICK_TIMEOUT)
     }
 
     pub(super) fn init_pid(&self) -> Result<Option<u32>, LabError> {
@@ -121,9 +121,9 @@ impl Container {
                 Ok(()) => return Ok(()),
                 Err(error) if Instant::now() >= deadline => {
                     let console = fs::read_to_string(self.folder.join("console.log"));
-                    let said = host::last_lines(&console.unwrap_or_default());
-                    let detail = format!("{address}: {error}; its console says: {said}");
-                    return Err(LabError::Silent {
+                    let output = host::last_lines(&console.unwrap_or_default());
+                    let detail = format!("{address}: {error}; its console says: {output}");
+                    return Err(LabError::Unresponsive {
                         node: node.name.to_string(),
                         detail,
                     });
@@ -151,7 +151,7 @@ impl Container {
 
     /// Runs `lxc-stop`, and kills by pid if that fails.
     pub(super) fn end_processes(&self) -> Result<(), LabError> {
-        if self.nobody_holds() {
+        if self.has_no_monitor() {
             return Ok(());
         }
         let stopped = self.lxc("lxc-stop", &["-k"])?;
@@ -159,22 +159,22 @@ impl Container {
         let mut by_force = false;
         let mut killed = Vec::new();
         loop {
-            let keepers = self.keepers();
+            let monitors = self.monitor_pids();
             killed.retain(still_there);
-            if keepers.is_empty() && killed.is_empty() && self.nobody_holds() {
+            if monitors.is_empty() && killed.is_empty() && self.has_no_monitor() {
                 return Ok(());
             }
             if Instant::now() >= deadline {
                 let detail = format!("lxc-stop said: {}", host::last_lines(&stopped.stderr));
                 return Err(LabError::Stuck {
                     container: self.name.clone(),
-                    pid: keepers.first().copied().unwrap_or_default(),
+                    pid: monitors.first().copied().unwrap_or_default(),
                     detail,
                 });
             }
-            if stopped.code != Some(0) && !by_force && !keepers.is_empty() {
+            if stopped.code != Some(0) && !by_force && !monitors.is_empty() {
                 by_force = true;
-                for keeper in &keepers {
+                for keeper in &monitors {
                     killed.extend(children(*keeper).filter_map(kill));
                     killed.extend(kill(*keeper));
                 }
@@ -184,12 +184,12 @@ impl Container {
     }
 
     /// Scans `/proc` twice: a single scan can miss a process that forks and exits meanwhile.
-    fn nobody_holds(&self) -> bool {
-        self.keepers().is_empty() && self.keepers().is_empty()
+    fn has_no_monitor(&self) -> bool {
+        self.monitor_pids().is_empty() && self.monitor_pids().is_empty()
     }
 
     /// The processes that hold the container: LXC's monitor, and an `lxc-start` that has not become it yet.
-    fn keepers(&self) -> Vec<u32> {
+    fn monitor_pids(&self) -> Vec<u32> {
         let lxcpath = self.lxcpath.to_string_lossy();
         let monitor = format!("[lxc monitor] {lxcpath} {}", self.name);
         let is_keeper = |command: &str| {
@@ -217,7 +217,7 @@ impl Container {
             std::thread::sleep(POLL);
         }
         if path.exists() {
-            host::run("ip", &["link", "delete", "dev", &self.name], QUICK)?;
+            host::run("ip", &["link", "delete", "dev", &self.name], QUICK_TIMEOUT)?;
         }
         Ok(())
     }
@@ -260,7 +260,11 @@ mod tests {
     #[test]
     fn a_container_that_does_not_exist_holds_nothing() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
-        assert!(Container::named(&state, "nobody-n1").keepers().is_empty());
+        let state = StateFolder::at(folder.path()).unwrap();
+        assert!(
+            Container::named(&state, "nobody-n1")
+                .monitor_pids()
+                .is_empty()
+        );
     }
 }

@@ -14,11 +14,11 @@ use rustix::process::{Resource, getrlimit};
 
 use super::{NodeRecord, ProviderKind};
 use crate::{
-    access::{Access, Credential, Hop, KnownBy},
+    access::{Access, Credential, HostVerification, JumpAccess},
     keys::{self, KeyPair},
     marker::{MARKER, Marker},
     node::NodeName,
-    state::{self, State, StateError},
+    state::{self, StateError, StateFolder},
     subnet::Subnet,
 };
 
@@ -29,10 +29,10 @@ const MACHINE_ID_BYTES: usize = 16;
 
 /// The addresses and names of nodes, before they exist; host keys come later.
 pub(crate) fn plan_nodes(
-    state: &State,
+    state: &StateFolder,
     count: usize,
     subnet: Subnet,
-    jump: Option<&Hop>,
+    jump: Option<&JumpAccess>,
 ) -> Vec<NodeRecord> {
     let addresses = (0..count).map_while(|ordinal| subnet.node(ordinal));
     addresses
@@ -47,7 +47,7 @@ pub(crate) fn plan_nodes(
                 port: SSH_PORT,
                 user: "root".to_owned(),
                 credential: Credential::Key(state.keys().join(keys::PRIVATE_KEY)),
-                known_by: KnownBy::HostKey(String::new()),
+                known_by: HostVerification::HostKey(String::new()),
                 sudo: false,
                 jump: jump.cloned(),
             },
@@ -142,7 +142,10 @@ pub(super) fn limits() -> Vec<(&'static str, String)> {
 }
 
 /// Writes `ssh_config` and `known_hosts` for manual logins with `ssh -F`.
-pub(super) fn write_for_people(state: &State, nodes: &[NodeRecord]) -> Result<(), StateError> {
+pub(super) fn write_ssh_config(
+    state: &StateFolder,
+    nodes: &[NodeRecord],
+) -> Result<(), StateError> {
     state::write_atomic(
         &state.ssh_config(),
         0o644,
@@ -155,19 +158,19 @@ pub(super) fn write_for_people(state: &State, nodes: &[NodeRecord]) -> Result<()
     )
 }
 
-pub(super) fn known_hosts_path(state: &State) -> PathBuf {
+pub(super) fn known_hosts_path(state: &StateFolder) -> PathBuf {
     state.keys().join("known_hosts")
 }
 
 fn known_hosts(nodes: &[NodeRecord]) -> String {
     let line = |node: &NodeRecord| match &node.access.known_by {
-        KnownBy::HostKey(key) => format!("{},{} {key}\n", node.name, node.address),
-        KnownBy::KnownHosts(_) => String::new(),
+        HostVerification::HostKey(key) => format!("{},{} {key}\n", node.name, node.address),
+        HostVerification::KnownHosts(_) => String::new(),
     };
     nodes.iter().map(line).collect()
 }
 
-fn ssh_config(state: &State, nodes: &[NodeRecord]) -> String {
+fn ssh_config(state: &StateFolder, nodes: &[NodeRecord]) -> String {
     let mut text = String::from("# Written by harness lab up, for people: ssh -F THIS-FILE n1\n");
     for node in nodes {
         text.push_str(&format!(
@@ -209,9 +212,9 @@ pub(crate) fn random_hex(bytes: usize) -> Result<String, StateError> {
 mod tests {
     use super::*;
 
-    fn state() -> (tempfile::TempDir, State) {
+    fn state() -> (tempfile::TempDir, StateFolder) {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         (folder, state)
     }
 
@@ -237,14 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn the_configuration_for_people_hops_where_the_harness_hops() {
+    fn ssh_config_uses_the_jump_host() {
         let (_folder, state) = state();
-        let hop = Hop {
+        let hop = JumpAccess {
             host: "192.0.2.1".into(),
             port: 2222,
             user: "ops".into(),
             credential: Credential::Agent,
-            known_by: KnownBy::HostKey("ssh-ed25519 AAAA".into()),
+            known_by: HostVerification::HostKey("ssh-ed25519 AAAA".into()),
         };
         let direct = ssh_config(&state, &plan_nodes(&state, 1, Subnet::default(), None));
         assert!(!direct.contains("ProxyJump"), "{direct}");

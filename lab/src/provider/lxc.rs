@@ -23,18 +23,18 @@ use async_trait::async_trait;
 use tokio::task::JoinSet;
 
 use super::{
-    Gone, LabError, LabProgress, LabRecord, LabSpec, LxcSpec, NodeRecord, NodeState, NodeStatus,
-    ProgressFn, Provider, ProviderKind, Record, blocking, bridge,
+    DownOutcome, LabError, LabProgress, LabRecord, LabSpec, LxcSpec, NodeRecord, NodeState,
+    NodeStatus, ProgressFn, Provider, ProviderKind, Record, blocking, bridge,
     container::{Container, ssh_banner},
     identity::{self, Identity, SSH_FOLDER, SSH_PORT},
-    lxc_config::Config,
+    lxc_config::ContainerConfig,
 };
 use crate::{
-    access::KnownBy,
+    access::HostVerification,
     image::{self, ImageStore},
     keys::{self, KeyPair},
     node::NodeName,
-    state::{self, State, StateError},
+    state::{self, StateError, StateFolder},
 };
 
 /// This file marks a node's folder as complete.
@@ -42,14 +42,18 @@ const PREPARED: &str = "prepared";
 
 #[derive(Clone, Debug)]
 pub struct LxcProvider {
-    state: State,
+    state: StateFolder,
 }
 
 /// The host pid of a node's init process; `None` if the node is stopped.
 ///
 /// # Errors
 /// If `lxc-info` cannot be run.
-pub fn init_pid(state: &State, lab: &LabRecord, node: &NodeName) -> Result<Option<u32>, LabError> {
+pub fn init_pid(
+    state: &StateFolder,
+    lab: &LabRecord,
+    node: &NodeName,
+) -> Result<Option<u32>, LabError> {
     let LabSpec::Lxc(spec) = &lab.spec else {
         return Ok(None);
     };
@@ -58,7 +62,7 @@ pub fn init_pid(state: &State, lab: &LabRecord, node: &NodeName) -> Result<Optio
 
 impl LxcProvider {
     #[must_use]
-    pub fn new(state: State) -> Self {
+    pub fn new(state: StateFolder) -> Self {
         Self { state }
     }
 
@@ -74,7 +78,7 @@ impl LxcProvider {
             let state = self.state.clone();
             blocking(move || keys::ensure(&state)).await?
         };
-        let plan = std::sync::Arc::new(Plan {
+        let plan = std::sync::Arc::new(ContainerSetup {
             state: self.state.clone(),
             spec: spec.clone(),
             lab: lab.id.clone(),
@@ -95,7 +99,9 @@ impl LxcProvider {
                 .map_err(|error| LabError::Panicked(error.to_string()))
                 .and_then(|ended| ended)
             {
-                Ok((ordinal, key)) => lab.nodes[ordinal].access.known_by = KnownBy::HostKey(key),
+                Ok((ordinal, key)) => {
+                    lab.nodes[ordinal].access.known_by = HostVerification::HostKey(key)
+                }
                 Err(error) => failed = Some(failed.unwrap_or(error)),
             }
         }
@@ -123,15 +129,15 @@ impl Provider for LxcProvider {
         let bridged = spec.clone();
         blocking(move || bridge::up(&bridged, &root, &id)).await?;
         self.start_all(&spec, lab, progress).await?;
-        identity::write_for_people(&self.state, &lab.nodes)?;
+        identity::write_ssh_config(&self.state, &lab.nodes)?;
         Ok(())
     }
 
-    async fn down(&self, lab: &LabRecord, _forget: bool) -> Result<Gone, LabError> {
+    async fn down(&self, lab: &LabRecord, _forget: bool) -> Result<DownOutcome, LabError> {
         let LabSpec::Lxc(spec) = lab.spec.clone() else {
             return Err(wrong_provider());
         };
-        Ok(Gone {
+        Ok(DownOutcome {
             removed: self.sweep(Some(spec)).await?,
             left: Vec::new(),
         })
@@ -195,13 +201,13 @@ fn wrong_provider() -> LabError {
 }
 
 /// Where LXC keeps its lock files for our containers; it never removes them.
-fn lock_folder(state: &State) -> PathBuf {
+fn lock_folder(state: &StateFolder) -> PathBuf {
     let nodes = state.nodes();
     Path::new("/run/lxc/lock").join(nodes.strip_prefix("/").unwrap_or(&nodes))
 }
 
 /// Names of the containers of a state folder, prepared or not.
-pub(crate) fn container_names(state: &State) -> Vec<String> {
+pub(crate) fn container_names(state: &StateFolder) -> Vec<String> {
     let Ok(entries) = fs::read_dir(state.nodes()) else {
         return Vec::new();
     };
@@ -211,7 +217,11 @@ pub(crate) fn container_names(state: &State) -> Vec<String> {
         .collect()
 }
 
-fn status_of(state: &State, spec: &LxcSpec, node: &NodeRecord) -> Result<NodeStatus, LabError> {
+fn status_of(
+    state: &StateFolder,
+    spec: &LxcSpec,
+    node: &NodeRecord,
+) -> Result<NodeStatus, LabError> {
     let container = Container::new(state, spec, &node.name);
     let (state, detail) = if container.init_pid()?.is_none() {
         (
@@ -234,8 +244,8 @@ fn status_of(state: &State, spec: &LxcSpec, node: &NodeRecord) -> Result<NodeSta
 }
 
 /// Settings shared by all nodes during `up`.
-struct Plan {
-    state: State,
+struct ContainerSetup {
+    state: StateFolder,
     spec: LxcSpec,
     lab: String,
     rootfs: PathBuf,
@@ -243,7 +253,7 @@ struct Plan {
     hosts: String,
 }
 
-impl Plan {
+impl ContainerSetup {
     /// Starts a node, waits for its SSH server, and returns its host key.
     fn start(&self, node: &NodeRecord, progress: &ProgressFn) -> Result<String, LabError> {
         let step = |step| {
@@ -329,7 +339,7 @@ impl Plan {
     }
 
     fn config(&self, container: &Container, hostname: &str, address: Ipv4Addr) -> String {
-        Config {
+        ContainerConfig {
             hostname,
             rootfs: &self.rootfs,
             delta: &container.folder.join("delta"),
@@ -357,7 +367,7 @@ mod tests {
     #[test]
     fn a_state_folder_without_a_lab_has_no_containers() {
         let folder = tempfile::tempdir().unwrap();
-        let state = State::at(folder.path()).unwrap();
+        let state = StateFolder::at(folder.path()).unwrap();
         assert!(container_names(&state).is_empty());
     }
 }

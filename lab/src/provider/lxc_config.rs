@@ -11,7 +11,7 @@ use super::identity::hardware_address;
 use crate::subnet::Subnet;
 
 #[derive(Clone, Debug)]
-pub(super) struct Config<'a> {
+pub(super) struct ContainerConfig<'a> {
     /// Host name inside.
     pub hostname: &'a str,
     /// The image.
@@ -32,7 +32,7 @@ pub(super) struct Config<'a> {
     pub limits: &'a [(&'static str, String)],
 }
 
-impl Config<'_> {
+impl ContainerConfig<'_> {
     pub(super) fn text(&self) -> String {
         let mut text =
             String::from("# Written by harness; it is replaced when the lab comes up.\n");
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_configuration_is_as_in_the_golden_text() {
-        let config = Config {
+        let config = ContainerConfig {
             hostname: "n1",
             rootfs: Path::new("/s/images/bookworm-0/rootfs"),
             delta: Path::new("/s/nodes/harness0-n1/delta"),
@@ -115,7 +115,7 @@ lxc.net.0.hwaddr = 02:68:0a:53:00:0b
 lxc.net.0.ipv4.address = 10.83.0.11/24
 ";
         assert_eq!(config.text(), golden);
-        let without = Config {
+        let without = ContainerConfig {
             apparmor: false,
             limits: &[],
             ..config

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::lxd::LxdSpec;
 pub(crate) use self::{
-    bridge::{check_subnet, down_of, links, routes, stray_blackholes},
+    bridge::{check_subnet, down_command, links, routes, stray_blackholes},
     identity::{plan_nodes, random_hex},
 };
 pub use crate::{
@@ -61,7 +61,7 @@ pub struct NodeStatus {
 #[derive(Clone, Debug)]
 pub enum LabProgress {
     /// The image is being built.
-    Image(image::Progress),
+    Image(image::BuildProgress),
     /// A node completed a step.
     Node {
         node: NodeName,
@@ -77,7 +77,7 @@ pub type Record<'a> = dyn Fn(&LabRecord) -> Result<(), LabError> + Send + Sync +
 
 /// The result of taking a lab down.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Gone {
+pub struct DownOutcome {
     /// Such as `container harness0-n1`.
     pub removed: Vec<String>,
     /// Anything that could not be cleaned up, with the reason.
@@ -99,7 +99,7 @@ pub trait Provider: Send + Sync {
     ) -> Result<(), LabError>;
 
     /// Removes the lab. `lab.phase` is the phase before `down`. With `forget`, skips unreachable nodes.
-    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<Gone, LabError>;
+    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<DownOutcome, LabError>;
 
     /// In the record's order.
     async fn status(&self, lab: &LabRecord) -> Result<Vec<NodeStatus>, LabError>;

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use tokio::task::JoinSet;
 
 use super::{
-    Gone, LabError, LabPhase, LabProgress, LabRecord, NodeRecord, NodeState, NodeStatus,
+    DownOutcome, LabError, LabPhase, LabProgress, LabRecord, NodeRecord, NodeState, NodeStatus,
     ProgressFn, Provider, ProviderKind, Record,
 };
 use crate::{
@@ -31,7 +31,7 @@ const FORGET_LIMIT: Duration = Duration::from_secs(10);
 
 /// A requirement on a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Need {
+pub(crate) struct MachineRequirement {
     /// Its name in messages.
     pub what: &'static str,
     /// A shell command that succeeds if the machine has it; run as root.
@@ -39,8 +39,8 @@ pub(crate) struct Need {
     pub remedy: &'static str,
 }
 
-pub(crate) const NEEDS: [Need; 5] = [
-    Need {
+pub(crate) const NEEDS: [MachineRequirement; 5] = [
+    MachineRequirement {
         what: "Linux on x86-64 or arm64",
         check: if cfg!(target_arch = "aarch64") {
             "uname -sm; test \"$(uname -sm)\" = 'Linux aarch64'"
@@ -49,22 +49,22 @@ pub(crate) const NEEDS: [Need; 5] = [
         },
         remedy: "use a machine of the controller's architecture: the agent is built for it only",
     },
-    Need {
+    MachineRequirement {
         what: "root",
         check: "id; test \"$(id -u)\" = 0",
         remedy: "`user: root`, or `sudo: true` and a user that may use sudo without a password",
     },
-    Need {
+    MachineRequirement {
         what: "nft",
         check: "command -v nft",
         remedy: "apt-get install nftables",
     },
-    Need {
+    MachineRequirement {
         what: "ip",
         check: "command -v ip",
         remedy: "apt-get install iproute2",
     },
-    Need {
+    MachineRequirement {
         what: "nftables in the kernel",
         check: "nft list tables >/dev/null && echo partitions are possible",
         remedy: "use a kernel with nf_tables; if it has it as a module, modprobe nf_tables",
@@ -121,7 +121,7 @@ impl SshProvider {
         let inventory = inventory.unwrap_or_else(|| "lab.yaml".into());
         Self {
             adopt,
-            inventory: host::shell_word(&inventory.to_string_lossy()),
+            inventory: host::shell_quote(&inventory.to_string_lossy()),
         }
     }
 }
@@ -140,22 +140,22 @@ impl Provider for SshProvider {
     ) -> Result<(), LabError> {
         let nodes: Vec<Node> = lab.nodes.iter().map(super::NodeRecord::node).collect();
         // Check all machines before changing any, so that a refused lab adopts none.
-        let seen = all(&nodes, inspect).await;
-        let seen: Vec<Seen> = seen
+        let inspected = all(&nodes, inspect).await;
+        let inspected: Vec<MachineInspection> = inspected
             .into_iter()
             .collect::<Result<_, _>>()
             .map_err(|error| self.with_remedy(error))?;
-        check_distinct(&nodes, &seen)?;
-        for ((node, seen), listed) in nodes.iter().zip(&seen).zip(&lab.nodes) {
-            self.check(node, listed, seen, &lab.id)?;
+        check_distinct(&nodes, &inspected)?;
+        for ((node, inspected), listed) in nodes.iter().zip(&inspected).zip(&lab.nodes) {
+            self.check(node, listed, inspected, &lab.id)?;
             progress(&LabProgress::Node {
                 node: node.name.clone(),
                 step: "checked",
             });
         }
         record(lab)?;
-        for (node, seen) in nodes.iter().zip(&seen) {
-            if seen.marker.is_none() {
+        for (node, inspected) in nodes.iter().zip(&inspected) {
+            if inspected.marker.is_none() {
                 let line = Marker::new(&lab.id, node.name.as_str(), ProviderKind::Ssh).to_line();
                 let path = std::path::Path::new(MARKER);
                 node.transport
@@ -171,7 +171,7 @@ impl Provider for SshProvider {
         Ok(())
     }
 
-    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<Gone, LabError> {
+    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<DownOutcome, LabError> {
         let forget = forget || lab.phase == LabPhase::ComingUp;
         let nodes: Vec<Node> = lab.nodes.iter().map(super::NodeRecord::node).collect();
         let let_go = |node: Node| {
@@ -192,14 +192,14 @@ impl Provider for SshProvider {
                 })
             }
         };
-        let mut gone = Gone::default();
+        let mut gone = DownOutcome::default();
         let mut kept = None;
         for (node, released) in nodes.iter().zip(all(&nodes, let_go).await) {
             match released {
                 Ok(what) => gone.removed.extend(what),
                 Err(error) if forget => gone.left.push(remedy::split(&error).0),
                 Err(error) => {
-                    kept.get_or_insert(LabError::Kept {
+                    kept.get_or_insert(LabError::CleanupUnreachable {
                         node: node.name.to_string(),
                         detail: remedy::split(&error).0,
                     });
@@ -225,7 +225,7 @@ impl SshProvider {
     /// Adds the `harness doctor` remedy to an error that has none.
     fn with_remedy(&self, error: LabError) -> LabError {
         match remedy::split(&error) {
-            (detail, None) => LabError::Away {
+            (detail, None) => LabError::Unreachable {
                 detail,
                 inventory: self.inventory.clone(),
             },
@@ -237,18 +237,18 @@ impl SshProvider {
         &self,
         node: &Node,
         record: &NodeRecord,
-        seen: &Seen,
+        inspected: &MachineInspection,
         lab: &str,
     ) -> Result<(), LabError> {
-        if !seen.missing.is_empty() {
-            let missing = seen.missing.join(", ");
+        if !inspected.missing.is_empty() {
+            let missing = inspected.missing.join(", ");
             return Err(LabError::Lacks {
                 node: node.name.to_string(),
                 missing,
                 inventory: self.inventory.clone(),
             });
         }
-        match &seen.marker {
+        match &inspected.marker {
             Some(marker) if marker.lab == lab && marker.node == node.name.as_str() => Ok(()),
             Some(marker) => Err(LabError::OtherLab {
                 node: node.name.to_string(),
@@ -269,7 +269,7 @@ impl SshProvider {
 pub(crate) const IDENTITY: &str =
     "cat /proc/sys/kernel/random/boot_id /etc/machine-id 2>/dev/null; readlink /proc/self/ns/net";
 
-struct Seen {
+struct MachineInspection {
     marker: Option<Marker>,
     /// Required things that it lacks.
     missing: Vec<&'static str>,
@@ -277,7 +277,7 @@ struct Seen {
     identity: String,
 }
 
-async fn inspect(node: Node) -> Result<Seen, LabError> {
+async fn inspect(node: Node) -> Result<MachineInspection, LabError> {
     let marker = marker::read(node.transport.as_ref()).await?;
     let mut missing = Vec::new();
     for need in NEEDS {
@@ -291,16 +291,16 @@ async fn inspect(node: Node) -> Result<Seen, LabError> {
         .exec(Exec::shell(IDENTITY))
         .await?
         .stdout_text();
-    Ok(Seen {
+    Ok(MachineInspection {
         marker,
         missing,
         identity,
     })
 }
 
-fn check_distinct(nodes: &[Node], seen: &[Seen]) -> Result<(), LabError> {
-    for (later, second) in seen.iter().enumerate() {
-        if let Some(first) = seen[..later]
+fn check_distinct(nodes: &[Node], inspected: &[MachineInspection]) -> Result<(), LabError> {
+    for (later, second) in inspected.iter().enumerate() {
+        if let Some(first) = inspected[..later]
             .iter()
             .position(|first| first.identity == second.identity)
         {

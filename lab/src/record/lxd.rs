@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::{DEFAULT_NODES, check_interface, check_nodes};
-use crate::{access::Hop, error::LabError, image::Recipe, subnet::Subnet};
+use crate::{access::JumpAccess, error::LabError, image::Recipe, subnet::Subnet};
 
 pub const DEFAULT_NETWORK: &str = "harnesslxd";
 /// Differs from the built-in lab's subnet, so that both can be up.
@@ -58,7 +58,7 @@ pub struct LxdSpec {
     /// Further configuration of our bridge.
     pub network_config: BTreeMap<String, String>,
     /// A host from which the nodes can be reached, if that is not this one.
-    pub jump: Option<Hop>,
+    pub jump: Option<JumpAccess>,
 }
 
 impl LxdSpec {
@@ -97,12 +97,12 @@ impl LxdSpec {
     /// The member of the server's cluster for the node with this ordinal, if one was asked for.
     #[must_use]
     pub fn target_of(&self, ordinal: usize) -> Option<&str> {
-        let place = ordinal.checked_rem(self.target.len())?;
-        self.target.get(place).map(String::as_str)
+        let index = ordinal.checked_rem(self.target.len())?;
+        self.target.get(index).map(String::as_str)
     }
 
     /// A copy with the jump host of `other`, and with its certificates if the server's address is the same.
-    pub(crate) fn reached_as(&self, other: &Self) -> Self {
+    pub(crate) fn with_access_of(&self, other: &Self) -> Self {
         let remote = match (&self.remote, &other.remote) {
             (Remote::Https(one), Remote::Https(its))
                 if (&one.host, one.port) == (&its.host, its.port) =>

@@ -13,7 +13,7 @@ use crate::{
     image::Recipe,
     node::{Node, NodeName},
     ssh::SshTransport,
-    state::{RunLock, State, StateError, read_json, write_json},
+    state::{RunLock, StateError, StateFolder, read_json, write_json},
     subnet::Subnet,
     transport::Transport,
 };
@@ -219,7 +219,7 @@ impl LabSpec {
     pub fn is_same_lab(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Ssh(one), Self::Ssh(other)) => one.has_machines_of(other),
-            (Self::Lxd(one), Self::Lxd(other)) => one.reached_as(other) == **other,
+            (Self::Lxd(one), Self::Lxd(other)) => one.with_access_of(other) == **other,
             _ => self == other,
         }
     }
@@ -295,7 +295,7 @@ pub struct LabRecord {
     pub nodes: Vec<NodeRecord>,
 }
 
-impl State {
+impl StateFolder {
     /// The lab that is up, coming up or going down.
     ///
     /// # Errors

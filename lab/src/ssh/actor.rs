@@ -28,7 +28,7 @@ use rustix::{
 use ssh2::{BlockDirections, Channel, Session};
 use tokio::sync::oneshot;
 
-use super::{bootstrap, jump, link::Link, session, target::SshTarget};
+use super::{bootstrap, jump, link::AgentLink, session, target::SshTarget};
 use crate::transport::TransportError;
 
 /// Pings keep the network path open and show the agent that the controller is alive.
@@ -36,7 +36,7 @@ pub(super) const PING_EVERY: Duration = Duration::from_secs(5);
 /// Silence after which the link is lost.
 pub(super) const LOST_AFTER: Duration = Duration::from_secs(30);
 /// Timeout for a clean disconnect; then the socket is closed.
-const GOODBYE_MS: u32 = 500;
+const DISCONNECT_TIMEOUT_MS: u32 = 500;
 /// Approximate size of one batch of frames.
 const WRITE_BATCH_BYTES: usize = 64 * 1024;
 /// Size of every read, of stdout and stderr alike. The module's contract explains why it must not vary.
@@ -46,14 +46,14 @@ const READS_IN_A_ROW: usize = 8;
 /// Retry interval for a write that is blocked by something invisible to poll (a key exchange).
 const RETRY_WRITE_EVERY: Duration = Duration::from_millis(5);
 /// Limit on the captured stderr of the agent.
-const COMPLAINT_LIMIT_BYTES: usize = 2048;
+const STDERR_LIMIT_BYTES: usize = 2048;
 
 /// Opens a session on a thread of its own, starts the agent there, and returns the link to it.
 pub(super) async fn open(
     target: Arc<SshTarget>,
     purpose: &str,
     deadline: Instant,
-) -> Result<Arc<Link>, TransportError> {
+) -> Result<Arc<AgentLink>, TransportError> {
     let node = target.name.clone();
     let lost = |detail: String| TransportError::Lost {
         node: node.clone(),
@@ -69,10 +69,10 @@ pub(super) async fn open(
         .unwrap_or_else(|_| Err(lost("its thread ended".into())))
 }
 
-type Opening = oneshot::Sender<Result<Arc<Link>, TransportError>>;
+type Opening = oneshot::Sender<Result<Arc<AgentLink>, TransportError>>;
 
 fn main(target: &SshTarget, deadline: Instant, opening: Opening) {
-    match begin(target, deadline) {
+    match connect(target, deadline) {
         Err(error) => {
             // The caller may have run out of time.
             let _ = opening.send(Err(error));
@@ -85,20 +85,20 @@ fn main(target: &SshTarget, deadline: Instant, opening: Opening) {
             let reason = actor.run();
             tracing::debug!(node = %target.name, %reason, "link ended");
             link.lose(&reason);
-            actor.say_goodbye();
+            actor.disconnect();
             drop(actor);
             link.ended();
         }
     }
 }
 
-fn begin(target: &SshTarget, deadline: Instant) -> Result<Actor, TransportError> {
+fn connect(target: &SshTarget, deadline: Instant) -> Result<SessionActor, TransportError> {
     let opened = jump::open(target, deadline)?;
     let started = bootstrap::start(target, opened, deadline)?;
     let login = session::Login::of_node(target);
-    let link = Link::new(started.hello).map_err(|error| login.unreachable(error))?;
+    let link = AgentLink::new(started.hello).map_err(|error| login.unreachable(error))?;
     started.opened.session.set_blocking(false);
-    Ok(Actor {
+    Ok(SessionActor {
         channel: started.channel,
         session: started.opened.session,
         socket: started.opened.socket,
@@ -108,36 +108,36 @@ fn begin(target: &SshTarget, deadline: Instant) -> Result<Actor, TransportError>
         out: Vec::new(),
         out_at: 0,
         stuck_on_window: false,
-        complaints: Vec::new(),
+        stderr: Vec::new(),
         pinged: Instant::now(),
     })
 }
 
 /// Fields are dropped in order: the channel before its session.
-struct Actor {
+struct SessionActor {
     channel: Channel,
     session: Session,
     socket: OwnedFd,
-    link: Arc<Link>,
+    link: Arc<AgentLink>,
     decoder: Decoder,
     buffer: Vec<u8>,
     out: Vec<u8>,
     out_at: usize,
     stuck_on_window: bool,
-    complaints: Vec<u8>,
+    stderr: Vec<u8>,
     pinged: Instant,
 }
 
-impl Actor {
+impl SessionActor {
     /// Runs until the link ends, and returns the reason.
     fn run(&mut self) -> String {
         loop {
             match self.turn() {
                 Ok(()) => {}
-                Err(reason) if self.complaints.is_empty() => return reason,
+                Err(reason) if self.stderr.is_empty() => return reason,
                 Err(reason) => {
-                    let said = String::from_utf8_lossy(&self.complaints);
-                    return format!("{reason}; the agent's stderr: {}", said.trim());
+                    let stderr = String::from_utf8_lossy(&self.stderr);
+                    return format!("{reason}; the agent's stderr: {}", stderr.trim());
                 }
             }
         }
@@ -150,7 +150,7 @@ impl Actor {
         }
         self.keep_alive();
         self.write()?;
-        self.read_complaints();
+        self.drain_stderr();
         let more_to_read = self.read()?;
         // Check after reading: if this thread was suspended, the answers are waiting in the socket.
         if self.link.silence() > LOST_AFTER {
@@ -200,13 +200,13 @@ impl Actor {
             match self.channel.read(&mut self.buffer) {
                 Ok(0) => {
                     if self.channel.eof() {
-                        self.read_complaints();
+                        self.drain_stderr();
                         return Err("the agent ended".into());
                     }
                     return Ok(false);
                 }
                 Ok(count) => {
-                    self.link.heard();
+                    self.link.record_activity();
                     self.decoder.push(&self.buffer[..count]);
                     self.deliver_frames()?;
                 }
@@ -228,12 +228,12 @@ impl Actor {
     }
 
     /// Drains the agent's stderr, so that its window never fills.
-    fn read_complaints(&mut self) {
+    fn drain_stderr(&mut self) {
         // The read of stdout reports any error.
         while let Ok(count @ 1..) = self.channel.stderr().read(&mut self.buffer) {
-            self.complaints.extend_from_slice(&self.buffer[..count]);
-            let excess = self.complaints.len().saturating_sub(COMPLAINT_LIMIT_BYTES);
-            self.complaints.drain(..excess);
+            self.stderr.extend_from_slice(&self.buffer[..count]);
+            let excess = self.stderr.len().saturating_sub(STDERR_LIMIT_BYTES);
+            self.stderr.drain(..excess);
         }
     }
 
@@ -267,8 +267,8 @@ impl Actor {
     }
 
     /// Disconnects cleanly, if the peer still responds.
-    fn say_goodbye(&mut self) {
-        self.session.set_timeout(GOODBYE_MS);
+    fn disconnect(&mut self) {
+        self.session.set_timeout(DISCONNECT_TIMEOUT_MS);
         self.session.set_blocking(true);
         // Errors are harmless: closing the socket also ends the session.
         let _ = self.channel.close();

@@ -20,7 +20,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CONNECTION_STREAM, Decoder, Frame, FrameError, Kind, MagicFinder, PROTOCOL_VERSION,
+    CONNECTION_STREAM, Decoder, Frame, FrameError, FrameKind, MagicFinder, PROTOCOL_VERSION,
     message::{Greeting, Hello},
 };
 use ssh2::{Channel, ExtendedData, Session};
@@ -37,7 +37,7 @@ const NOISE_LIMIT_BYTES: usize = 64 * 1024;
 /// Characters of the hash in the file's name.
 const HASH_CHARACTERS: usize = 32;
 /// Limit on captured error output.
-const COMPLAINT_LIMIT_BYTES: u64 = 4096;
+const STDERR_LIMIT_BYTES: u64 = 4096;
 /// Printed by the launch script if the agent is not installed.
 const MISSING: &str = "harness-agent-is-missing";
 /// Printed by the store script on success.
@@ -76,7 +76,7 @@ pub(super) fn start(
             deadline,
         )?;
         match read_hello(&login, &mut channel, target.sudo)? {
-            Answer::Hello(decoder, hello) => {
+            LaunchOutcome::Hello(decoder, hello) => {
                 greet(&login, &mut channel)?;
                 return Ok(Started {
                     opened,
@@ -85,8 +85,8 @@ pub(super) fn start(
                     hello: *hello,
                 });
             }
-            Answer::Missing if stored => break,
-            Answer::Missing => store(&login, &opened.session, deadline)?,
+            LaunchOutcome::Missing if stored => break,
+            LaunchOutcome::Missing => store(&login, &opened.session, deadline)?,
         }
     }
     Err(login.unreachable(io::Error::other(
@@ -156,7 +156,7 @@ fn run(
     Ok(channel)
 }
 
-enum Answer {
+enum LaunchOutcome {
     Hello(Decoder, Box<Hello>),
     Missing,
 }
@@ -186,7 +186,7 @@ fn read_hello(
     login: &Login<'_>,
     channel: &mut Channel,
     sudo: bool,
-) -> Result<Answer, TransportError> {
+) -> Result<LaunchOutcome, TransportError> {
     let mut reader = HelloReader {
         finder: MagicFinder::new(NOISE_LIMIT_BYTES),
         decoder: None,
@@ -199,22 +199,22 @@ fn read_hello(
         if count == 0 {
             let noise = reader.finder.noise();
             if noise.lines().any(|line| line.trim() == MISSING) {
-                return Ok(Answer::Missing);
+                return Ok(LaunchOutcome::Missing);
             }
-            let said = complaint(channel, &noise);
-            if sudo && said.contains("sudo") {
+            let output = error_output(channel, &noise);
+            if sudo && output.contains("sudo") {
                 return Err(TransportError::Authentication {
                     node: login.node.to_owned(),
                     user: login.user.to_owned(),
                     detail: format!(
-                        "sudo does not make it root: {said} (remedy: {})",
-                        super::sudo_remedy(login.user, &said)
+                        "sudo does not make it root: {output} (remedy: {})",
+                        super::sudo_remedy(login.user, &output)
                     ),
                 });
             }
-            return Err(
-                login.unreachable(io::Error::other(format!("the agent did not start: {said}")))
-            );
+            return Err(login.unreachable(io::Error::other(format!(
+                "the agent did not start: {output}"
+            ))));
         }
         let frame = reader
             .push(&buffer[..count])
@@ -222,13 +222,13 @@ fn read_hello(
         if let Some(frame) = frame {
             let hello = parse_hello(login, &frame)?;
             let decoder = reader.decoder.unwrap_or_default();
-            return Ok(Answer::Hello(decoder, Box::new(hello)));
+            return Ok(LaunchOutcome::Hello(decoder, Box::new(hello)));
         }
     }
 }
 
 fn parse_hello(login: &Login<'_>, frame: &Frame) -> Result<Hello, TransportError> {
-    if frame.kind != Kind::Hello {
+    if frame.kind != FrameKind::Hello {
         return Err(protocol(login, "its first frame is not a hello"));
     }
     let hello: Hello =
@@ -253,7 +253,7 @@ fn greet(login: &Login<'_>, channel: &mut Channel) -> Result<(), TransportError>
     .map_err(|error| protocol(login, error))?;
     let frame = Frame {
         stream: CONNECTION_STREAM,
-        kind: Kind::Hello,
+        kind: FrameKind::Hello,
         payload,
     };
     let bytes = frame.encode().map_err(|error| protocol(login, error))?;
@@ -269,14 +269,14 @@ fn store(login: &Login<'_>, session: &Session, deadline: Instant) -> Result<(), 
     let written = channel
         .write_all(agent_image())
         .and_then(|()| channel.send_eof().map_err(io::Error::from));
-    let mut said = String::new();
+    let mut output = String::new();
     let read = Read::by_ref(&mut channel)
         .take(NOISE_LIMIT_BYTES as u64)
-        .read_to_string(&mut said);
-    if read.is_ok() && said.lines().any(|line| line.trim() == STORED) {
+        .read_to_string(&mut output);
+    if read.is_ok() && output.lines().any(|line| line.trim() == STORED) {
         return Ok(());
     }
-    let mut reason = complaint(&mut channel, &said);
+    let mut reason = error_output(&mut channel, &output);
     if let Err(error) = written {
         reason = format!("{reason} ({error})");
     }
@@ -286,17 +286,17 @@ fn store(login: &Login<'_>, session: &Session, deadline: Instant) -> Result<(), 
 }
 
 /// The channel's stderr, or `noise` (its stdout) if that is empty.
-fn complaint(channel: &mut Channel, noise: &str) -> String {
+fn error_output(channel: &mut Channel, noise: &str) -> String {
     let mut bytes = Vec::new();
     // Best effort.
     let _ = channel
         .stderr()
-        .take(COMPLAINT_LIMIT_BYTES)
+        .take(STDERR_LIMIT_BYTES)
         .read_to_end(&mut bytes);
     let text = String::from_utf8_lossy(&bytes);
     match (text.trim(), noise.trim()) {
         ("", "") => "no output".to_owned(),
-        ("", noise) => noise.chars().take(COMPLAINT_LIMIT_BYTES as usize).collect(),
+        ("", noise) => noise.chars().take(STDERR_LIMIT_BYTES as usize).collect(),
         (text, _) => text.to_owned(),
     }
 }

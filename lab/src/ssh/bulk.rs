@@ -20,9 +20,9 @@ use tokio::{
 
 use super::{
     CALL_TIMEOUT,
-    call::Call,
-    lane::Lane,
-    link::{Event, Handle},
+    call::TransportCall,
+    lazy_session::LazySession,
+    link::{StreamEvent, StreamHandle},
     target::SshTarget,
     utf8,
 };
@@ -46,12 +46,12 @@ fn local(verb: &str, path: &Path) -> impl Fn(io::Error) -> TransportError {
 /// Copies a local file to the node; returns its size in bytes.
 pub(super) async fn upload(
     target: &SshTarget,
-    lane: &Lane,
+    session: &LazySession,
     from: &Path,
     to: &Path,
     mode: u32,
 ) -> Result<u64, TransportError> {
-    let call = Call::new(target, format!("write {}", to.display()), CALL_TIMEOUT);
+    let call = TransportCall::new(target, format!("write {}", to.display()), CALL_TIMEOUT);
     let path = utf8(&call, to)?;
     let failed = local("read", from);
     let mut file = File::open(from).await.map_err(&failed)?;
@@ -59,7 +59,7 @@ pub(super) async fn upload(
         path: path.clone(),
         mode,
     };
-    let handle = call.open(lane, request).await?;
+    let handle = call.open(session, request).await?;
     let mut buffer = vec![0; LOCAL_IO_BYTES];
     loop {
         let count = file.read(&mut buffer).await.map_err(&failed)?;
@@ -74,7 +74,7 @@ pub(super) async fn upload(
     }
     let end = async { Ok(handle.event().await) };
     match call.step(&handle, STALL_LIMIT, end).await? {
-        Event::End(End::File { bytes }) => Ok(bytes),
+        StreamEvent::End(End::File { bytes }) => Ok(bytes),
         other => Err(call.unexpected(other)),
     }
 }
@@ -82,12 +82,12 @@ pub(super) async fn upload(
 /// Copies a file of the node to a local one; returns its size in bytes.
 pub(super) async fn download(
     target: &SshTarget,
-    lane: &Lane,
+    session: &LazySession,
     from: &Path,
     to: &Path,
     limit_bytes: u64,
 ) -> Result<u64, TransportError> {
-    let call = Call::new(target, format!("read {}", from.display()), CALL_TIMEOUT);
+    let call = TransportCall::new(target, format!("read {}", from.display()), CALL_TIMEOUT);
     let path = utf8(&call, from)?;
     let request = |_| Request::ReadFile {
         path: path.clone(),
@@ -95,8 +95,8 @@ pub(super) async fn download(
         // One byte more shows that it is too large.
         limit_bytes: limit_bytes.saturating_add(1),
     };
-    let handle = call.open(lane, request).await?;
-    let partial = Partial::beside(to);
+    let handle = call.open(session, request).await?;
+    let partial = PartialDownload::beside(to);
     let failed = local("write", to);
     let file = File::create(&partial.0).await.map_err(&failed)?;
     let bytes = receive(&call, &handle, file, limit_bytes, &failed).await?;
@@ -105,9 +105,9 @@ pub(super) async fn download(
 }
 
 /// A local file that is removed unless it was renamed.
-struct Partial(PathBuf);
+struct PartialDownload(PathBuf);
 
-impl Partial {
+impl PartialDownload {
     fn beside(path: &Path) -> Self {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".partial-{}", std::process::id()));
@@ -115,7 +115,7 @@ impl Partial {
     }
 }
 
-impl Drop for Partial {
+impl Drop for PartialDownload {
     fn drop(&mut self) {
         // Fails harmlessly after the rename.
         let _ = std::fs::remove_file(&self.0);
@@ -123,8 +123,8 @@ impl Drop for Partial {
 }
 
 async fn receive(
-    call: &Call,
-    handle: &Handle,
+    call: &TransportCall,
+    handle: &StreamHandle,
     file: File,
     limit_bytes: u64,
     failed: &impl Fn(io::Error) -> TransportError,
@@ -134,7 +134,7 @@ async fn receive(
     loop {
         let event = async { Ok(handle.event().await) };
         match call.step(handle, STALL_LIMIT, event).await? {
-            Event::Data(bytes) => {
+            StreamEvent::Data(bytes) => {
                 received += bytes.len() as u64;
                 if received > limit_bytes {
                     return Err(call.refused_with(io::Error::from_raw_os_error(EFBIG)));
@@ -142,7 +142,7 @@ async fn receive(
                 file.write_all(&bytes).await.map_err(failed)?;
                 handle.consumed(bytes.len());
             }
-            Event::End(End::File { .. }) => break,
+            StreamEvent::End(End::File { .. }) => break,
             other => return Err(call.unexpected(other)),
         }
     }

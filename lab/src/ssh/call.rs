@@ -14,8 +14,8 @@ use std::{
 use harness_core::frame::message::{End, Failure, Request};
 
 use super::{
-    lane::Lane,
-    link::{Event, Handle, Link},
+    lazy_session::LazySession,
+    link::{AgentLink, StreamEvent, StreamHandle},
     target::SshTarget,
     tunnel::io_error,
 };
@@ -25,14 +25,14 @@ use crate::transport::{TIMEOUT_GRACE, TransportError};
 const OWN_GRACE: Duration = Duration::from_millis(500);
 
 /// One call of a transport's method.
-pub(super) struct Call {
+pub(super) struct TransportCall {
     node: String,
     what: String,
     timeout: Duration,
     begun: Instant,
 }
 
-impl Call {
+impl TransportCall {
     /// A call that begins now. `what` is for messages, such as `read /etc/marker`.
     pub(super) fn new(target: &SshTarget, what: String, timeout: Duration) -> Self {
         Self {
@@ -46,37 +46,36 @@ impl Call {
     /// Opens a stream for it, connecting if that is needed. The request is made with the time that is left.
     pub(super) async fn open(
         &self,
-        lane: &Lane,
+        session: &LazySession,
         request: impl Fn(Duration) -> Request,
-    ) -> Result<Handle, TransportError> {
-        lane.open(self.begun + self.timeout, request).await
+    ) -> Result<StreamHandle, TransportError> {
+        session.open(self.begun + self.timeout, request).await
     }
 
     /// Waits for the agent's work, as long as this call may take.
     pub(super) async fn finish<T>(
         &self,
-        handle: &Handle,
+        handle: &StreamHandle,
         work: impl Future<Output = Result<T, TransportError>>,
     ) -> Result<T, TransportError> {
-        let patience = self.timeout + TIMEOUT_GRACE.saturating_sub(OWN_GRACE);
-        self.within(handle.link(), self.begun + patience, work)
-            .await
+        let limit = self.timeout + TIMEOUT_GRACE.saturating_sub(OWN_GRACE);
+        self.within(handle.link(), self.begun + limit, work).await
     }
 
     /// Waits for one step of a long transfer.
     pub(super) async fn step<T>(
         &self,
-        handle: &Handle,
-        patience: Duration,
+        handle: &StreamHandle,
+        limit: Duration,
         work: impl Future<Output = Result<T, TransportError>>,
     ) -> Result<T, TransportError> {
-        self.within(handle.link(), Instant::now() + patience, work)
+        self.within(handle.link(), Instant::now() + limit, work)
             .await
     }
 
     async fn within<T>(
         &self,
-        link: &Link,
+        link: &AgentLink,
         until: Instant,
         work: impl Future<Output = Result<T, TransportError>>,
     ) -> Result<T, TransportError> {
@@ -84,7 +83,7 @@ impl Call {
         match tokio::time::timeout_at(until.into(), work).await {
             Ok(result) => result,
             Err(_) => {
-                link.suspect(begun.elapsed());
+                link.give_up_if_silent(begun.elapsed());
                 Err(TransportError::TimedOut {
                     node: self.node.clone(),
                     timeout: self.timeout,
@@ -94,10 +93,10 @@ impl Call {
     }
 
     /// The error for an event other than the expected one.
-    pub(super) fn unexpected(&self, event: Event) -> TransportError {
+    pub(super) fn unexpected(&self, event: StreamEvent) -> TransportError {
         match event {
-            Event::End(End::Failed(failure)) => self.refused(&failure),
-            Event::Lost(detail) => TransportError::Lost {
+            StreamEvent::End(End::Failed(failure)) => self.refused(&failure),
+            StreamEvent::Lost(detail) => TransportError::Lost {
                 node: self.node.clone(),
                 detail,
             },
@@ -133,13 +132,13 @@ impl Call {
     }
 }
 
-fn name(event: &Event) -> &'static str {
+fn name(event: &StreamEvent) -> &'static str {
     match event {
-        Event::Opened => "a connection",
-        Event::Data(_) => "unexpected data",
-        Event::DataError(_) => "unexpected stderr",
-        Event::Eof => "EOF",
-        Event::End(_) => "another call's end",
-        Event::Lost(_) => "a lost link",
+        StreamEvent::Opened => "a connection",
+        StreamEvent::Data(_) => "unexpected data",
+        StreamEvent::DataError(_) => "unexpected stderr",
+        StreamEvent::Eof => "EOF",
+        StreamEvent::End(_) => "another call's end",
+        StreamEvent::Lost(_) => "a lost link",
     }
 }

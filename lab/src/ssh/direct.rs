@@ -9,7 +9,7 @@ use harness_core::frame::{
     signal::{SignalEnd, SignalRequest},
 };
 
-use super::{CALL_TIMEOUT, SshTransport, call::Call, link::Event};
+use super::{CALL_TIMEOUT, SshTransport, call::TransportCall, link::StreamEvent};
 use crate::{
     agent::{Agent, GUARD_TIMEOUT, REBOOT_TIMEOUT},
     transport::{Transport as _, TransportError},
@@ -17,12 +17,12 @@ use crate::{
 
 impl SshTransport {
     /// Sends a request whose only response is the stream's end.
-    async fn ask(
+    async fn round_trip(
         &self,
         what: &str,
         timeout: Duration,
         request: Request,
-    ) -> Result<(Call, Event), TransportError> {
+    ) -> Result<(TransportCall, StreamEvent), TransportError> {
         let call = self.call(what.to_owned(), timeout);
         let handle = call.open(&self.control, |_| request.clone()).await?;
         let end = call
@@ -36,8 +36,11 @@ impl SshTransport {
 impl Agent for SshTransport {
     async fn guard(&self, request: &GuardRequest) -> Result<GuardEnd, TransportError> {
         let request = Request::Guard(request.clone());
-        match self.ask("update the guard", GUARD_TIMEOUT, request).await? {
-            (_, Event::End(End::Guarded(end))) => Ok(end),
+        match self
+            .round_trip("update the guard", GUARD_TIMEOUT, request)
+            .await?
+        {
+            (_, StreamEvent::End(End::Guarded(end))) => Ok(end),
             (call, other) => Err(call.unexpected(other)),
         }
     }
@@ -45,16 +48,18 @@ impl Agent for SshTransport {
     async fn signal(&self, request: &SignalRequest) -> Result<SignalEnd, TransportError> {
         let what = format!("signal process {}", request.pid);
         let request = Request::Signal(request.clone());
-        match self.ask(&what, CALL_TIMEOUT, request).await? {
-            (_, Event::End(End::Signalled(end))) => Ok(end),
+        match self.round_trip(&what, CALL_TIMEOUT, request).await? {
+            (_, StreamEvent::End(End::Signalled(end))) => Ok(end),
             (call, other) => Err(call.unexpected(other)),
         }
     }
 
     async fn reboot(&self) -> Result<(), TransportError> {
-        let (call, end) = self.ask("reboot", REBOOT_TIMEOUT, Request::Reboot).await?;
+        let (call, end) = self
+            .round_trip("reboot", REBOOT_TIMEOUT, Request::Reboot)
+            .await?;
         match end {
-            Event::Lost(_) => {
+            StreamEvent::Lost(_) => {
                 // The bulk session is dead too, but would notice only on its next use.
                 self.close().await;
                 Ok(())

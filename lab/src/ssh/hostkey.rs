@@ -184,7 +184,7 @@ fn judge(
 ) -> Result<(), Refusal> {
     let shown = fingerprint(key);
     let file_name = file.display();
-    let file_word = host::shell_word(&file.to_string_lossy());
+    let file_word = host::shell_quote(&file.to_string_lossy());
     match (result, add) {
         (CheckResult::Match, _) => Ok(()),
         (CheckResult::NotFound, Some(add)) => add(),
@@ -194,7 +194,7 @@ fn judge(
         )),
         (CheckResult::Mismatch, _) => Err(format!(
             "shown {shown}, and {file_name} has another for {name} (remedy: if the machine was reinstalled, ssh-keygen -R {} -f {file_word}, then {} >>{file_word})",
-            host::shell_word(name),
+            host::shell_quote(name),
             keyscan(name, jump)
         )),
         (CheckResult::Failure, _) => Err(format!("{file_name} could not be searched")),

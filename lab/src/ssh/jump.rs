@@ -34,8 +34,8 @@ const COPY_BYTES: usize = 64 * 1024;
 /// Keepalive interval for the jump host. The agent's pings monitor the whole path.
 const KEEPALIVE_S: u32 = 15;
 /// Poll timeout when idle. A pending write uses the shorter one: poll may not see it unblock.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-const LOOK_OFTEN: Duration = Duration::from_millis(5);
+const IDLE_POLL: Duration = Duration::from_secs(1);
+const BUSY_POLL: Duration = Duration::from_millis(5);
 
 /// Logs in on a node, over its jump host if it has one.
 pub(super) fn open(target: &SshTarget, deadline: Instant) -> Result<Opened, TransportError> {
@@ -83,7 +83,7 @@ fn through(
     opened.session.set_blocking(false);
     opened.session.set_keepalive(false, KEEPALIVE_S);
     let Opened { session, socket } = opened;
-    let bridge = Bridge {
+    let bridge = JumpRelay {
         channel,
         session,
         socket,
@@ -122,7 +122,7 @@ impl Direction {
             Ok(count) => count,
             Err(error) => {
                 self.bytes.clear();
-                return unless_later(error);
+                return ignore_would_block(error);
             }
         };
         self.ended = count == 0;
@@ -139,12 +139,12 @@ impl Direction {
                 self.at += count;
                 Ok(count > 0)
             }
-            Err(error) => unless_later(error),
+            Err(error) => ignore_would_block(error),
         }
     }
 }
 
-fn unless_later(error: io::Error) -> io::Result<bool> {
+fn ignore_would_block(error: io::Error) -> io::Result<bool> {
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted => Ok(false),
         _ => Err(error),
@@ -152,7 +152,7 @@ fn unless_later(error: io::Error) -> io::Result<bool> {
 }
 
 /// Fields are dropped in order: the channel before its session.
-struct Bridge {
+struct JumpRelay {
     channel: Channel,
     session: Session,
     socket: OwnedFd,
@@ -161,7 +161,7 @@ struct Bridge {
     down: Direction,
 }
 
-impl Bridge {
+impl JumpRelay {
     /// Copies until either side closes or fails; the other side then sees EOF.
     fn run(mut self) {
         while let Ok(true) = self.turn() {}
@@ -205,14 +205,14 @@ impl Bridge {
         if !near.is_empty() {
             fds.push(PollFd::from_borrowed_fd(self.local.as_fd(), near));
         }
-        let look = if self.up.is_empty() {
-            LOOK_EVERY
+        let interval = if self.up.is_empty() {
+            IDLE_POLL
         } else {
-            LOOK_OFTEN
+            BUSY_POLL
         };
         let timeout = Timespec {
-            tv_sec: i64::try_from(look.as_secs()).unwrap_or(i64::MAX),
-            tv_nsec: i64::from(look.subsec_nanos()),
+            tv_sec: i64::try_from(interval.as_secs()).unwrap_or(i64::MAX),
+            tv_nsec: i64::from(interval.subsec_nanos()),
         };
         match poll(&mut fds, Some(&timeout)) {
             Ok(0) => {

@@ -11,7 +11,7 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use thiserror::Error;
 
-use crate::host::shell_word;
+use crate::host::shell_quote;
 
 /// Longest key file that is read, in bytes.
 const KEY_LIMIT_BYTES: u64 = 64 * 1024;
@@ -22,17 +22,17 @@ const FIELDS_BEFORE_COUNT: usize = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyFile {
-    Open,
+    Unencrypted,
     /// Has a passphrase. Holds the public key, if the file or its `.pub` provides it.
-    Locked(Option<Vec<u8>>),
+    Encrypted(Option<Vec<u8>>),
 }
 
 impl KeyFile {
     /// Whether an ssh-agent's key may be this one. True if this file's public key is unknown.
     pub(crate) fn may_be(&self, public: &[u8]) -> bool {
         match self {
-            Self::Locked(Some(own)) => own == public,
-            Self::Locked(None) | Self::Open => true,
+            Self::Encrypted(Some(own)) => own == public,
+            Self::Encrypted(None) | Self::Unencrypted => true,
         }
     }
 }
@@ -60,8 +60,8 @@ pub(crate) enum KeyFileError {
     Other { path: String },
 }
 
-pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
-    let path = shell_word(&file.to_string_lossy());
+pub(crate) fn inspect(file: &Path) -> Result<KeyFile, KeyFileError> {
+    let path = shell_quote(&file.to_string_lossy());
     let mut bytes = Vec::new();
     let read = File::open(file).and_then(|open| open.take(KEY_LIMIT_BYTES).read_to_end(&mut bytes));
     match read {
@@ -97,14 +97,14 @@ pub(crate) fn look(file: &Path) -> Result<KeyFile, KeyFileError> {
             .decode(body)
             .ok()
             .and_then(|body| of_openssh(&body))
-            .unwrap_or(KeyFile::Open));
+            .unwrap_or(KeyFile::Unencrypted));
     }
     let locked = begin.contains("ENCRYPTED")
         || lines.any(|line| line.starts_with("Proc-Type:") && line.contains("ENCRYPTED"));
     Ok(if locked {
-        KeyFile::Locked(public_beside(file))
+        KeyFile::Encrypted(public_beside(file))
     } else {
-        KeyFile::Open
+        KeyFile::Unencrypted
     })
 }
 
@@ -116,10 +116,10 @@ fn of_openssh(body: &[u8]) -> Option<KeyFile> {
         field(&mut rest)?;
     }
     if cipher == b"none" {
-        return Some(KeyFile::Open);
+        return Some(KeyFile::Unencrypted);
     }
     rest = rest.get(size_of::<u32>()..)?;
-    Some(KeyFile::Locked(field(&mut rest).map(<[u8]>::to_vec)))
+    Some(KeyFile::Encrypted(field(&mut rest).map(<[u8]>::to_vec)))
 }
 
 /// Consumes one length-prefixed field.
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_with_a_passphrase_is_known_in_every_form_and_tells_its_public_half() {
+    fn encrypted_keys_are_detected_in_every_format() {
         let folder = tempfile::tempdir().unwrap();
         for (kind, form, passphrase) in [
             ("ed25519", None, ""),
@@ -161,11 +161,11 @@ mod tests {
             keygen.args(form.iter().flat_map(|form| ["-m", form]));
             assert!(keygen.status().unwrap().success());
             let expected = match passphrase {
-                "" => KeyFile::Open,
-                _ => KeyFile::Locked(public_beside(&file)),
+                "" => KeyFile::Unencrypted,
+                _ => KeyFile::Encrypted(public_beside(&file)),
             };
-            assert!(!matches!(expected, KeyFile::Locked(None)));
-            assert_eq!(look(&file).unwrap(), expected, "{}", file.display());
+            assert!(!matches!(expected, KeyFile::Encrypted(None)));
+            assert_eq!(inspect(&file).unwrap(), expected, "{}", file.display());
             // As an editor on Windows saves it, and with notes before it.
             let text = fs::read_to_string(&file).unwrap();
             for text in [
@@ -173,7 +173,7 @@ mod tests {
                 format!("Bag Attributes\n    friendlyName: me\n{text}"),
             ] {
                 fs::write(&file, &text).unwrap();
-                assert_eq!(look(&file).unwrap(), expected, "{text}");
+                assert_eq!(inspect(&file).unwrap(), expected, "{text}");
             }
         }
     }
@@ -185,20 +185,20 @@ mod tests {
         let file = folder.path().join("id");
         let text = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n";
         fs::write(&file, text).unwrap();
-        assert!(look(&file).unwrap().may_be(b"any"));
+        assert!(inspect(&file).unwrap().may_be(b"any"));
         fs::write(folder.path().join("id.pub"), "ssh-rsa AAAA me\n").unwrap();
-        let key = look(&file).unwrap();
+        let key = inspect(&file).unwrap();
         assert!(key.may_be(&[0; 3]) && !key.may_be(b"any"));
     }
 
     #[test]
-    fn what_is_no_private_key_is_refused_with_a_remedy() {
+    fn other_files_are_refused_with_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("id.pub");
-        let said = look(&file).unwrap_err().to_string();
+        let message = inspect(&file).unwrap_err().to_string();
         assert!(
-            said.contains("does not exist (remedy: ssh-keygen"),
-            "{said}"
+            message.contains("does not exist (remedy: ssh-keygen"),
+            "{message}"
         );
         for (text, words) in [
             ("ssh-ed25519 AAAA me\n", "is a public key"),
@@ -207,8 +207,11 @@ mod tests {
             ("", "holds no private key"),
         ] {
             fs::write(&file, text).unwrap();
-            let said = look(&file).unwrap_err().to_string();
-            assert!(said.contains(words) && said.contains("remedy"), "{said}");
+            let message = inspect(&file).unwrap_err().to_string();
+            assert!(
+                message.contains(words) && message.contains("remedy"),
+                "{message}"
+            );
         }
     }
 }

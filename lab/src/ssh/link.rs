@@ -19,7 +19,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    self, CHUNK_BYTES, Frame, Kind,
+    self, CHUNK_BYTES, Frame, FrameKind,
     message::{End, Hello, Request},
     window::{ReceiveWindow, SendWindow},
 };
@@ -30,7 +30,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 pub(super) const MAX_STREAMS: usize = 512;
 
 #[derive(Clone, Debug)]
-pub(super) enum Event {
+pub(super) enum StreamEvent {
     /// The connection is established.
     Opened,
     /// Bytes: stdout, a file's, a socket's.
@@ -46,19 +46,19 @@ pub(super) enum Event {
 }
 
 /// One connection to one agent.
-pub(super) struct Link {
+pub(super) struct AgentLink {
     hello: Hello,
     wake: OwnedFd,
-    state: Mutex<State>,
+    state: Mutex<LinkState>,
     permits: Arc<Semaphore>,
-    /// Milliseconds from `born` to the last data from the agent.
-    heard_ms: AtomicU64,
-    born: Instant,
+    /// Milliseconds from `created` to the last data from the agent.
+    last_activity_ms: AtomicU64,
+    created: Instant,
     ended: watch::Sender<bool>,
 }
 
 #[derive(Default)]
-struct State {
+struct LinkState {
     control: Vec<u8>,
     data: VecDeque<Vec<u8>>,
     streams: HashMap<u32, Arc<StreamState>>,
@@ -73,16 +73,16 @@ struct StreamState {
 
 #[derive(Default)]
 struct StreamInner {
-    events: VecDeque<Event>,
+    events: VecDeque<StreamEvent>,
     /// The final event, which every further read returns.
-    last: Option<Event>,
+    last: Option<StreamEvent>,
     send: SendWindow,
     receive: ReceiveWindow,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
-impl Link {
+impl AgentLink {
     ///
     /// # Errors
     /// If the eventfd cannot be created.
@@ -92,8 +92,8 @@ impl Link {
             wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             state: Mutex::default(),
             permits: Arc::new(Semaphore::new(MAX_STREAMS)),
-            heard_ms: AtomicU64::new(0),
-            born: Instant::now(),
+            last_activity_ms: AtomicU64::new(0),
+            created: Instant::now(),
             ended: watch::Sender::new(false),
         })
     }
@@ -112,7 +112,7 @@ impl Link {
     ///
     /// # Errors
     /// Why the link is lost, if it is.
-    pub(super) async fn open(self: &Arc<Self>, request: &Request) -> Result<Handle, String> {
+    pub(super) async fn open(self: &Arc<Self>, request: &Request) -> Result<StreamHandle, String> {
         let payload = serde_json::to_vec(request).map_err(|error| error.to_string())?;
         let permit = Arc::clone(&self.permits)
             .acquire_owned()
@@ -130,14 +130,14 @@ impl Link {
                 .last_stream
                 .checked_add(1)
                 .ok_or("its stream numbers are used up")?;
-            frame::encode(id, Kind::Open, &payload, &mut state.control)
+            frame::encode(id, FrameKind::Open, &payload, &mut state.control)
                 .map_err(|error| error.to_string())?;
             state.last_stream = id;
             state.streams.insert(id, Arc::clone(&stream));
             id
         };
         self.wake();
-        Ok(Handle {
+        Ok(StreamHandle {
             id,
             link: Arc::clone(self),
             stream,
@@ -152,7 +152,7 @@ impl Link {
     }
 
     /// Abandons the link if the agent has been silent for that long.
-    pub(super) fn suspect(&self, silent_for: Duration) {
+    pub(super) fn give_up_if_silent(&self, silent_for: Duration) {
         if self.silence() >= silent_for {
             self.give_up("the agent does not answer");
         }
@@ -164,7 +164,7 @@ impl Link {
         let _ = self.ended.subscribe().wait_for(|ended| *ended).await;
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LinkState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -175,13 +175,13 @@ impl Link {
 }
 
 /// The actor's side.
-impl Link {
+impl AgentLink {
     /// Readable when there is something for the actor.
     pub(super) fn wake_fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
     }
 
-    /// Resets [`Link::wake_fd`]. Check for work afterwards, or a wake-up can be lost.
+    /// Resets [`AgentLink::wake_fd`]. Check for work afterwards, or a wake-up can be lost.
     pub(super) fn clear_wake(&self) {
         // An error means that it was already reset.
         let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
@@ -206,19 +206,19 @@ impl Link {
 
     pub(super) fn ping(&self) {
         // A ping without payload is never too long.
-        let _ = frame::encode(0, Kind::Ping, &[], &mut self.lock().control);
+        let _ = frame::encode(0, FrameKind::Ping, &[], &mut self.lock().control);
     }
 
     /// Records that data arrived from the agent.
-    pub(super) fn heard(&self) {
-        let now = u64::try_from(self.born.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.heard_ms.store(now, Ordering::Relaxed);
+    pub(super) fn record_activity(&self) {
+        let now = u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.last_activity_ms.store(now, Ordering::Relaxed);
     }
 
     /// Time since data last arrived.
     pub(super) fn silence(&self) -> Duration {
-        let heard = Duration::from_millis(self.heard_ms.load(Ordering::Relaxed));
-        self.born.elapsed().saturating_sub(heard)
+        let heard = Duration::from_millis(self.last_activity_ms.load(Ordering::Relaxed));
+        self.created.elapsed().saturating_sub(heard)
     }
 
     /// Hands a frame of the agent to its stream.
@@ -227,13 +227,13 @@ impl Link {
     /// A description of the protocol violation.
     pub(super) fn deliver(&self, frame: Frame) -> Result<(), String> {
         match frame.kind {
-            Kind::Pong => return Ok(()),
+            FrameKind::Pong => return Ok(()),
             // The hello was consumed before the link existed. Nine zero bytes also decode as a hello,
             // so accepting another would hide a loss of framing.
             kind if kind.is_connection() => return Err(format!("a second {kind:?} frame")),
             _ => {}
         }
-        let is_end = frame.kind == Kind::End;
+        let is_end = frame.kind == FrameKind::End;
         let id = frame.stream;
         let stream = {
             let mut state = self.lock();
@@ -260,11 +260,11 @@ impl Link {
             std::mem::take(&mut state.streams)
         };
         for stream in streams.into_values() {
-            stream.finish(Event::Lost(reason.to_owned()));
+            stream.finish(StreamEvent::Lost(reason.to_owned()));
         }
     }
 
-    /// Wakes [`Link::wait_ended`].
+    /// Wakes [`AgentLink::wait_ended`].
     pub(super) fn ended(&self) {
         self.ended.send_replace(true);
     }
@@ -278,20 +278,20 @@ impl StreamState {
     fn deliver(&self, frame: Frame) -> Result<(), String> {
         let mut inner = self.lock();
         match frame.kind {
-            Kind::Data | Kind::DataError => {
+            FrameKind::Data | FrameKind::DataError => {
                 inner
                     .receive
                     .receive(frame.payload.len())
                     .map_err(|error| error.to_string())?;
-                inner.events.push_back(if frame.kind == Kind::Data {
-                    Event::Data(frame.payload)
+                inner.events.push_back(if frame.kind == FrameKind::Data {
+                    StreamEvent::Data(frame.payload)
                 } else {
-                    Event::DataError(frame.payload)
+                    StreamEvent::DataError(frame.payload)
                 });
             }
-            Kind::Opened => inner.events.push_back(Event::Opened),
-            Kind::Eof => inner.events.push_back(Event::Eof),
-            Kind::Credit => {
+            FrameKind::Opened => inner.events.push_back(StreamEvent::Opened),
+            FrameKind::Eof => inner.events.push_back(StreamEvent::Eof),
+            FrameKind::Credit => {
                 let bytes = frame.credit().map_err(|error| error.to_string())?;
                 inner.send.grant(bytes).map_err(|error| error.to_string())?;
                 if let Some(writer) = inner.writer.take() {
@@ -299,11 +299,11 @@ impl StreamState {
                 }
                 return Ok(());
             }
-            Kind::End => {
+            FrameKind::End => {
                 let end = serde_json::from_slice(&frame.payload)
                     .map_err(|error| format!("an end that cannot be read: {error}"))?;
                 drop(inner);
-                self.finish(Event::End(end));
+                self.finish(StreamEvent::End(end));
                 return Ok(());
             }
             kind => return Err(format!("a {kind:?} frame is not for the controller")),
@@ -314,7 +314,7 @@ impl StreamState {
         Ok(())
     }
 
-    fn finish(&self, last: Event) {
+    fn finish(&self, last: StreamEvent) {
         let mut inner = self.lock();
         inner.last.get_or_insert(last);
         for waker in [inner.reader.take(), inner.writer.take()]
@@ -327,20 +327,20 @@ impl StreamState {
 }
 
 /// A caller's end of a stream. Dropping it early cancels the request on the node.
-pub(super) struct Handle {
+pub(super) struct StreamHandle {
     id: u32,
-    link: Arc<Link>,
+    link: Arc<AgentLink>,
     stream: Arc<StreamState>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Handle {
-    pub(super) fn link(&self) -> &Arc<Link> {
+impl StreamHandle {
+    pub(super) fn link(&self) -> &Arc<AgentLink> {
         &self.link
     }
 
     /// The next event. The final event repeats.
-    pub(super) fn poll_event(&self, context: &mut Context<'_>) -> Poll<Event> {
+    pub(super) fn poll_event(&self, context: &mut Context<'_>) -> Poll<StreamEvent> {
         let mut inner = self.stream.lock();
         if let Some(event) = inner.events.pop_front() {
             return Poll::Ready(event);
@@ -352,7 +352,7 @@ impl Handle {
         Poll::Pending
     }
 
-    pub(super) async fn event(&self) -> Event {
+    pub(super) async fn event(&self) -> StreamEvent {
         std::future::poll_fn(|context| self.poll_event(context)).await
     }
 
@@ -364,7 +364,7 @@ impl Handle {
             // Four bytes are never too long.
             let _ = frame::encode(
                 self.id,
-                Kind::Credit,
+                FrameKind::Credit,
                 &grant.to_be_bytes(),
                 &mut state.control,
             );
@@ -387,7 +387,7 @@ impl Handle {
             }
             taken
         };
-        self.push_data(Kind::Data, &bytes[..taken]);
+        self.push_data(FrameKind::Data, &bytes[..taken]);
         Poll::Ready(Some(taken))
     }
 
@@ -404,15 +404,15 @@ impl Handle {
     }
 
     pub(super) fn eof(&self) {
-        self.push_data(Kind::Eof, &[]);
+        self.push_data(FrameKind::Eof, &[]);
     }
 
     /// How the stream ended, if it has.
-    pub(super) fn last(&self) -> Option<Event> {
+    pub(super) fn last(&self) -> Option<StreamEvent> {
         self.stream.lock().last.clone()
     }
 
-    fn push_data(&self, kind: Kind, payload: &[u8]) {
+    fn push_data(&self, kind: FrameKind, payload: &[u8]) {
         let mut frame = Vec::with_capacity(frame::HEAD_BYTES + payload.len());
         // A chunk is never too long.
         let _ = frame::encode(self.id, kind, payload, &mut frame);
@@ -425,7 +425,7 @@ impl Handle {
     }
 }
 
-impl Drop for Handle {
+impl Drop for StreamHandle {
     fn drop(&mut self) {
         if self.stream.lock().last.is_some() {
             return;
@@ -433,7 +433,7 @@ impl Drop for Handle {
         let mut state = self.link.lock();
         state.streams.remove(&self.id);
         // An empty payload cannot exceed the limit.
-        let _ = frame::encode(self.id, Kind::Cancel, &[], &mut state.control);
+        let _ = frame::encode(self.id, FrameKind::Cancel, &[], &mut state.control);
         drop(state);
         self.link.wake();
     }

@@ -21,7 +21,7 @@ mod hostkey;
 mod image;
 mod jump;
 pub(crate) mod keyfile;
-mod lane;
+mod lazy_session;
 mod link;
 pub(crate) mod plain;
 mod probing;
@@ -39,7 +39,8 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::frame::message::{
-    Clock, End, Ending, ExecEnd, ExecRequest, Hello, Request, SpawnRequest, Stat, Target,
+    ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello, Request, SpawnRequest,
+    Stat,
 };
 use rustix::time::{ClockId, clock_gettime};
 
@@ -52,9 +53,9 @@ use crate::transport::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport, TransportError,
 };
 use crate::watch::Watches;
-use call::Call;
-use lane::Lane;
-use link::{Event, Handle};
+use call::TransportCall;
+use lazy_session::LazySession;
+use link::{StreamEvent, StreamHandle};
 use tunnel::Tunnel;
 
 /// Time for a call that has no timeout of its own.
@@ -65,8 +66,8 @@ const CLOCK_ROUNDS: usize = 12;
 /// SSH to `harness-agent` on one node.
 pub struct SshTransport {
     target: Arc<SshTarget>,
-    control: Lane,
-    bulk: Lane,
+    control: LazySession,
+    bulk: LazySession,
 }
 
 impl SshTransport {
@@ -75,8 +76,8 @@ impl SshTransport {
     pub fn new(target: SshTarget) -> Self {
         let target = Arc::new(target);
         Self {
-            control: Lane::new(Arc::clone(&target), "control"),
-            bulk: Lane::new(Arc::clone(&target), "bulk"),
+            control: LazySession::new(Arc::clone(&target), "control"),
+            bulk: LazySession::new(Arc::clone(&target), "bulk"),
             target,
         }
     }
@@ -91,7 +92,7 @@ impl SshTransport {
     /// # Errors
     /// If the connection fails.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
-        let call = Call::new(&self.target, "say hello".into(), CALL_TIMEOUT);
+        let call = TransportCall::new(&self.target, "say hello".into(), CALL_TIMEOUT);
         let handle = call.open(&self.control, |_| Request::Clock).await?;
         Ok(handle.link().hello().clone())
     }
@@ -110,16 +111,16 @@ impl SshTransport {
             .finish(&handle, async { Ok(handle.event().await) })
             .await?;
         match end {
-            Event::End(End::Stat(stat)) => Ok(stat),
+            StreamEvent::End(End::Stat(stat)) => Ok(stat),
             other => Err(call.unexpected(other)),
         }
     }
 
-    fn call(&self, what: String, timeout: Duration) -> Call {
-        Call::new(&self.target, what, timeout)
+    fn call(&self, what: String, timeout: Duration) -> TransportCall {
+        TransportCall::new(&self.target, what, timeout)
     }
 
-    async fn clock_round(&self, call: &Call) -> Result<ClockOffset, TransportError> {
+    async fn clock_round(&self, call: &TransportCall) -> Result<ClockOffset, TransportError> {
         let handle = call.open(&self.control, |_| Request::Clock).await?;
         // The first round trip may have to connect, so it is not timed.
         call.finish(&handle, async { Ok(handle.event().await) })
@@ -130,7 +131,7 @@ impl SshTransport {
             .finish(&handle, async { Ok(handle.event().await) })
             .await?;
         let after = own_clock();
-        let Event::End(End::Clock(node)) = event else {
+        let StreamEvent::End(End::Clock(node)) = event else {
             return Err(call.unexpected(event));
         };
         Ok(offset(before, node, after))
@@ -139,8 +140,8 @@ impl SshTransport {
 
 /// The command that enables passwordless sudo for `user`, given sudo's error output. The file name is
 /// sanitized because sudo ignores names with a dot.
-pub(crate) fn sudo_remedy(user: &str, said: &str) -> String {
-    let install = match said.contains("not found") {
+pub(crate) fn sudo_remedy(user: &str, stderr: &str) -> String {
+    let install = match stderr.contains("not found") {
         true => "apt-get install sudo; ",
         false => "",
     };
@@ -148,7 +149,7 @@ pub(crate) fn sudo_remedy(user: &str, said: &str) -> String {
     format!("there, as root: {install}echo '{user} ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/{file}")
 }
 
-fn utf8(call: &Call, path: &Path) -> Result<String, TransportError> {
+fn utf8(call: &TransportCall, path: &Path) -> Result<String, TransportError> {
     path.to_str().map(str::to_owned).ok_or_else(|| {
         call.refused_with(io::Error::new(
             io::ErrorKind::InvalidInput,
@@ -161,12 +162,12 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn own_clock() -> Clock {
+fn own_clock() -> ClockReading {
     let monotonic = clock_gettime(ClockId::Monotonic);
     let wall = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
-    Clock {
+    ClockReading {
         wall_ns: i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX),
         monotonic_ns: monotonic
             .tv_sec
@@ -177,7 +178,7 @@ fn own_clock() -> Clock {
 
 /// The node read its clocks between `before` and `after`, so the midpoint errs by at most half the round
 /// trip.
-fn offset(before: Clock, node: Clock, after: Clock) -> ClockOffset {
+fn offset(before: ClockReading, node: ClockReading, after: ClockReading) -> ClockOffset {
     let middle = |before: i64, after: i64| before + (after - before) / 2;
     let round_trip_ns = (after.monotonic_ns - before.monotonic_ns).max(0);
     ClockOffset {
@@ -189,16 +190,16 @@ fn offset(before: Clock, node: Clock, after: Clock) -> ClockOffset {
 
 /// Collects a command's output until it exits.
 async fn collect(
-    call: &Call,
-    handle: &Handle,
+    call: &TransportCall,
+    handle: &StreamHandle,
     limit_bytes: usize,
 ) -> Result<(ExecEnd, Vec<u8>, Vec<u8>), TransportError> {
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     loop {
         let (output, bytes) = match handle.event().await {
-            Event::Data(bytes) => (&mut stdout, bytes),
-            Event::DataError(bytes) => (&mut stderr, bytes),
-            Event::End(End::Exec(end)) => return Ok((end, stdout, stderr)),
+            StreamEvent::Data(bytes) => (&mut stdout, bytes),
+            StreamEvent::DataError(bytes) => (&mut stderr, bytes),
+            StreamEvent::End(End::Exec(end)) => return Ok((end, stdout, stderr)),
             other => return Err(call.unexpected(other)),
         };
         if output.len() + bytes.len() > limit_bytes {
@@ -280,7 +281,7 @@ impl Transport for SshTransport {
             .finish(&handle, async { Ok(handle.event().await) })
             .await?;
         match end {
-            Event::End(End::Spawned { pid }) => Ok(pid),
+            StreamEvent::End(End::Spawned { pid }) => Ok(pid),
             other => Err(call.unexpected(other)),
         }
     }
@@ -303,11 +304,11 @@ impl Transport for SshTransport {
             let mut content = Vec::new();
             loop {
                 match handle.event().await {
-                    Event::Data(bytes) if content.len() + bytes.len() <= limit_bytes => {
+                    StreamEvent::Data(bytes) if content.len() + bytes.len() <= limit_bytes => {
                         content.extend_from_slice(&bytes);
                         handle.consumed(bytes.len());
                     }
-                    Event::End(End::File { .. }) => return Ok(content),
+                    StreamEvent::End(End::File { .. }) => return Ok(content),
                     other => return Err(call.unexpected(other)),
                 }
             }
@@ -328,7 +329,7 @@ impl Transport for SshTransport {
                 handle.eof();
             }
             match handle.event().await {
-                Event::End(End::File { .. }) => Ok(()),
+                StreamEvent::End(End::File { .. }) => Ok(()),
                 other => Err(call.unexpected(other)),
             }
         };
@@ -355,9 +356,9 @@ impl Transport for SshTransport {
     ) -> Result<Box<dyn NodeStream>, TransportError> {
         let call = self.call(format!("connect to {address:?}"), timeout);
         let target = match address {
-            Address::Tcp(address) => Target::Tcp(*address),
-            Address::Unix(path) => Target::Unix(utf8(&call, path)?),
-            Address::Abstract(name) => Target::Abstract(name.clone()),
+            Address::Tcp(address) => ConnectTarget::Tcp(*address),
+            Address::Unix(path) => ConnectTarget::Unix(utf8(&call, path)?),
+            Address::Abstract(name) => ConnectTarget::Abstract(name.clone()),
         };
         let request = |left| Request::Connect {
             target: target.clone(),
@@ -368,7 +369,7 @@ impl Transport for SshTransport {
             .finish(&handle, async { Ok(handle.event().await) })
             .await?;
         match opened {
-            Event::Opened => Ok(Box::new(Tunnel::new(handle))),
+            StreamEvent::Opened => Ok(Box::new(Tunnel::new(handle))),
             other => Err(call.unexpected(other)),
         }
     }

@@ -21,7 +21,7 @@ use crate::transport::TransportError;
 const OUTPUT_LIMIT_BYTES: u64 = 256 * 1024;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Ran {
+pub(crate) struct PlainOutput {
     pub code: i32,
     /// Stdout and stderr, merged.
     pub text: String,
@@ -33,7 +33,7 @@ pub(crate) struct PlainSession {
 }
 
 /// A running command. Dropping this closes its stdin.
-pub(crate) struct Running {
+pub(crate) struct PlainCommand {
     _channel: Channel,
 }
 
@@ -51,7 +51,7 @@ impl PlainSession {
         script: &str,
         as_root: bool,
         deadline: Instant,
-    ) -> Result<Ran, TransportError> {
+    ) -> Result<PlainOutput, TransportError> {
         let login = Login::of_node(&self.target);
         let become_root = if as_root { "sudo -n " } else { "" };
         let mut channel = self.start(&format!("exec {become_root}/bin/sh -s"), deadline)?;
@@ -67,7 +67,7 @@ impl PlainSession {
             .wait_close()
             .and_then(|()| channel.exit_status())
             .map_err(|error| login.failed("a script did not end", &error))?;
-        Ok(Ran {
+        Ok(PlainOutput {
             code,
             text: String::from_utf8_lossy(&bytes).into_owned(),
         })
@@ -78,7 +78,7 @@ impl PlainSession {
         &self,
         command: &str,
         deadline: Instant,
-    ) -> Result<(Running, String), TransportError> {
+    ) -> Result<(PlainCommand, String), TransportError> {
         let login = Login::of_node(&self.target);
         let mut channel = self.start(command, deadline)?;
         let mut line = Vec::new();
@@ -93,7 +93,7 @@ impl PlainSession {
             line.push(byte[0]);
         }
         let line = String::from_utf8_lossy(&line).into_owned();
-        Ok((Running { _channel: channel }, line))
+        Ok((PlainCommand { _channel: channel }, line))
     }
 
     fn start(&self, command: &str, deadline: Instant) -> Result<Channel, TransportError> {

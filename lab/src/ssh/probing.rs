@@ -12,8 +12,8 @@ use harness_core::frame::{
 
 use super::{
     SshTransport,
-    call::Call,
-    link::{Event, Handle},
+    call::TransportCall,
+    link::{StreamEvent, StreamHandle},
     tunnel::io_error,
     utf8,
 };
@@ -40,7 +40,7 @@ impl Probes for SshTransport {
         let handle = call
             .open(&self.control, |_| Request::Probe(request.clone()))
             .await?;
-        let mut lines = Lines::default();
+        let mut lines = ReportDecoder::default();
         let first = call
             .finish(&handle, first_line(&call, &handle, &mut lines))
             .await?;
@@ -58,15 +58,15 @@ impl Probes for SshTransport {
 }
 
 async fn first_line(
-    call: &Call,
-    handle: &Handle,
-    lines: &mut Lines,
+    call: &TransportCall,
+    handle: &StreamHandle,
+    lines: &mut ReportDecoder,
 ) -> Result<ProbeArmed, TransportError> {
     loop {
         match handle.event().await {
-            Event::Data(bytes) => lines.push(handle, &bytes),
+            StreamEvent::Data(bytes) => lines.push(handle, &bytes),
             // Keep the agent's message: unlike the errno, it has the remedy.
-            Event::End(End::Failed(failure)) => {
+            StreamEvent::End(End::Failed(failure)) => {
                 let kind = io_error(&failure).kind();
                 return Err(call.refused_with(io::Error::new(kind, failure.message)));
             }
@@ -83,8 +83,8 @@ async fn first_line(
 
 /// Reads reports until the probe ends, is disarmed or is dropped.
 async fn follow(
-    handle: &Handle,
-    mut lines: Lines,
+    handle: &StreamHandle,
+    mut lines: ReportDecoder,
     driver: &ProbeDriver,
 ) -> Result<harness_core::frame::probe::ProbeEnd, String> {
     let stop = Arc::clone(&driver.stop);
@@ -95,7 +95,7 @@ async fn follow(
                 driver.progress.send_modify(|progress| progress.note(hit));
             }
         }
-        let patience = async {
+        let timeout = async {
             match give_up {
                 Some(at) => tokio::time::sleep_until(at).await,
                 None => std::future::pending().await,
@@ -103,10 +103,10 @@ async fn follow(
         };
         tokio::select! {
             event = handle.event() => match event {
-                Event::Data(bytes) => lines.push(handle, &bytes),
-                Event::End(End::Probed(end)) => return Ok(end),
-                Event::End(End::Failed(failure)) => return Err(failure.message),
-                Event::Lost(detail) => return Err(detail),
+                StreamEvent::Data(bytes) => lines.push(handle, &bytes),
+                StreamEvent::End(End::Probed(end)) => return Ok(end),
+                StreamEvent::End(End::Failed(failure)) => return Err(failure.message),
+                StreamEvent::Lost(detail) => return Err(detail),
                 _ => return Err("the agent sent an unexpected event".into()),
             },
             () = stop.notified(), if give_up.is_none() => {
@@ -115,7 +115,7 @@ async fn follow(
             }
             // The handle is dropped then, which cancels the stream.
             () = driver.progress.closed() => return Err("it was dropped".into()),
-            () = patience => return Err(unanswered(PROBE_TIMEOUT)),
+            () = timeout => return Err(unanswered(PROBE_TIMEOUT)),
         }
     }
 }
@@ -126,13 +126,13 @@ fn unanswered(after: Duration) -> String {
 
 /// Splits the stream into JSON lines.
 #[derive(Default)]
-struct Lines {
+struct ReportDecoder {
     buffer: Vec<u8>,
     start: usize,
 }
 
-impl Lines {
-    fn push(&mut self, handle: &Handle, bytes: &[u8]) {
+impl ReportDecoder {
+    fn push(&mut self, handle: &StreamHandle, bytes: &[u8]) {
         self.buffer.drain(..self.start);
         self.start = 0;
         self.buffer.extend_from_slice(bytes);

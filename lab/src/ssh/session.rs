@@ -148,18 +148,21 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
         detail,
     };
     let result = match login.auth {
-        Auth::KeyFile(file) => match keyfile::look(file) {
+        Auth::KeyFile(file) => match keyfile::inspect(file) {
             Err(error) => return Err(refused(remedy::chain(&error))),
-            Ok(KeyFile::Open) => session
+            Ok(KeyFile::Unencrypted) => session
                 .userauth_pubkey_file(login.user, None, file, None)
                 .map_err(|error| (error, format!("with the key file {}", file.display()))),
-            Ok(key @ KeyFile::Locked(_)) => match authenticate_by_agent(login, session, Some(&key))
-            {
-                Err(error) if !is_of_the_way(&error) => {
-                    return Err(refused(locked(file, &error)));
+            Ok(key @ KeyFile::Encrypted(_)) => {
+                match authenticate_by_agent(login, session, Some(&key)) {
+                    Err(error) if !is_connection_error(&error) => {
+                        return Err(refused(locked(file, &error)));
+                    }
+                    result => {
+                        result.map_err(|error| (error, "with a key of the ssh-agent".to_owned()))
+                    }
                 }
-                result => result.map_err(|error| (error, "with a key of the ssh-agent".to_owned())),
-            },
+            }
         },
         Auth::Agent => authenticate_by_agent(login, session, None)
             .map_err(|error| (error, "with the keys of the ssh-agent".to_owned())),
@@ -167,7 +170,7 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
     match result {
         Ok(()) if session.authenticated() => Ok(()),
         Ok(()) => Err(refused("the server requires more than a key".into())),
-        Err((error, tried)) if is_of_the_way(&error) => Err(login.failed(&tried, &error)),
+        Err((error, tried)) if is_connection_error(&error) => Err(login.failed(&tried, &error)),
         Err((error, tried)) => Err(refused(format!(
             "{tried}: {} (remedy: {})",
             error.message(),
@@ -178,7 +181,7 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
 
 /// The message for an encrypted key that the ssh-agent cannot log in with.
 fn locked(file: &Path, error: &ssh2::Error) -> String {
-    let word = host::shell_word(&file.to_string_lossy());
+    let word = host::shell_quote(&file.to_string_lossy());
     format!(
         "the key file {} has a passphrase, and the ssh-agent cannot log in with it: {} (remedy: eval \"$(ssh-agent)\" unless one runs, then ssh-add {word})",
         file.display(),
@@ -190,7 +193,7 @@ fn locked(file: &Path, error: &ssh2::Error) -> String {
 fn how_to_authorize(login: &Login<'_>) -> String {
     let over = login.jump.map(|jump| {
         let address = display_address(&jump.host, jump.port);
-        let jump = host::shell_word(&format!("ProxyJump={}@{address}", jump.user));
+        let jump = host::shell_quote(&format!("ProxyJump={}@{address}", jump.user));
         format!(" -o {jump}")
     });
     format!(
@@ -238,10 +241,10 @@ fn authenticate_by_agent(
 /// From libssh2.h.
 const LIBSSH2_ERROR_AUTHENTICATION_FAILED: i32 = -18;
 /// Connection errors in libssh2.h: socket send, timeout, disconnect, socket receive.
-const ERRORS_OF_THE_WAY: [i32; 4] = [-7, -9, -13, -43];
+const CONNECTION_ERRORS: [i32; 4] = [-7, -9, -13, -43];
 
-fn is_of_the_way(error: &ssh2::Error) -> bool {
-    matches!(error.code(), ssh2::ErrorCode::Session(code) if ERRORS_OF_THE_WAY.contains(&code))
+fn is_connection_error(error: &ssh2::Error) -> bool {
+    matches!(error.code(), ssh2::ErrorCode::Session(code) if CONNECTION_ERRORS.contains(&code))
 }
 
 /// The time left until a deadline; never zero.
@@ -264,16 +267,17 @@ mod tests {
     use crate::ssh::sudo_remedy;
 
     #[test]
-    fn sudo_reads_the_file_that_it_is_told_to() {
-        let said = sudo_remedy("first.last", "a password is required");
+    fn sudoers_file_name_has_no_dot() {
+        let command_line = sudo_remedy("first.last", "a password is required");
         assert!(
-            said.ends_with("echo 'first.last ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/first-last"),
-            "{said}"
+            command_line
+                .ends_with("echo 'first.last ALL=(ALL) NOPASSWD:ALL' >/etc/sudoers.d/first-last"),
+            "{command_line}"
         );
     }
 
     #[test]
-    fn a_key_is_let_in_over_the_host_that_is_hopped_over() {
+    fn ssh_copy_id_uses_the_jump_host() {
         let mut target = SshTarget {
             name: "n1".into(),
             host: "192.0.2.11".into(),

@@ -13,11 +13,11 @@ use std::{
 use harness_core::frame::message::{End, Failure};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::link::{Event, Handle};
+use super::link::{StreamEvent, StreamHandle};
 
 /// The stream that [`crate::Transport::connect`] gives.
 pub(super) struct Tunnel {
-    handle: Handle,
+    handle: StreamHandle,
     unread: Vec<u8>,
     read_at: usize,
     ended: bool,
@@ -26,7 +26,7 @@ pub(super) struct Tunnel {
 
 impl Tunnel {
     /// A tunnel on a stream that was opened.
-    pub(super) fn new(handle: Handle) -> Self {
+    pub(super) fn new(handle: StreamHandle) -> Self {
         Self {
             handle,
             unread: Vec::new(),
@@ -57,19 +57,21 @@ impl AsyncRead for Tunnel {
                 return Poll::Ready(Ok(()));
             }
             match ready!(this.handle.poll_event(context)) {
-                Event::Data(bytes) => {
+                StreamEvent::Data(bytes) => {
                     this.unread = bytes;
                     this.read_at = 0;
                 }
-                Event::Eof | Event::End(End::Closed) => this.ended = true,
-                Event::End(End::Failed(failure)) => return Poll::Ready(Err(io_error(&failure))),
-                Event::Lost(reason) => {
+                StreamEvent::Eof | StreamEvent::End(End::Closed) => this.ended = true,
+                StreamEvent::End(End::Failed(failure)) => {
+                    return Poll::Ready(Err(io_error(&failure)));
+                }
+                StreamEvent::Lost(reason) => {
                     return Poll::Ready(Err(io::Error::new(
                         io::ErrorKind::ConnectionAborted,
                         reason,
                     )));
                 }
-                Event::Opened | Event::DataError(_) | Event::End(_) => {
+                StreamEvent::Opened | StreamEvent::DataError(_) | StreamEvent::End(_) => {
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
             }
@@ -94,8 +96,8 @@ impl AsyncWrite for Tunnel {
         match ready!(self.handle.poll_send(context, bytes)) {
             Some(count) => Poll::Ready(Ok(count)),
             None => Poll::Ready(Err(match self.handle.last() {
-                Some(Event::End(End::Failed(failure))) => io_error(&failure),
-                Some(Event::Lost(reason)) => {
+                Some(StreamEvent::End(End::Failed(failure))) => io_error(&failure),
+                Some(StreamEvent::Lost(reason)) => {
                     io::Error::new(io::ErrorKind::ConnectionAborted, reason)
                 }
                 _ => io::ErrorKind::BrokenPipe.into(),

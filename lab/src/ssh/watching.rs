@@ -10,12 +10,12 @@ use tokio::sync::oneshot;
 
 use super::{
     SshTransport,
-    link::{Event, Handle},
+    link::{StreamEvent, StreamHandle},
     tunnel::io_error,
 };
 use crate::{
     transport::TransportError,
-    watch::{WatchHit, WatchRequest, Watches, Watching},
+    watch::{NodeWatch, WatchHit, WatchRequest, Watches},
 };
 
 /// Timeout for setting up a watch; thousands of folders take a second.
@@ -23,16 +23,16 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[async_trait]
 impl Watches for SshTransport {
-    async fn watch(&self, request: WatchRequest) -> Result<Watching, TransportError> {
+    async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError> {
         let call = self.call("watch".to_owned(), WATCH_TIMEOUT);
         let handle = call
             .open(&self.control, |_| Request::Watch(request.clone()))
             .await?;
         let opened = async {
             match handle.event().await {
-                Event::Opened => Ok(()),
+                StreamEvent::Opened => Ok(()),
                 // Keep the agent's message: unlike the errno, it has the remedy.
-                Event::End(End::Failed(failure)) => {
+                StreamEvent::End(End::Failed(failure)) => {
                     let kind = io_error(&failure).kind();
                     Err(call.refused_with(io::Error::new(kind, failure.message)))
                 }
@@ -40,20 +40,20 @@ impl Watches for SshTransport {
             }
         };
         call.finish(&handle, opened).await?;
-        let (watching, ended) = Watching::new(&self.target.name);
+        let (watching, ended) = NodeWatch::new(&self.target.name);
         tokio::spawn(follow(handle, ended));
         Ok(watching)
     }
 }
 
 /// Dropping the handle cancels the stream.
-async fn follow(handle: Handle, mut ended: oneshot::Sender<Result<WatchHit, String>>) {
+async fn follow(handle: StreamHandle, mut ended: oneshot::Sender<Result<WatchHit, String>>) {
     let end = tokio::select! {
         () = ended.closed() => return,
         event = handle.event() => match event {
-            Event::End(End::Watched(end)) => end.hit.ok_or_else(|| "the agent was stopped".to_owned()),
-            Event::End(End::Failed(failure)) => Err(failure.message),
-            Event::Lost(detail) => Err(detail),
+            StreamEvent::End(End::Watched(end)) => end.hit.ok_or_else(|| "the agent was stopped".to_owned()),
+            StreamEvent::End(End::Failed(failure)) => Err(failure.message),
+            StreamEvent::Lost(detail) => Err(detail),
             _ => Err("the agent sent an unexpected event".to_owned()),
         },
     };

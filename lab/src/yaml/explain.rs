@@ -17,27 +17,27 @@ pub fn explain(error: &serde_yaml::Error, text: &str) -> Explained {
         line: at.line(),
         column: at.column(),
     });
-    let said = error.to_string();
+    let raw = error.to_string();
     // The position is reported separately.
-    let said = match position {
+    let raw = match position {
         Some(Position { line, column }) => {
-            said.replacen(&format!(" at line {line} column {column}"), "", 1)
+            raw.replacen(&format!(" at line {line} column {column}"), "", 1)
         }
-        None => said,
+        None => raw,
     };
-    if let Some(explained) = syntax(&said, position, text) {
+    if let Some(explained) = syntax(&raw, position, text) {
         return explained;
     }
-    let (field, said) = split(&said);
+    let (field, raw) = split(&raw);
     Explained {
         position,
         field: field.to_owned(),
-        message: mismatch(said),
+        message: mismatch(raw),
     }
 }
 
 /// Prefixes of serde's messages. The field's path precedes them.
-const BEGINNINGS: [&str; 7] = [
+const SERDE_PREFIXES: [&str; 7] = [
     "invalid type: ",
     "invalid value: ",
     "invalid length ",
@@ -48,54 +48,57 @@ const BEGINNINGS: [&str; 7] = [
 ];
 
 /// Splits an error into field and message.
-fn split(said: &str) -> (&str, &str) {
-    let begin = BEGINNINGS.iter().filter_map(|begin| said.find(begin)).min();
+fn split(raw: &str) -> (&str, &str) {
+    let begin = SERDE_PREFIXES
+        .iter()
+        .filter_map(|begin| raw.find(begin))
+        .min();
     if let Some(begin) = begin {
-        let field = said[..begin].strip_suffix(": ");
+        let field = raw[..begin].strip_suffix(": ");
         if begin == 0 || field.is_some() {
-            return (field.unwrap_or_default(), &said[begin..]);
+            return (field.unwrap_or_default(), &raw[begin..]);
         }
     }
-    match said.split_once(": ") {
+    match raw.split_once(": ") {
         Some((field, rest)) if !field.contains(char::is_whitespace) => (field, rest),
-        _ => ("", said),
+        _ => ("", raw),
     }
 }
 
 /// Explains a value that is valid YAML but does not fit its type.
-fn mismatch(said: &str) -> String {
-    if let Some(rest) = said.strip_prefix("unknown field ") {
+fn mismatch(raw: &str) -> String {
+    if let Some(rest) = raw.strip_prefix("unknown field ") {
         let (name, known) = names(rest);
         return unknown(&format!("there is no field `{name}`"), name, &known);
     }
-    if let Some(rest) = said.strip_prefix("unknown variant ") {
+    if let Some(rest) = raw.strip_prefix("unknown variant ") {
         let (name, known) = names(rest);
         return unknown(&format!("`{name}` is not known here"), name, &known);
     }
-    if let Some(name) = said.strip_prefix("missing field ") {
+    if let Some(name) = raw.strip_prefix("missing field ") {
         return format!("field {name} is missing");
     }
-    if said.starts_with("data did not match any variant of ") {
+    if raw.starts_with("data did not match any variant of ") {
         return "this has none of the allowed forms".to_owned();
     }
     let wrong = ["invalid type: ", "invalid value: "];
-    let value = wrong.iter().find_map(|begin| said.strip_prefix(begin));
+    let value = wrong.iter().find_map(|begin| raw.strip_prefix(begin));
     match value.and_then(|value| value.rsplit_once(", expected ")) {
         Some((found, expected)) => {
             format!("expected {}, found {}", wanted(expected), given(found))
         }
-        None => said.to_owned(),
+        None => raw.to_owned(),
     }
 }
 
 /// Extracts the unknown name and the known names, all quoted in backticks.
-fn names(said: &str) -> (&str, Vec<&str>) {
+fn names(raw: &str) -> (&str, Vec<&str>) {
     // Known names contain no comma, but the user's name may contain anything.
     let end = ["`, expected ", "`, there are no "]
         .iter()
-        .filter_map(|end| said.rfind(end))
+        .filter_map(|end| raw.rfind(end))
         .max();
-    let (typed, known) = said.split_at(end.unwrap_or(said.len()));
+    let (typed, known) = raw.split_at(end.unwrap_or(raw.len()));
     let known = known.strip_prefix('`').unwrap_or(known);
     (
         typed.trim_matches('`'),
@@ -151,7 +154,7 @@ fn given(found: &str) -> String {
 }
 
 /// Explains a syntax error or an exceeded limit.
-fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explained> {
+fn syntax(raw: &str, position: Option<Position>, text: &str) -> Option<Explained> {
     let at = |position: Option<Position>, message: &str| {
         Some(Explained {
             position,
@@ -159,29 +162,29 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
             message: message.to_owned(),
         })
     };
-    if said.starts_with("deserializing from YAML containing more than one document") {
+    if raw.starts_with("deserializing from YAML containing more than one document") {
         let second = second_document(text);
         return at(
             second,
             "a second document begins here (`---`); keep one of them in the file",
         );
     }
-    if said.starts_with("recursion limit exceeded") {
+    if raw.starts_with("recursion limit exceeded") {
         return at(position, "values are nested too deeply");
     }
-    if said.starts_with("repetition limit exceeded") {
+    if raw.starts_with("repetition limit exceeded") {
         return at(
             position,
             "aliases (`*name`) repeat too much; write the values out",
         );
     }
-    if said.starts_with("unknown anchor") {
+    if raw.starts_with("unknown anchor") {
         return at(
             position,
             "no anchor (`&name`) before it has this name; a value that begins with * needs quotes",
         );
     }
-    if said.starts_with("found character that cannot start any token") {
+    if raw.starts_with("found character that cannot start any token") {
         let letter = position.and_then(|at| letter(text, at));
         return match letter {
             Some('`') if text.trim_start().starts_with("```") => at(
@@ -193,19 +196,19 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
                 position,
                 &format!("a value that begins with {letter} needs quotes, as in \"{letter}…\""),
             ),
-            None => at(position, said),
+            None => at(position, raw),
         };
     }
-    if said.starts_with("mapping values are not allowed in this context") {
+    if raw.starts_with("mapping values are not allowed in this context") {
         return at(
             position,
             "a colon is not allowed here; put a value that has one in quotes, or align this line with the fields above",
         );
     }
-    if said.starts_with("could not find expected ':'") {
+    if raw.starts_with("could not find expected ':'") {
         // Point at the key that lacks its colon.
-        let name = said.rsplit_once(" at line ").and_then(|(_, place)| {
-            let (line, column) = place.split_once(" column ")?;
+        let name = raw.rsplit_once(" at line ").and_then(|(_, location)| {
+            let (line, column) = location.split_once(" column ")?;
             Some(Position {
                 line: line.parse().ok()?,
                 column: column.parse().ok()?,
@@ -223,11 +226,11 @@ fn syntax(said: &str, position: Option<Position>, text: &str) -> Option<Explaine
         "could not ",
         "control characters",
     ];
-    let unsound = begins.iter().any(|begin| said.starts_with(begin));
+    let unsound = begins.iter().any(|begin| raw.starts_with(begin));
     unsound.then(|| Explained {
         position,
         field: String::new(),
-        message: format!("this is not valid YAML: {said}"),
+        message: format!("this is not valid YAML: {raw}"),
     })
 }
 
@@ -238,7 +241,7 @@ fn letter(text: &str, at: Position) -> Option<char> {
 
 /// Where the second document begins.
 fn second_document(text: &str) -> Option<Position> {
-    let says = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+    let has_content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     let mut before = false;
     for (index, line) in text.lines().enumerate() {
         let marker = line == "---" || line.starts_with("--- ");
@@ -248,7 +251,7 @@ fn second_document(text: &str) -> Option<Position> {
                 column: 1,
             });
         }
-        before |= says(line);
+        before |= has_content(line);
     }
     None
 }

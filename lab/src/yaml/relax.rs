@@ -58,8 +58,8 @@ pub fn readable_comments(bytes: &[u8]) -> Cow<'_, [u8]> {
 
 /// If the error is a string in place of a number or boolean, returns the text with that value coerced.
 pub fn relaxed(error: &serde_yaml::Error, text: &str) -> Option<String> {
-    let said = error.to_string();
-    let (_, expected) = said.split_once("invalid type: string ")?;
+    let message = error.to_string();
+    let (_, expected) = message.split_once("invalid type: string ")?;
     let (_, expected) = expected.rsplit_once(", expected ")?;
     let expected = expected.split(" at line ").next()?;
     let at = error.location()?;

@@ -66,7 +66,7 @@ fn a_file_is_the_same_however_it_was_saved() {
 
 #[test]
 fn errors_name_place_field_and_remedy_and_no_type() {
-    for (text, said) in [
+    for (text, expected) in [
         (
             "workload: set\ntime_limit: 3",
             "plan.yaml:2:1: there is no field `time_limit`; did you mean `time-limit`?",
@@ -152,12 +152,12 @@ fn errors_name_place_field_and_remedy_and_no_type() {
             "plan.yaml:1:11: no anchor (`&name`) before it has this name; a value that begins with * needs quotes",
         ),
     ] {
-        assert_eq!(parse(text), Err(said.to_owned()), "{text}");
+        assert_eq!(parse(text), Err(expected.to_owned()), "{text}");
     }
 }
 
 #[test]
-fn forms_that_can_mean_one_thing_only_are_read_so() {
+fn unambiguous_mistakes_are_accepted() {
     let wanted = parse("trace: true\ntime-limit: 60\nstops:\n- {host: a, port: 22}").unwrap();
     for text in [
         "trace: yes\ntime-limit: \"60\"\nstops:\n- {host: a, port: '22'}",
@@ -190,7 +190,7 @@ fn forms_that_can_mean_one_thing_only_are_read_so() {
 
 /// The parser would take hours for some of them.
 #[test]
-fn what_is_too_large_too_deep_or_repeats_itself_ends_at_once() {
+fn size_depth_and_alias_limits_fail_fast() {
     let levels = 100_000;
     let bomb: String = ('b'..='j')
         .zip('a'..)
@@ -201,7 +201,7 @@ fn what_is_too_large_too_deep_or_repeats_itself_ends_at_once() {
             )
         })
         .collect();
-    for (text, said) in [
+    for (text, expected) in [
         ("[".repeat(levels), "plan.yaml:1:129: brackets are nested"),
         ("{a: ".repeat(levels), "brackets are nested"),
         ("- ".repeat(levels), "values are nested too deeply"),
@@ -218,7 +218,7 @@ fn what_is_too_large_too_deep_or_repeats_itself_ends_at_once() {
         ("#".repeat(1 << 20) + "\n", "is longer than 1 MiB"),
     ] {
         let error = parse(&text).unwrap_err();
-        assert!(error.contains(said), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     let error = Document::read(Path::new("/dev/zero")).unwrap_err();
     assert!(error.to_string().contains("longer than 1 MiB"), "{error}");

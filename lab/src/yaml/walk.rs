@@ -11,7 +11,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use super::Step;
+use super::YamlStep;
 
 /// Limit on values after alias expansion. Without aliases, a file within the size limit has fewer.
 const VALUES_MAX: usize = 1_000_000;
@@ -19,16 +19,16 @@ const VALUES_MAX: usize = 1_000_000;
 /// Checks what holds for every YAML file here: one document, valid syntax, no key twice in one mapping.
 pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
     let left = Cell::new(VALUES_MAX);
-    Any { left: &left }.deserialize(serde_yaml::Deserializer::from_str(text))
+    AnyYamlValue { left: &left }.deserialize(serde_yaml::Deserializer::from_str(text))
 }
 
 /// Any value.
 #[derive(Clone, Copy)]
-struct Any<'a> {
+struct AnyYamlValue<'a> {
     left: &'a Cell<usize>,
 }
 
-impl<'de> DeserializeSeed<'de> for Any<'_> {
+impl<'de> DeserializeSeed<'de> for AnyYamlValue<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
@@ -44,7 +44,7 @@ macro_rules! accept {
     ($($visit:ident: $kind:ty),*) => { $(fn $visit<E>(self, _: $kind) -> Result<(), E> { Ok(()) })* };
 }
 
-impl<'de> Visitor<'de> for Any<'_> {
+impl<'de> Visitor<'de> for AnyYamlValue<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -110,7 +110,7 @@ impl Visitor<'_> for NewKey<'_> {
 }
 
 /// The position of the key or list item at this path.
-pub fn find(text: &str, path: &[Step<'_>]) -> Option<Position> {
+pub fn find(text: &str, path: &[YamlStep<'_>]) -> Option<Position> {
     let found = Cell::new(false);
     let seek = Seek {
         path,
@@ -129,7 +129,7 @@ pub fn find(text: &str, path: &[Step<'_>]) -> Option<Position> {
 /// Walks to a value and fails there.
 #[derive(Clone, Copy)]
 struct Seek<'a> {
-    path: &'a [Step<'a>],
+    path: &'a [YamlStep<'a>],
     found: &'a Cell<bool>,
 }
 
@@ -139,7 +139,7 @@ impl<'de> DeserializeSeed<'de> for Seek<'_> {
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
         if self.path.is_empty() {
             self.found.set(true);
-            return from.deserialize_any(Here);
+            return from.deserialize_any(FailHere);
         }
         from.deserialize_any(self)
     }
@@ -153,7 +153,7 @@ impl<'de> Visitor<'de> for Seek<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        if let Some((Step::Item(index), rest)) = self.path.split_first() {
+        if let Some((YamlStep::Item(index), rest)) = self.path.split_first() {
             for _ in 0..*index {
                 items.next_element::<IgnoredAny>()?;
             }
@@ -163,7 +163,7 @@ impl<'de> Visitor<'de> for Seek<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        if let Some((Step::Field(name), rest)) = self.path.split_first() {
+        if let Some((YamlStep::Field(name), rest)) = self.path.split_first() {
             let wanted = || IsKey {
                 name,
                 last: rest.is_empty().then_some(self.found),
@@ -214,9 +214,9 @@ impl Visitor<'_> for IsKey<'_> {
 }
 
 /// Rejects every value, so that the error has the value's position.
-struct Here;
+struct FailHere;
 
-impl Visitor<'_> for Here {
+impl Visitor<'_> for FailHere {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use async_trait::async_trait;
 use harness_lab::{
     BoxFuture, Node,
-    capability::{Capabilities, CapabilityError, Seen},
+    capability::{Capabilities, CapabilityError, ProcessEvidence},
     probe::ProbeSignal,
 };
 use tokio::time::timeout;
@@ -23,12 +23,12 @@ pub trait Members: Send + Sync {
 
     /// How often the workload has wiped a node. If that grows while a fault holds the node down,
     /// the heal starts nothing: the system would come back with a new identity, or join by itself.
-    fn wipings(&self, node: &str) -> u64;
+    fn wipe_count(&self, node: &str) -> u64;
 }
 
 /// The state in which a fault holds a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum HeldState {
     Down,
     Frozen,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Holds {
     /// Faults that found no process here, so their heal starts none.
     pub(crate) found_nothing: BTreeSet<u32>,
     /// How often the node had been wiped by the workload when it was taken down.
-    pub(crate) wipings: u64,
+    pub(crate) wipe_count: u64,
     /// The process did not exit in time after SIGTERM, and may still do so.
     pub(crate) late_stop: bool,
 }
@@ -58,17 +58,17 @@ impl Holds {
         Some(format!("was wiped by fault {other}, which brings it back"))
     }
 
-    pub fn in_state(&mut self, state: State) -> &mut BTreeSet<u32> {
+    pub fn in_state(&mut self, state: HeldState) -> &mut BTreeSet<u32> {
         match state {
-            State::Down => &mut self.down,
-            State::Frozen => &mut self.frozen,
+            HeldState::Down => &mut self.down,
+            HeldState::Frozen => &mut self.frozen,
         }
     }
 }
 
 /// The result of an action on one node.
 pub(crate) enum Applied {
-    Seen(String),
+    Observed(String),
     /// There was no process, or another fault holds it already.
     Already(String),
     Failed(String),
@@ -79,15 +79,15 @@ pub(crate) enum Simultaneity {
     None,
     /// The agents send this signal instead of [`Action::apply`].
     BySignal(ProbeSignal),
-    /// The command of [`Locked::stop`] waits on each node for the instant.
+    /// The command of [`LockedProcess::stop`] waits on each node for the instant.
     ByCommand,
 }
 
 /// An action on the process of one node. Both steps run under the node's lock.
 #[async_trait]
 pub(crate) trait Action: Sync {
-    fn state(&self) -> State {
-        State::Down
+    fn state(&self) -> HeldState {
+        HeldState::Down
     }
 
     fn simultaneity(&self) -> Simultaneity {
@@ -97,7 +97,7 @@ pub(crate) trait Action: Sync {
     /// Registers the fault as a holder. Returns the result if other holders leave nothing to apply.
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied>;
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied;
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied;
 }
 
 /// Kills or freezes the process.
@@ -105,10 +105,10 @@ pub(crate) struct Signal(pub ProbeSignal);
 
 #[async_trait]
 impl Action for Signal {
-    fn state(&self) -> State {
+    fn state(&self) -> HeldState {
         match self.0 {
-            ProbeSignal::Kill => State::Down,
-            ProbeSignal::Stop => State::Frozen,
+            ProbeSignal::Kill => HeldState::Down,
+            ProbeSignal::Stop => HeldState::Frozen,
         }
     }
 
@@ -120,41 +120,49 @@ impl Action for Signal {
         let paused = holds
             .frozen
             .first()
-            .filter(|_| self.state() == State::Frozen);
+            .filter(|_| self.state() == HeldState::Frozen);
         let paused = paused.map(|other| format!("is paused already, by fault {other}"));
         let already = holds.already_down().or(paused);
         holds.in_state(self.state()).insert(fault);
         already.map(Applied::Already)
     }
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
-        let (can, node) = (process.can, process.node);
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
+        let (can, node) = (process.capabilities, process.node);
         let result = match self.0 {
-            ProbeSignal::Kill => limited("kill", can.kill.as_ref().map(|can| can.kill(node))),
-            ProbeSignal::Stop => limited("pause", can.pause.as_ref().map(|can| can.pause(node))),
+            ProbeSignal::Kill => {
+                call_with_timeout("kill", can.kill.as_ref().map(|can| can.kill(node)))
+            }
+            ProbeSignal::Stop => {
+                call_with_timeout("pause", can.pause.as_ref().map(|can| can.pause(node)))
+            }
         };
         process.conclude(self.state(), result.await)
     }
 }
 
 /// The process of one node, locked for one fault.
-pub(crate) struct Locked<'a> {
+pub(crate) struct LockedProcess<'a> {
     pub node: &'a Node,
-    pub can: &'a Capabilities,
+    pub capabilities: &'a Capabilities,
     pub fault: u32,
     pub holds: &'a mut Holds,
     /// How often the workload had wiped the node when it was locked.
-    pub wipings: u64,
+    pub wipe_count: u64,
     pub(super) members: Option<&'a dyn Members>,
     pub(super) when: Option<NodeInstant>,
 }
 
-impl Locked<'_> {
+impl LockedProcess<'_> {
     /// Stops the system gracefully, at the common instant if there is one.
-    pub async fn stop(&mut self) -> Result<Seen, String> {
+    pub async fn stop(&mut self) -> Result<ProcessEvidence, String> {
         let at_ns = self.when.map(|when| when.node_ns);
-        let stop = self.can.stop.as_ref().map(|can| can.stop(self.node, at_ns));
-        let result = limited("stop", stop).await;
+        let stop = self
+            .capabilities
+            .stop
+            .as_ref()
+            .map(|can| can.stop(self.node, at_ns));
+        let result = call_with_timeout("stop", stop).await;
         self.holds.late_stop |= result.is_err();
         let mut seen = result?;
         if let (Some(when), Some(_)) = (self.when, seen.pid) {
@@ -164,23 +172,27 @@ impl Locked<'_> {
     }
 
     /// Updates the holds from a capability's result. After an error the action may still take effect.
-    pub fn conclude(&mut self, state: State, result: Result<Seen, String>) -> Applied {
+    pub fn conclude(
+        &mut self,
+        state: HeldState,
+        result: Result<ProcessEvidence, String>,
+    ) -> Applied {
         match result {
             Ok(seen) if seen.pid.is_none() => {
-                if state == State::Down {
-                    self.found_none();
+                if state == HeldState::Down {
+                    self.record_no_process();
                 }
                 Applied::Already(format!("no process is running ({})", seen.detail))
             }
             result => {
-                self.holds.wipings = self.wipings;
-                result.map_or_else(Applied::Failed, |seen| Applied::Seen(seen.detail))
+                self.holds.wipe_count = self.wipe_count;
+                result.map_or_else(Applied::Failed, |seen| Applied::Observed(seen.detail))
             }
         }
     }
 
     /// No process ran. The heal starts one only on a member, where it must have ended by itself.
-    pub fn found_none(&mut self) {
+    pub fn record_no_process(&mut self) {
         let name = self.node.name.to_string();
         if self
             .members
@@ -193,10 +205,10 @@ impl Locked<'_> {
 }
 
 /// Awaits the call of a capability, if the system has it, for at most [`ACTION_LIMIT`].
-pub(crate) async fn limited(
+pub(crate) async fn call_with_timeout(
     name: &str,
-    call: Option<BoxFuture<'_, Result<Seen, CapabilityError>>>,
-) -> Result<Seen, String> {
+    call: Option<BoxFuture<'_, Result<ProcessEvidence, CapabilityError>>>,
+) -> Result<ProcessEvidence, String> {
     let call = call.ok_or_else(|| format!("the system offers no {name}"))?;
     match timeout(ACTION_LIMIT, call).await {
         Ok(result) => result.map_err(|error| with_sources(&error)),

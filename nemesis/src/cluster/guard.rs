@@ -13,7 +13,7 @@ use std::{
 };
 
 use harness_core::{
-    fault::{Evidence, Heal, Step},
+    fault::{Evidence, Heal, LedgerStep},
     frame::guard::{GuardEnd, GuardHeal, GuardHealed, GuardRequest},
 };
 use harness_lab::{
@@ -27,8 +27,8 @@ use tokio::{
 };
 
 use super::{
-    journal::{Head, Journal},
-    node::{each, index_of},
+    journal::{FaultHeader, FaultJournal},
+    node::{index_of, join_until},
     report::with_sources,
 };
 
@@ -51,7 +51,7 @@ pub struct GuardSetting {
 
 /// The heal scripts that one node's guard should have.
 #[derive(Default)]
-struct Held {
+struct GuardScripts {
     scripts: BTreeMap<u32, Vec<String>>,
     /// The guard's copy may be out of date.
     stale: bool,
@@ -62,22 +62,22 @@ pub(crate) struct Guards {
     setting: Option<GuardSetting>,
     nodes: Vec<Node>,
     /// One for each node; locked while its guard is updated.
-    held: Vec<Mutex<Held>>,
-    heads: StdMutex<BTreeMap<u32, Head>>,
+    node_scripts: Vec<Mutex<GuardScripts>>,
+    heads: StdMutex<BTreeMap<u32, FaultHeader>>,
     /// Self-heals that are already in the ledger, by node, fault and time.
     recorded: StdMutex<BTreeSet<(usize, u32, i64)>>,
-    journal: Arc<Journal>,
+    journal: Arc<FaultJournal>,
 }
 
 impl Guards {
     pub(crate) fn new(
         setting: Option<GuardSetting>,
         nodes: Vec<Node>,
-        journal: Arc<Journal>,
+        journal: Arc<FaultJournal>,
     ) -> Arc<Self> {
         Arc::new(Self {
             setting,
-            held: nodes.iter().map(|_| Mutex::default()).collect(),
+            node_scripts: nodes.iter().map(|_| Mutex::default()).collect(),
             nodes,
             heads: StdMutex::default(),
             recorded: StdMutex::default(),
@@ -106,7 +106,7 @@ impl Guards {
     }
 
     async fn renew_node(&self, at: usize) {
-        let mut held = self.held[at].lock().await;
+        let mut held = self.node_scripts[at].lock().await;
         if (!held.scripts.is_empty() || held.stale)
             && let Err(why) = self.update(at, &mut held).await
         {
@@ -126,7 +126,11 @@ impl Guards {
     }
 
     /// Hands a fault's heal scripts to the guards of their nodes.
-    pub(crate) async fn arm(self: &Arc<Self>, head: &Head, heals: &[Heal]) -> Result<(), String> {
+    pub(crate) async fn arm(
+        self: &Arc<Self>,
+        head: &FaultHeader,
+        heals: &[Heal],
+    ) -> Result<(), String> {
         if self.setting.is_none() {
             return Ok(());
         }
@@ -144,13 +148,13 @@ impl Guards {
         let jobs = scripts.into_iter().map(|(at, scripts)| {
             let guards = Arc::clone(self);
             (at, async move {
-                let mut held = guards.held[at].lock().await;
+                let mut held = guards.node_scripts[at].lock().await;
                 held.scripts.insert(fault, scripts);
                 guards.update(at, &mut held).await
             })
         });
         let mut problems = Vec::new();
-        for (at, answer) in each(jobs, Instant::now() + ARM_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + ARM_LIMIT).await {
             let name = &self.nodes[at].name;
             match answer {
                 Some(Ok(())) => {}
@@ -175,7 +179,7 @@ impl Guards {
         let jobs = (0..self.nodes.len()).map(|at| {
             let guards = Arc::clone(self);
             (at, async move {
-                let mut held = guards.held[at].lock().await;
+                let mut held = guards.node_scripts[at].lock().await;
                 if held.scripts.remove(&fault).is_none() {
                     return Ok(());
                 }
@@ -183,7 +187,7 @@ impl Guards {
                 guards.update(at, &mut held).await
             })
         });
-        for (at, answer) in each(jobs, Instant::now() + ARM_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + ARM_LIMIT).await {
             // The next renewal repeats it. Until then the guard could only heal what is healed
             // already.
             if let Some(Err(why)) = answer {
@@ -193,13 +197,13 @@ impl Guards {
     }
 
     /// Sets up the guards of these nodes again after a boot.
-    pub(crate) async fn remind(self: &Arc<Self>, nodes: &[usize]) {
+    pub(crate) async fn rearm(self: &Arc<Self>, nodes: &[usize]) {
         for at in nodes {
             self.renew_node(*at).await;
         }
     }
 
-    async fn update(&self, at: usize, held: &mut Held) -> Result<(), String> {
+    async fn update(&self, at: usize, held: &mut GuardScripts) -> Result<(), String> {
         let (Some(setting), Some(agent)) = (&self.setting, self.nodes[at].transport.agent()) else {
             return Ok(());
         };
@@ -220,12 +224,12 @@ impl Guards {
         };
         let end = agent.guard(&request).await.map_err(|e| with_sources(&e))?;
         held.stale = false;
-        self.note(at, &end).await;
+        self.record_self_heals(at, &end).await;
         Ok(())
     }
 
     /// Records, once each, the faults that the guard healed by itself.
-    async fn note(&self, at: usize, end: &GuardEnd) {
+    async fn record_self_heals(&self, at: usize, end: &GuardEnd) {
         for healed in &end.healed {
             let key = (at, healed.fault, healed.monotonic_ns);
             let is_new = self
@@ -242,7 +246,7 @@ impl Guards {
             if let (true, Some(head)) = (is_new, head) {
                 let evidence = vec![evidence(&self.nodes[at], healed)];
                 self.journal
-                    .note(&head, Step::SelfHealed { evidence })
+                    .write_or_report(&head, LedgerStep::SelfHealed { evidence })
                     .await;
             }
         }
@@ -266,7 +270,7 @@ pub(crate) fn evidence(node: &Node, healed: &GuardHealed) -> Evidence {
 }
 
 /// Makes a node's guard drop all scripts. Returns what it had healed by itself.
-pub(crate) async fn stand_down(node: &Node, purge: bool) -> Result<Vec<GuardHealed>, String> {
+pub(crate) async fn disarm_guard(node: &Node, purge: bool) -> Result<Vec<GuardHealed>, String> {
     let Some(agent) = node.transport.agent() else {
         return Ok(Vec::new());
     };

@@ -8,7 +8,7 @@ use std::{
 
 use harness_core::{
     event::{EventType, OpError},
-    fault::{LedgerLine, Step},
+    fault::{LedgerLine, LedgerStep},
 };
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ pub trait Ledger: Send + Sync {
 }
 
 /// The source of recorded timestamps. Timers use tokio's clock instead.
-pub trait Clock: Send + Sync {
+pub trait JournalClock: Send + Sync {
     /// Nanoseconds since the run started, monotonic.
     fn run_ns(&self) -> u64;
 
@@ -33,20 +33,20 @@ pub trait Clock: Send + Sync {
 /// The controller's real clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
-    began: Instant,
+    started: Instant,
 }
 
 impl SystemClock {
     /// Counts run time from this instant.
     #[must_use]
-    pub fn since(began: Instant) -> Self {
-        Self { began }
+    pub fn since(started: Instant) -> Self {
+        Self { started }
     }
 }
 
-impl Clock for SystemClock {
+impl JournalClock for SystemClock {
     fn run_ns(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     fn wall_ns(&self) -> u64 {
@@ -77,27 +77,27 @@ pub trait NemesisLog: Send + Sync {
 
 /// Identifies a fault in ledger lines and events.
 #[derive(Clone, Debug)]
-pub(crate) struct Head {
+pub(crate) struct FaultHeader {
     pub(crate) id: u32,
     pub(crate) kind: &'static str,
     pub(crate) label: String,
     pub(crate) nodes: Vec<String>,
 }
 
-pub(crate) struct Journal {
+pub(crate) struct FaultJournal {
     ledger: Arc<dyn Ledger>,
     log: Arc<dyn NemesisLog>,
-    clock: Arc<dyn Clock>,
+    clock: Arc<dyn JournalClock>,
     /// Keeps the timestamps in the file monotonic.
     order: Arc<Mutex<()>>,
     problems: Mutex<Vec<String>>,
 }
 
-impl Journal {
+impl FaultJournal {
     pub(crate) fn new(
         ledger: Arc<dyn Ledger>,
         log: Arc<dyn NemesisLog>,
-        clock: Arc<dyn Clock>,
+        clock: Arc<dyn JournalClock>,
     ) -> Self {
         Self {
             ledger,
@@ -112,12 +112,12 @@ impl Journal {
         self.clock.run_ns()
     }
 
-    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
+    pub(crate) fn clock(&self) -> Arc<dyn JournalClock> {
         Arc::clone(&self.clock)
     }
 
     /// Returns once the line is on disk. The write completes even if the future is dropped.
-    pub(crate) async fn write(&self, head: &Head, step: Step) -> io::Result<()> {
+    pub(crate) async fn write(&self, head: &FaultHeader, step: LedgerStep) -> io::Result<()> {
         let event = event(head, &step);
         let (ledger, clock, order) = (
             Arc::clone(&self.ledger),
@@ -145,7 +145,7 @@ impl Journal {
     }
 
     /// Like `write`, for steps that must continue even if the ledger fails.
-    pub(crate) async fn note(&self, head: &Head, step: Step) {
+    pub(crate) async fn write_or_report(&self, head: &FaultHeader, step: LedgerStep) {
         if let Err(error) = self.write(head, step).await {
             tracing::error!(fault = head.id, %error, "the ledger cannot be written");
             self.problem(format!(
@@ -168,17 +168,17 @@ impl Journal {
 }
 
 /// The history's view of a step. An intent is not in it: nothing has happened yet.
-fn event(head: &Head, step: &Step) -> Option<NemesisEvent> {
+fn event(head: &FaultHeader, step: &LedgerStep) -> Option<NemesisEvent> {
     let (word, error) = match step {
-        Step::Intend(_) => return None,
-        Step::Triggered(_) => ("triggered", None),
-        Step::Asked => ("asked", None),
-        Step::Observed { .. } => ("observed", None),
-        Step::NotObserved { reason } => ("not-observed", Some(reason)),
-        Step::HealAsked => ("heal-asked", None),
-        Step::Healed { .. } => ("healed", None),
-        Step::HealFailed { reason, .. } => ("heal-failed", Some(reason)),
-        Step::SelfHealed { .. } => ("self-healed", None),
+        LedgerStep::Intend(_) => return None,
+        LedgerStep::Triggered(_) => ("triggered", None),
+        LedgerStep::Asked => ("asked", None),
+        LedgerStep::Observed { .. } => ("observed", None),
+        LedgerStep::NotObserved { reason } => ("not-observed", Some(reason)),
+        LedgerStep::HealAsked => ("heal-asked", None),
+        LedgerStep::Healed { .. } => ("healed", None),
+        LedgerStep::HealFailed { reason, .. } => ("heal-failed", Some(reason)),
+        LedgerStep::SelfHealed { .. } => ("self-healed", None),
     };
     Some(NemesisEvent {
         event_type: EventType::Info,

@@ -22,30 +22,30 @@ use harness_lab::{Node, capability::Capabilities};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::{
-    action::Members, guard::Guards, network::Network, process::Processes, reach::Connections,
+    action::Members, guard::Guards, network::PartitionState, process::Processes, reach::Connections,
 };
 
-pub(crate) struct Cluster {
+pub(crate) struct FaultCluster {
     pub nodes: Vec<Node>,
-    pub can: Capabilities,
+    pub capabilities: Capabilities,
     /// As measured before the load.
     pub connections: Arc<Connections>,
-    pub network: Arc<Network>,
+    pub network: Arc<PartitionState>,
     pub processes: Arc<Processes>,
     pub guards: Arc<Guards>,
     /// One for each node; locked while a script injects or heals there.
-    pub conditions: Vec<Mutex<Conditions>>,
+    pub scripted: Vec<Mutex<ScriptedFaults>>,
     /// One for each node; locked for writing while a fault boots it.
     boots: Vec<RwLock<()>>,
 }
 
 /// The active scripted faults of one node, by number.
 #[derive(Default)]
-pub(crate) struct Conditions {
+pub(crate) struct ScriptedFaults {
     /// The owner of each exclusive part of the node.
     pub owners: BTreeMap<&'static str, u32>,
     /// Faults injected here, each with the node's wipe count at that time.
-    pub begun: BTreeMap<u32, u64>,
+    pub injected: BTreeMap<u32, u64>,
     /// The faults that killed the process and hold it down.
     pub down: BTreeSet<u32>,
 }
@@ -53,22 +53,22 @@ pub(crate) struct Conditions {
 /// Keeps faults from booting some nodes until it is dropped.
 pub(crate) type NoBoot<'a> = Vec<RwLockReadGuard<'a, ()>>;
 
-impl Cluster {
+impl FaultCluster {
     pub fn new(
         nodes: Vec<Node>,
-        can: Capabilities,
+        capabilities: Capabilities,
         members: Option<Arc<dyn Members>>,
         connections: Connections,
         guards: Arc<Guards>,
     ) -> Self {
         let connections = Arc::new(connections);
         Self {
-            network: Network::new(nodes.clone(), Arc::clone(&connections)),
-            processes: Processes::new(nodes.clone(), can.clone(), members),
-            conditions: nodes.iter().map(|_| Mutex::default()).collect(),
+            network: PartitionState::new(nodes.clone(), Arc::clone(&connections)),
+            processes: Processes::new(nodes.clone(), capabilities.clone(), members),
+            scripted: nodes.iter().map(|_| Mutex::default()).collect(),
             boots: nodes.iter().map(|_| RwLock::default()).collect(),
             nodes,
-            can,
+            capabilities,
             connections,
             guards,
         }

@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use harness_core::fault::{Connection, Evidence};
+use harness_core::fault::{Evidence, NodeConnection};
 use harness_lab::{Exec, Node};
 use tokio::{
     sync::Mutex,
@@ -28,9 +28,9 @@ use tokio::{
 
 use super::{
     nft,
-    node::{CLOSED, each, run},
-    reach::{Connections, Way, note_unconnected, reach},
-    report::{Trouble, Undone},
+    node::{CLOSED, join_until, run},
+    reach::{Connections, PeerRoute, await_connectivity, note_unconnected},
+    report::{HealOutcome, NodeFailure},
 };
 use crate::target::cut::{Cut, Drops};
 
@@ -46,7 +46,7 @@ const RESTORE_PAUSE: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The network between the nodes, with its active cuts.
-pub(crate) struct Network {
+pub(crate) struct PartitionState {
     nodes: Vec<Node>,
     /// Measured before the load.
     connections: Arc<Connections>,
@@ -57,7 +57,7 @@ pub(crate) struct Network {
     closed: AtomicBool,
 }
 
-impl Network {
+impl PartitionState {
     pub(crate) fn new(nodes: Vec<Node>, connections: Arc<Connections>) -> Arc<Self> {
         Arc::new(Self {
             locks: nodes.iter().map(|_| Mutex::new(())).collect(),
@@ -82,7 +82,7 @@ impl Network {
     }
 
     /// The connections that a cut breaks, for the ledger, so that a later heal can verify them.
-    pub(crate) fn connections(&self, cut: &Cut) -> Vec<Connection> {
+    pub(crate) fn connections(&self, cut: &Cut) -> Vec<NodeConnection> {
         self.connections.record(&self.nodes, &cut.pairs())
     }
 
@@ -96,16 +96,16 @@ impl Network {
     }
 
     /// Applies a cut on all its nodes concurrently, and returns the failures.
-    pub(crate) async fn inject(self: &Arc<Self>, fault: u32, cut: &Cut) -> Vec<Trouble> {
-        let begun = self.cuts(|cuts| {
+    pub(crate) async fn inject(self: &Arc<Self>, fault: u32, cut: &Cut) -> Vec<NodeFailure> {
+        let accepted = self.cuts(|cuts| {
             let open = !self.closed.load(Ordering::Relaxed);
             if open {
                 cuts.insert(fault, cut.clone());
             }
             open
         });
-        if !begun {
-            return vec![Trouble::lab("no node was cut off", CLOSED)];
+        if !accepted {
+            return vec![NodeFailure::lab("no node was cut off", CLOSED)];
         }
         let jobs = cut.nodes().into_iter().map(|node| {
             let network = Arc::clone(self);
@@ -113,17 +113,20 @@ impl Network {
         });
         let deadline = Instant::now() + ANSWER_LIMIT + COMMAND_TIMEOUT;
         let mut troubles = Vec::new();
-        for (node, answer) in each(jobs, deadline).await {
+        for (node, answer) in join_until(jobs, deadline).await {
             match answer {
                 Some(Ok(())) => {}
                 Some(Err(trouble)) => troubles.push(trouble),
-                None => troubles.push(Trouble::lab(self.name(node), "no answer to nft in time")),
+                None => troubles.push(NodeFailure::lab(
+                    self.name(node),
+                    "no answer to nft in time",
+                )),
             }
         }
         troubles
     }
 
-    async fn inject_node(&self, node: usize) -> Result<(), Trouble> {
+    async fn inject_node(&self, node: usize) -> Result<(), NodeFailure> {
         let last = Instant::now() + ANSWER_LIMIT;
         loop {
             match self.apply(node).await {
@@ -134,7 +137,7 @@ impl Network {
     }
 
     /// Installs the union of all cuts on a node. Returns the peers that it now drops.
-    async fn apply(&self, node: usize) -> Result<Vec<usize>, Trouble> {
+    async fn apply(&self, node: usize) -> Result<Vec<usize>, NodeFailure> {
         let _lock = self.locks[node].lock().await;
         let union = self.union();
         let peers = union.peers(node);
@@ -167,7 +170,7 @@ impl Network {
         let mut jobs = Vec::new();
         for node in cut.nodes() {
             let mut peers = cut.peers(node);
-            peers.retain(|peer| self.connections.way(node, *peer).is_some());
+            peers.retain(|peer| self.connections.route(node, *peer).is_some());
             if !peers.is_empty() {
                 let network = Arc::clone(self);
                 jobs.push((
@@ -186,7 +189,7 @@ impl Network {
         let deadline = Instant::now() + ANSWER_LIMIT + COMMAND_TIMEOUT;
         let mut evidence = Vec::new();
         let mut failures = Vec::new();
-        for (node, answer) in each(jobs, deadline).await {
+        for (node, answer) in join_until(jobs, deadline).await {
             let name = self.name(node).to_owned();
             match answer {
                 Some(Ok(text)) => evidence.push(Evidence { node: name, text }),
@@ -290,7 +293,7 @@ impl Network {
             })
         });
         let mut lapsed = Vec::new();
-        for (node, lost) in each(jobs, deadline).await {
+        for (node, lost) in join_until(jobs, deadline).await {
             let lost = lost.unwrap_or_default();
             if !lost.is_empty() {
                 let (name, peers) = (self.name(node), self.names(&lost));
@@ -322,24 +325,29 @@ impl Network {
     ) -> JoinSet<(usize, Option<String>)> {
         let mut probes: JoinSet<(usize, Option<String>)> = JoinSet::new();
         for peer in peers.iter().copied() {
-            let Some(way) = self.connections.way(node, peer) else {
+            let Some(route) = self.connections.route(node, peer) else {
                 continue;
             };
-            let own = Way {
+            let own = PeerRoute {
                 from: node,
                 to: peer,
-                port: way.port,
+                port: route.port,
             };
-            for way in BTreeSet::from([own, way]) {
+            for route in BTreeSet::from([own, route]) {
                 let network = Arc::clone(self);
-                probes.spawn(async move { (peer, way.blocked(&network.nodes).await) });
+                probes.spawn(async move { (peer, route.blocked(&network.nodes).await) });
             }
         }
         probes
     }
 
     /// Removes this fault's cut, and waits until the pairs that no other fault cuts connect again.
-    pub(crate) async fn heal(self: &Arc<Self>, fault: u32, cut: &Cut, deadline: Instant) -> Undone {
+    pub(crate) async fn heal(
+        self: &Arc<Self>,
+        fault: u32,
+        cut: &Cut,
+        deadline: Instant,
+    ) -> HealOutcome {
         self.cuts(|cuts| cuts.remove(&fault));
         // Half the time for the rules, so that a node that hangs leaves time to see the others connect.
         let now = Instant::now();
@@ -350,32 +358,37 @@ impl Network {
                 network.heal_node(node, rules_deadline).await
             })
         });
-        let mut undone = Undone::default();
-        for (node, answer) in each(jobs, rules_deadline).await {
+        let mut undone = HealOutcome::default();
+        for (node, answer) in join_until(jobs, rules_deadline).await {
             match answer {
-                Some(Ok(text)) => undone.saw(self.name(node), text),
-                Some(Err(trouble)) => undone.troubles.push(trouble),
-                None => undone
-                    .troubles
-                    .push(Trouble::lab(self.name(node), "no answer to nft in time")),
+                Some(Ok(text)) => undone.add_evidence(self.name(node), text),
+                Some(Err(trouble)) => undone.failures.push(trouble),
+                None => undone.failures.push(NodeFailure::lab(
+                    self.name(node),
+                    "no answer to nft in time",
+                )),
             }
         }
-        let failed = |node: usize| undone.troubles.iter().any(|t| t.node == self.name(node));
+        let failed = |node: usize| undone.failures.iter().any(|t| t.node == self.name(node));
         let union = self.union();
         let pairs: Vec<(usize, usize)> = cut
             .pairs()
             .into_iter()
             .filter(|(a, b)| !union.separates(*a, *b) && !failed(*a) && !failed(*b))
             .collect();
-        let way = |(a, b): &(usize, usize)| self.connections.way(*a, *b);
-        let apart: Vec<_> = pairs.iter().copied().filter(|p| way(p).is_none()).collect();
-        let ways: Vec<Way> = pairs.iter().filter_map(way).collect();
-        undone.extend(reach(&self.nodes, &ways, deadline).await);
+        let route = |(a, b): &(usize, usize)| self.connections.route(*a, *b);
+        let apart: Vec<_> = pairs
+            .iter()
+            .copied()
+            .filter(|p| route(p).is_none())
+            .collect();
+        let routes: Vec<PeerRoute> = pairs.iter().filter_map(route).collect();
+        undone.extend(await_connectivity(&self.nodes, &routes, deadline).await);
         note_unconnected(&self.nodes, &apart, &mut undone);
         undone
     }
 
-    async fn heal_node(&self, node: usize, deadline: Instant) -> Result<String, Trouble> {
+    async fn heal_node(&self, node: usize, deadline: Instant) -> Result<String, NodeFailure> {
         loop {
             match self.try_heal_node(node).await {
                 Err(_) if Instant::now() + RETRY_PAUSE < deadline => sleep(RETRY_PAUSE).await,
@@ -384,7 +397,7 @@ impl Network {
         }
     }
 
-    async fn try_heal_node(&self, node: usize) -> Result<String, Trouble> {
+    async fn try_heal_node(&self, node: usize) -> Result<String, NodeFailure> {
         let still = self.apply(node).await?;
         if !still.is_empty() {
             let peers = self.names(&still);
@@ -395,24 +408,24 @@ impl Network {
         // Another lane may have cut the node since; the table is then expected.
         if has_table(&self.nodes[node]).await? && self.union().peers(node).is_empty() {
             let text = "table inet harness is still there";
-            return Err(Trouble::lab(self.name(node), text));
+            return Err(NodeFailure::lab(self.name(node), text));
         }
         Ok("table inet harness is gone".to_owned())
     }
 }
 
 /// Whether our table is on the node.
-pub(crate) async fn has_table(node: &Node) -> Result<bool, Trouble> {
+pub(crate) async fn has_table(node: &Node) -> Result<bool, NodeFailure> {
     let output = run(node, shell(nft::LIST_TABLES)).await?;
     nft::has_table(&output.stdout)
-        .map_err(|error| Trouble::lab(node.name.as_str(), error.to_string()))
+        .map_err(|error| NodeFailure::lab(node.name.as_str(), error.to_string()))
 }
 
 /// Removes our table with all its rules, and confirms that it is gone.
-pub(crate) async fn remove_table(node: &Node) -> Result<String, Trouble> {
+pub(crate) async fn remove_table(node: &Node) -> Result<String, NodeFailure> {
     run(node, shell(nft::HEAL)).await?;
     if has_table(node).await? {
-        return Err(Trouble::lab(
+        return Err(NodeFailure::lab(
             node.name.as_str(),
             "table inet harness is still there",
         ));

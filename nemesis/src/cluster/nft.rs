@@ -143,7 +143,7 @@ table inet harness {
     }
 
     #[test]
-    fn who_is_deaf_goes_on_talking() {
+    fn a_deaf_node_still_sends() {
         let golden = "\
 add table inet harness
 delete table inet harness
@@ -158,7 +158,7 @@ table inet harness {
     }
 
     #[test]
-    fn nobody_to_cut_leaves_no_table() {
+    fn no_peers_leave_no_table() {
         let golden = "add table inet harness\ndelete table inet harness\n";
         assert_eq!(render(&BTreeMap::new()), golden);
     }
@@ -202,7 +202,7 @@ table inet harness {
     }
 
     #[test]
-    fn what_is_not_nfts_is_refused() {
+    fn malformed_output_is_refused() {
         for bad in ["", "{}", "Error: No such file", r#"{"nftables": 3}"#] {
             assert!(
                 counters(bad.as_bytes()).is_err() && has_table(bad.as_bytes()).is_err(),

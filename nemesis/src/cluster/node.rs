@@ -11,7 +11,7 @@ use harness_lab::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::report::{Trouble, Undone};
+use super::report::{HealOutcome, NodeFailure};
 use crate::error::{PREPARE_LIMIT, PrepareError};
 
 /// How much of a failed command's stderr is kept.
@@ -25,7 +25,7 @@ pub(crate) fn index_of(nodes: &[Node], name: &str) -> Option<usize> {
 
 /// Runs the jobs concurrently. Returns their results in order, with `None` for each that missed the
 /// deadline.
-pub(crate) async fn each<K, T, F>(
+pub(crate) async fn join_until<K, T, F>(
     jobs: impl IntoIterator<Item = (K, F)>,
     deadline: Instant,
 ) -> Vec<(K, Option<T>)>
@@ -58,8 +58,8 @@ where
         .iter()
         .map(|node| (node.name.to_string(), check(node.clone())))
         .collect();
-    for (node, answer) in each(jobs, Instant::now() + PREPARE_LIMIT).await {
-        answer.ok_or(PrepareError::Silent { node })??;
+    for (node, answer) in join_until(jobs, Instant::now() + PREPARE_LIMIT).await {
+        answer.ok_or(PrepareError::NoAnswer { node })??;
     }
     Ok(())
 }
@@ -70,17 +70,19 @@ pub(crate) async fn heal_each<F>(
     selected: &[usize],
     deadline: Instant,
     heal: impl Fn(usize) -> F,
-) -> Undone
+) -> HealOutcome
 where
-    F: Future<Output = Result<Vec<String>, Trouble>> + Send + 'static,
+    F: Future<Output = Result<Vec<String>, NodeFailure>> + Send + 'static,
 {
     let jobs: Vec<_> = selected.iter().map(|at| (*at, heal(*at))).collect();
-    let mut undone = Undone::default();
-    for (at, answer) in each(jobs, deadline).await {
+    let mut undone = HealOutcome::default();
+    for (at, answer) in join_until(jobs, deadline).await {
         let name = nodes[at].name.as_str();
-        match answer.unwrap_or_else(|| Err(Trouble::lab(name, "no answer in time"))) {
-            Ok(texts) => texts.into_iter().for_each(|text| undone.saw(name, text)),
-            Err(trouble) => undone.troubles.push(trouble),
+        match answer.unwrap_or_else(|| Err(NodeFailure::lab(name, "no answer in time"))) {
+            Ok(texts) => texts
+                .into_iter()
+                .for_each(|text| undone.add_evidence(name, text)),
+            Err(trouble) => undone.failures.push(trouble),
         }
     }
     undone
@@ -106,11 +108,11 @@ where
 }
 
 /// Runs a command that must succeed.
-pub(crate) async fn run(node: &Node, exec: Exec) -> Result<Output, Trouble> {
+pub(crate) async fn run(node: &Node, exec: Exec) -> Result<Output, NodeFailure> {
     let name = node.name.as_str();
     let output = match node.transport.exec(exec).await {
         Ok(output) => output,
-        Err(error) => return Err(Trouble::transport(name, &error)),
+        Err(error) => return Err(NodeFailure::transport(name, &error)),
     };
     match output.status.success() {
         true => Ok(output),
@@ -118,11 +120,11 @@ pub(crate) async fn run(node: &Node, exec: Exec) -> Result<Output, Trouble> {
     }
 }
 
-pub(crate) fn failed(name: &str, output: &Output) -> Trouble {
-    let wrote = output.stderr_text();
-    let detail: String = wrote.trim().chars().take(DETAIL_CHARS).collect();
+pub(crate) fn failed(name: &str, output: &Output) -> NodeFailure {
+    let stderr = output.stderr_text();
+    let detail: String = stderr.trim().chars().take(DETAIL_CHARS).collect();
     let detail = detail.replace('\n', " ");
-    Trouble::lab(
+    NodeFailure::lab(
         name,
         format!("command ended with {:?}: {detail}", output.status),
     )

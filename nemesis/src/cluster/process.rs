@@ -25,9 +25,12 @@ use tokio::{
 };
 
 use super::{
-    action::{ACTION_LIMIT, Action, Applied, Holds, Locked, Members, Simultaneity, State, limited},
-    node::{CLOSED, each, heal_each, heals, index_of},
-    report::{Cause, Trouble, Undone},
+    action::{
+        ACTION_LIMIT, Action, Applied, HeldState, Holds, LockedProcess, Members, Simultaneity,
+        call_with_timeout,
+    },
+    node::{CLOSED, heal_each, heals, index_of, join_until},
+    report::{Cause, HealOutcome, NodeFailure},
     signal,
 };
 use crate::instant::NodeInstant;
@@ -44,7 +47,7 @@ type Answers = Vec<(usize, Option<Applied>)>;
 
 pub(crate) struct Processes {
     pub nodes: Vec<Node>,
-    pub can: Capabilities,
+    pub capabilities: Capabilities,
     /// `None` if all nodes are members throughout.
     pub members: Option<Arc<dyn Members>>,
     /// One for each node; locked while its process is acted on.
@@ -63,7 +66,7 @@ impl Processes {
         Arc::new(Self {
             holds: nodes.iter().map(|_| Mutex::default()).collect(),
             nodes,
-            can,
+            capabilities: can,
             members,
             closed: AtomicBool::new(false),
         })
@@ -89,23 +92,33 @@ impl Processes {
     }
 
     /// How often the workload has wiped a node so far.
-    pub fn wipings(&self, at: usize) -> u64 {
+    pub fn wipe_count(&self, at: usize) -> u64 {
         let members = self.members.as_ref();
-        members.map_or(0, |members| members.wipings(self.nodes[at].name.as_str()))
+        members.map_or(0, |members| {
+            members.wipe_count(self.nodes[at].name.as_str())
+        })
     }
 
-    pub fn heal_scripts(&self, state: State, nodes: &[usize]) -> Vec<Heal> {
+    pub fn heal_scripts(&self, state: HeldState, nodes: &[usize]) -> Vec<Heal> {
         heals(&self.nodes, nodes, |node| match state {
-            State::Down => self.can.start.as_ref().map(|can| can.start_script(node)),
-            State::Frozen => self.can.pause.as_ref().map(|can| can.resume_script(node)),
+            HeldState::Down => self
+                .capabilities
+                .start
+                .as_ref()
+                .map(|can| can.start_script(node)),
+            HeldState::Frozen => self
+                .capabilities
+                .pause
+                .as_ref()
+                .map(|can| can.resume_script(node)),
         })
     }
 
     /// Registers a fault whose probe has signalled the process already. Idempotent.
-    pub async fn hold(&self, at: usize, state: State, fault: u32) {
+    pub async fn hold(&self, at: usize, state: HeldState, fault: u32) {
         let mut holds = self.holds[at].lock().await;
-        if holds.in_state(state).insert(fault) && state == State::Down {
-            holds.wipings = self.wipings(at);
+        if holds.in_state(state).insert(fault) && state == HeldState::Down {
+            holds.wipe_count = self.wipe_count(at);
         }
     }
 
@@ -120,7 +133,7 @@ impl Processes {
         let agents = nodes
             .iter()
             .all(|at| self.nodes[*at].transport.agent().is_some());
-        let answers = match (action.simultaneity(), self.can.program.clone()) {
+        let answers = match (action.simultaneity(), self.capabilities.program.clone()) {
             (Simultaneity::BySignal(signal), Some(program)) if several && agents => {
                 let sorted = nodes.iter().copied().collect();
                 // As a task, it keeps the locks until it ends even if we stop waiting.
@@ -146,7 +159,7 @@ impl Processes {
         for (node, answer) in answers {
             let name = self.nodes[node].name.to_string();
             match answer {
-                Some(Applied::Seen(text)) => {
+                Some(Applied::Observed(text)) => {
                     seen += 1;
                     evidence.push(Evidence { node: name, text });
                 }
@@ -187,7 +200,7 @@ impl Processes {
                 }
             }));
         }
-        each(jobs, Instant::now() + ACTION_LIMIT).await
+        join_until(jobs, Instant::now() + ACTION_LIMIT).await
     }
 
     async fn signal_together(
@@ -224,10 +237,13 @@ impl Processes {
             }
         }
         for (at, sent) in signal::send_together(&self.nodes, running, signal).await {
-            answers.push((at, Some(sent.map_or_else(Applied::Failed, Applied::Seen))));
+            answers.push((
+                at,
+                Some(sent.map_or_else(Applied::Failed, Applied::Observed)),
+            ));
         }
         for (at, holds) in &mut held {
-            holds.wipings = self.wipings(*at);
+            holds.wipe_count = self.wipe_count(*at);
             if absent.contains(at) {
                 // The capability reports why there is no process.
                 let applied = action
@@ -255,13 +271,13 @@ impl Processes {
         fault: u32,
         holds: &'a mut Holds,
         when: Option<NodeInstant>,
-    ) -> Locked<'a> {
-        Locked {
+    ) -> LockedProcess<'a> {
+        LockedProcess {
             node: &self.nodes[at],
-            can: &self.can,
+            capabilities: &self.capabilities,
             fault,
             holds,
-            wipings: self.wipings(at),
+            wipe_count: self.wipe_count(at),
             members: self.members.as_deref(),
             when,
         }
@@ -271,10 +287,10 @@ impl Processes {
     pub async fn heal(
         self: &Arc<Self>,
         fault: u32,
-        state: State,
+        state: HeldState,
         nodes: &[usize],
         deadline: Instant,
-    ) -> Undone {
+    ) -> HealOutcome {
         heal_each(&self.nodes, nodes, deadline, |at| {
             let this = Arc::clone(self);
             async move { Ok(vec![this.release(at, state, fault, deadline).await?]) }
@@ -285,10 +301,10 @@ impl Processes {
     async fn release(
         &self,
         at: usize,
-        state: State,
+        state: HeldState,
         fault: u32,
         deadline: Instant,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, NodeFailure> {
         let mut holds = self.holds[at].lock().await;
         holds.in_state(state).remove(&fault);
         if let Some(text) = holds.already_wiped() {
@@ -296,18 +312,18 @@ impl Processes {
         }
         if let Some(other) = holds.in_state(state).first() {
             return Ok(match state {
-                State::Down => format!("is left down, by fault {other}"),
-                State::Frozen => format!("is left paused, by fault {other}"),
+                HeldState::Down => format!("is left down, by fault {other}"),
+                HeldState::Frozen => format!("is left paused, by fault {other}"),
             });
         }
         if holds.found_nothing.remove(&fault) {
             return Ok("nothing ran here, and nothing is started".to_owned());
         }
-        if state == State::Down && self.wipings(at) > holds.wipings {
+        if state == HeldState::Down && self.wipe_count(at) > holds.wipe_count {
             return Ok(WIPED.to_owned());
         }
         loop {
-            match self.bring_back(at, state).await {
+            match self.start_or_resume(at, state).await {
                 Err(trouble)
                     if trouble.cause == Cause::Lab && Instant::now() + RETRY_PAUSE < deadline =>
                 {
@@ -324,44 +340,52 @@ impl Processes {
         let mut holds = self.holds[at].lock().await;
         let already = holds.already_down();
         holds.down.insert(fault);
-        holds.wipings = self.wipings(at);
+        holds.wipe_count = self.wipe_count(at);
         if let Some(text) = already {
             return Ok(text);
         }
-        let kill = self.can.kill.as_ref().map(|can| can.kill(&self.nodes[at]));
-        Ok(limited("kill", kill).await?.detail)
+        let kill = self
+            .capabilities
+            .kill
+            .as_ref()
+            .map(|can| can.kill(&self.nodes[at]));
+        Ok(call_with_timeout("kill", kill).await?.detail)
     }
 
     /// Starts the process after a fault that may have ended it, unless another fault holds it down or the
     /// node was wiped since.
-    pub(crate) async fn ensure_running(&self, at: usize, wipings: u64) -> Result<String, Trouble> {
+    pub(crate) async fn ensure_running(
+        &self,
+        at: usize,
+        wipe_count: u64,
+    ) -> Result<String, NodeFailure> {
         let holds = self.holds[at].lock().await;
         if let Some(other) = holds.down.first() {
             return Ok(format!("is left down, by fault {other}"));
         }
-        if self.wipings(at) > wipings {
+        if self.wipe_count(at) > wipe_count {
             return Ok(WIPED.to_owned());
         }
-        self.bring_back(at, State::Down).await
+        self.start_or_resume(at, HeldState::Down).await
     }
 
-    async fn bring_back(&self, at: usize, state: State) -> Result<String, Trouble> {
+    async fn start_or_resume(&self, at: usize, state: HeldState) -> Result<String, NodeFailure> {
         let node = &self.nodes[at];
         let name = node.name.as_str();
         let action = async {
             match state {
-                State::Frozen => Some(self.can.pause.as_ref()?.resume(node).await),
-                State::Down => Some(self.can.start.as_ref()?.start(node).await),
+                HeldState::Frozen => Some(self.capabilities.pause.as_ref()?.resume(node).await),
+                HeldState::Down => Some(self.capabilities.start.as_ref()?.start(node).await),
             }
         };
         match timeout(ACTION_LIMIT, action).await {
             Ok(Some(Ok(seen))) => Ok(seen.detail),
-            Ok(Some(Err(error))) => Err(Trouble::capability(name, &error)),
-            Ok(None) => Err(Trouble::lab(
+            Ok(Some(Err(error))) => Err(NodeFailure::capability(name, &error)),
+            Ok(None) => Err(NodeFailure::lab(
                 name,
                 "the system lacks the capability to recover the node",
             )),
-            Err(_) => Err(Trouble::lab(
+            Err(_) => Err(NodeFailure::lab(
                 name,
                 format!("not started or resumed within {} s", ACTION_LIMIT.as_secs()),
             )),
@@ -369,7 +393,7 @@ impl Processes {
     }
 
     /// Starts processes that exited only after their stop had timed out. Call it after all heals.
-    pub async fn restart_late_stops(self: &Arc<Self>, deadline: Instant) -> Undone {
+    pub async fn restart_late_stops(self: &Arc<Self>, deadline: Instant) -> HealOutcome {
         // A lock that is still taken belongs to an action that hangs, which is reported already.
         let is_late = |at: &usize| {
             self.holds[*at]
@@ -382,10 +406,10 @@ impl Processes {
             async move {
                 sleep(LATE_STOP_PAUSE).await;
                 let holds = this.holds[at].lock().await;
-                if this.wipings(at) > holds.wipings {
+                if this.wipe_count(at) > holds.wipe_count {
                     return Ok(vec![WIPED.to_owned()]);
                 }
-                Ok(vec![this.bring_back(at, State::Down).await?])
+                Ok(vec![this.start_or_resume(at, HeldState::Down).await?])
             }
         })
         .await

@@ -10,13 +10,13 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
-use harness_core::fault::Connection;
+use harness_core::fault::NodeConnection;
 use harness_lab::{Address, Node, TransportError};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    node::each,
-    report::{Trouble, Undone, with_sources},
+    node::join_until,
+    report::{HealOutcome, NodeFailure, with_sources},
 };
 
 /// Open to the controller or a bastion, but not necessarily to other nodes.
@@ -28,7 +28,7 @@ const MEASURE_LIMIT: Duration = Duration::from_secs(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The result of a connection attempt between two nodes.
-enum Probe {
+enum ConnectOutcome {
     Connected,
     Refused,
     /// No answer came.
@@ -37,13 +37,13 @@ enum Probe {
 
 /// A direction and a port in which a pair of nodes connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Way {
+pub(crate) struct PeerRoute {
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) port: u16,
 }
 
-impl Way {
+impl PeerRoute {
     /// The default for a pair without a recorded connection.
     pub(crate) fn by_ssh((from, to): (usize, usize)) -> Self {
         Self {
@@ -56,8 +56,8 @@ impl Way {
     /// Returns why the connection fails; `None` if packets pass in both directions.
     pub(crate) async fn blocked(self, nodes: &[Node]) -> Option<String> {
         match self.probe(nodes).await {
-            Probe::Connected | Probe::Refused => None,
-            Probe::Silent(why) => Some(why),
+            ConnectOutcome::Connected | ConnectOutcome::Refused => None,
+            ConnectOutcome::Silent(why) => Some(why),
         }
     }
 
@@ -70,24 +70,24 @@ impl Way {
         SocketAddr::new(nodes[self.to].address, self.port)
     }
 
-    async fn probe(self, nodes: &[Node]) -> Probe {
+    async fn probe(self, nodes: &[Node]) -> ConnectOutcome {
         let address = Address::Tcp(self.address(nodes));
         let transport = &nodes[self.from].transport;
         match transport.connect(&address, PROBE_TIMEOUT).await {
-            Ok(_) => Probe::Connected,
+            Ok(_) => ConnectOutcome::Connected,
             Err(TransportError::Refused { source, .. })
                 if source.kind() == io::ErrorKind::ConnectionRefused =>
             {
-                Probe::Refused
+                ConnectOutcome::Refused
             }
-            Err(error) => Probe::Silent(with_sources(&error)),
+            Err(error) => ConnectOutcome::Silent(with_sources(&error)),
         }
     }
 }
 
 /// The pairs of nodes that connected before the load, by index, the smaller first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Connections(BTreeMap<(usize, usize), Way>);
+pub(crate) struct Connections(BTreeMap<(usize, usize), PeerRoute>);
 
 impl Connections {
     /// `port` is the one at which the system's members reach each other.
@@ -99,14 +99,14 @@ impl Connections {
             let (nodes, ports) = (nodes.to_vec(), ports.clone());
             (pair, async move { find(&nodes, pair, &ports).await })
         });
-        let answers = each(jobs, Instant::now() + MEASURE_LIMIT).await;
+        let answers = join_until(jobs, Instant::now() + MEASURE_LIMIT).await;
         let found = answers
             .into_iter()
-            .filter_map(|(pair, way)| Some((pair, way??)));
+            .filter_map(|(pair, route)| Some((pair, route??)));
         let found = Self(found.collect());
         let apart: Vec<String> = pairs_of(&all)
             .into_iter()
-            .filter(|(a, b)| found.way(*a, *b).is_none())
+            .filter(|(a, b)| found.route(*a, *b).is_none())
             .map(|(a, b)| format!("{} and {}", nodes[a].name, nodes[b].name))
             .collect();
         if !apart.is_empty() {
@@ -121,38 +121,38 @@ impl Connections {
     }
 
     /// How two nodes connect; none if they did not before the load.
-    pub(crate) fn way(&self, a: usize, b: usize) -> Option<Way> {
+    pub(crate) fn route(&self, a: usize, b: usize) -> Option<PeerRoute> {
         self.0.get(&(a.min(b), a.max(b))).copied()
     }
 
     /// Converts these pairs to the ledger's format.
-    pub(crate) fn record(&self, nodes: &[Node], pairs: &[(usize, usize)]) -> Vec<Connection> {
+    pub(crate) fn record(&self, nodes: &[Node], pairs: &[(usize, usize)]) -> Vec<NodeConnection> {
         let name = |at: usize| nodes[at].name.to_string();
         let record = |(a, b): &(usize, usize)| {
-            let way = self.way(*a, *b);
-            Connection {
-                from: name(way.map_or(*a, |way| way.from)),
-                to: name(way.map_or(*b, |way| way.to)),
-                port: way.map(|way| way.port),
+            let route = self.route(*a, *b);
+            NodeConnection {
+                from: name(route.map_or(*a, |route| route.from)),
+                to: name(route.map_or(*b, |route| route.to)),
+                port: route.map(|route| route.port),
             }
         };
         pairs.iter().map(record).collect()
     }
 }
 
-async fn find(nodes: &[Node], (a, b): (usize, usize), ports: &[u16]) -> Option<Way> {
+async fn find(nodes: &[Node], (a, b): (usize, usize), ports: &[u16]) -> Option<PeerRoute> {
     let mut refused = None;
     for (from, to) in [(a, b), (b, a)] {
         for port in ports {
-            let way = Way {
+            let route = PeerRoute {
                 from,
                 to,
                 port: *port,
             };
-            match way.probe(nodes).await {
-                Probe::Connected => return Some(way),
-                Probe::Refused => refused = refused.or(Some(way)),
-                Probe::Silent(_) => {}
+            match route.probe(nodes).await {
+                ConnectOutcome::Connected => return Some(route),
+                ConnectOutcome::Refused => refused = refused.or(Some(route)),
+                ConnectOutcome::Silent(_) => {}
             }
         }
     }
@@ -166,54 +166,62 @@ pub(crate) fn pairs_of(nodes: &[usize]) -> Vec<(usize, usize)> {
 }
 
 /// Adds evidence about the pairs that a heal does not wait for.
-pub(crate) fn note_unconnected(nodes: &[Node], apart: &[(usize, usize)], undone: &mut Undone) {
-    for (from, peers) in by_node(nodes, apart.iter().copied().map(Way::by_ssh)) {
+pub(crate) fn note_unconnected(nodes: &[Node], apart: &[(usize, usize)], undone: &mut HealOutcome) {
+    for (from, peers) in by_node(nodes, apart.iter().copied().map(PeerRoute::by_ssh)) {
         let text = format!("did not connect to {peers} before the load, so this was not checked");
-        undone.saw(nodes[from].name.as_str(), text);
+        undone.add_evidence(nodes[from].name.as_str(), text);
     }
 }
 
 /// Waits until these pairs connect.
-pub(crate) async fn reach(nodes: &[Node], ways: &[Way], deadline: Instant) -> Undone {
-    let (reached, lost) = connect(nodes, ways, deadline).await;
-    let mut undone = Undone::default();
-    for (way, why) in lost {
-        let peer = nodes[way.to].name.as_str();
-        let text = format!("does not reach {peer} at port {}: {why}", way.port);
-        let trouble = Trouble::lab(nodes[way.from].name.as_str(), text);
-        undone.troubles.push(trouble);
+pub(crate) async fn await_connectivity(
+    nodes: &[Node],
+    routes: &[PeerRoute],
+    deadline: Instant,
+) -> HealOutcome {
+    let (reached, lost) = connect(nodes, routes, deadline).await;
+    let mut undone = HealOutcome::default();
+    for (route, why) in lost {
+        let peer = nodes[route.to].name.as_str();
+        let text = format!("does not reach {peer} at port {}: {why}", route.port);
+        let trouble = NodeFailure::lab(nodes[route.from].name.as_str(), text);
+        undone.failures.push(trouble);
     }
-    saw(nodes, &reached, &mut undone);
+    record_connected(nodes, &reached, &mut undone);
     undone
 }
 
 /// Reports which pairs connect. A failure is not an error, because the pair may never have connected.
-pub(crate) async fn look(nodes: &[Node], ways: &[Way], deadline: Instant) -> Undone {
-    let (reached, lost) = connect(nodes, ways, deadline).await;
-    let mut undone = Undone::default();
-    saw(nodes, &reached, &mut undone);
-    for (from, peers) in by_node(nodes, lost.iter().map(|(way, _)| *way)) {
+pub(crate) async fn report_connectivity(
+    nodes: &[Node],
+    routes: &[PeerRoute],
+    deadline: Instant,
+) -> HealOutcome {
+    let (reached, lost) = connect(nodes, routes, deadline).await;
+    let mut undone = HealOutcome::default();
+    record_connected(nodes, &reached, &mut undone);
+    for (from, peers) in by_node(nodes, lost.iter().map(|(route, _)| *route)) {
         let text = format!(
             "does not connect to {peers} at port {SSH_PORT}, and no ledger says whether it did before any fault"
         );
-        undone.saw(nodes[from].name.as_str(), text);
+        undone.add_evidence(nodes[from].name.as_str(), text);
     }
     undone
 }
 
-fn saw(nodes: &[Node], reached: &[Way], undone: &mut Undone) {
+fn record_connected(nodes: &[Node], reached: &[PeerRoute], undone: &mut HealOutcome) {
     for (from, peers) in by_node(nodes, reached.iter().copied()) {
         let text = format!("connects to {peers} again");
-        undone.saw(nodes[from].name.as_str(), text);
+        undone.add_evidence(nodes[from].name.as_str(), text);
     }
 }
 
 /// Names of the peers, by the node that connects.
-fn by_node(nodes: &[Node], ways: impl Iterator<Item = Way>) -> BTreeMap<usize, String> {
+fn by_node(nodes: &[Node], routes: impl Iterator<Item = PeerRoute>) -> BTreeMap<usize, String> {
     let mut by_node: BTreeMap<usize, Vec<&str>> = BTreeMap::new();
-    for way in ways {
-        let peers = by_node.entry(way.from).or_default();
-        peers.push(nodes[way.to].name.as_str());
+    for route in routes {
+        let peers = by_node.entry(route.from).or_default();
+        peers.push(nodes[route.to].name.as_str());
     }
     let joined = |(from, peers): (usize, Vec<&str>)| (from, peers.join(", "));
     by_node.into_iter().map(joined).collect()
@@ -222,14 +230,14 @@ fn by_node(nodes: &[Node], ways: impl Iterator<Item = Way>) -> BTreeMap<usize, S
 /// Retries until the deadline. Returns the pairs that connect, and the others with their errors.
 async fn connect(
     nodes: &[Node],
-    ways: &[Way],
+    routes: &[PeerRoute],
     deadline: Instant,
-) -> (Vec<Way>, Vec<(Way, String)>) {
-    let jobs = ways.iter().map(|way| {
-        let (way, nodes) = (*way, nodes.to_vec());
-        (way, async move {
+) -> (Vec<PeerRoute>, Vec<(PeerRoute, String)>) {
+    let jobs = routes.iter().map(|route| {
+        let (route, nodes) = (*route, nodes.to_vec());
+        (route, async move {
             loop {
-                match way.blocked(&nodes).await {
+                match route.blocked(&nodes).await {
                     None => return Ok(()),
                     Some(why) if Instant::now() + RETRY_PAUSE >= deadline => return Err(why),
                     Some(_) => sleep(RETRY_PAUSE).await,
@@ -238,11 +246,11 @@ async fn connect(
         })
     });
     let (mut reached, mut lost) = (Vec::new(), Vec::new());
-    for (way, answer) in each(jobs, deadline).await {
+    for (route, answer) in join_until(jobs, deadline).await {
         match answer {
-            Some(Ok(())) => reached.push(way),
-            Some(Err(why)) => lost.push((way, why)),
-            None => lost.push((way, "no answer in time".to_owned())),
+            Some(Ok(())) => reached.push(route),
+            Some(Err(why)) => lost.push((route, why)),
+            None => lost.push((route, "no answer in time".to_owned())),
         }
     }
     (reached, lost)

@@ -16,9 +16,9 @@ use harness_lab::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    action::{ACTION_LIMIT, Applied, Holds, limited},
+    action::{ACTION_LIMIT, Applied, Holds, call_with_timeout},
     process::Processes,
-    report::{Cause, Trouble, Undone, with_sources},
+    report::{Cause, HealOutcome, NodeFailure, with_sources},
 };
 use crate::target::resolve::minority;
 
@@ -39,14 +39,14 @@ const JOIN_LIMIT: Duration = Duration::from_secs(60);
 
 /// Rejoins the nodes whose data is lost or damaged, one at a time, if the system's capabilities are
 /// known. The result replaces each node's data errors.
-pub(crate) async fn let_in_again(
+pub(crate) async fn rejoin_damaged(
     nodes: &[Node],
     can: Option<&Capabilities>,
-    undone: &mut BTreeMap<u32, Undone>,
+    undone: &mut BTreeMap<u32, HealOutcome>,
 ) {
     let damaged = |at: &usize| {
         let name = nodes[*at].name.as_str();
-        let mut troubles = undone.values().flat_map(|undone| &undone.troubles);
+        let mut troubles = undone.values().flat_map(|undone| &undone.failures);
         troubles.any(|trouble| trouble.cause == Cause::Data && trouble.node == name)
     };
     let damaged: Vec<usize> = (0..nodes.len()).filter(damaged).collect();
@@ -62,24 +62,24 @@ pub(crate) async fn let_in_again(
     for at in damaged {
         let renewed = match &allowed {
             Ok(()) => {
-                let renewed = processes.renew(at, 0, deadline).await;
+                let renewed = processes.wipe_and_rejoin(at, 0, deadline).await;
                 renewed.unwrap_or_else(|trouble| Err(trouble.text))
             }
             Err(why) => Err(why.clone()),
         };
         let name = nodes[at].name.as_str();
         for undone in undone.values_mut() {
-            let of_data = |t: &Trouble| t.cause == Cause::Data && t.node == name;
-            if !undone.troubles.iter().any(of_data) {
+            let of_data = |t: &NodeFailure| t.cause == Cause::Data && t.node == name;
+            if !undone.failures.iter().any(of_data) {
                 continue;
             }
             match &renewed {
                 Ok(text) => {
-                    undone.troubles.retain(|trouble| !of_data(trouble));
-                    undone.saw(name, text);
+                    undone.failures.retain(|trouble| !of_data(trouble));
+                    undone.add_evidence(name, text);
                 }
                 Err(why) => {
-                    for trouble in undone.troubles.iter_mut().filter(|t| of_data(t)) {
+                    for trouble in undone.failures.iter_mut().filter(|t| of_data(t)) {
                         trouble.text = format!("{}; {why}", trouble.text);
                     }
                 }
@@ -90,9 +90,9 @@ pub(crate) async fn let_in_again(
 
 /// Kills the system and removes its data.
 pub(crate) async fn wipe(can: &Capabilities, node: &Node) -> Applied {
-    match limited("wipe", can.wipe.as_ref().map(|can| can.wipe(node))).await {
+    match call_with_timeout("wipe", can.wipe.as_ref().map(|can| can.wipe(node))).await {
         Ok(seen) if seen.pid.is_some() => {
-            Applied::Seen(format!("{}, and its data are removed", seen.detail))
+            Applied::Observed(format!("{}, and its data are removed", seen.detail))
         }
         Ok(seen) => Applied::Already(format!(
             "no process is running ({}), and its data are removed",
@@ -105,8 +105,8 @@ pub(crate) async fn wipe(can: &Capabilities, node: &Node) -> Applied {
 impl Processes {
     /// Refuses to wipe more voters than a quorum can spare: the rest could not let them join again.
     pub(crate) async fn may_wipe(&self, nodes: &[usize]) -> Result<(), String> {
-        let known = match &self.can.leader {
-            Some(knows) => timeout(VOTERS_LIMIT, knows.voters(&self.nodes)).await.ok(),
+        let known = match &self.capabilities.leader {
+            Some(leader) => timeout(VOTERS_LIMIT, leader.voters(&self.nodes)).await.ok(),
             None => None,
         };
         let voters: BTreeSet<usize> = match known.flatten() {
@@ -132,12 +132,12 @@ impl Processes {
 
     /// Wipes a node with damaged data and rejoins it. The inner result is the evidence, or the reason why
     /// the node was left alone.
-    pub(crate) async fn renew(
+    pub(crate) async fn wipe_and_rejoin(
         &self,
         at: usize,
         fault: u32,
         deadline: Instant,
-    ) -> Result<Result<String, String>, Trouble> {
+    ) -> Result<Result<String, String>, NodeFailure> {
         let mut holds = self.holds[at].lock().await;
         match holds.wiped {
             Some(other) if other != fault => {
@@ -150,9 +150,11 @@ impl Processes {
             return Ok(Err(format!("fault {other} holds it")));
         }
         holds.wiped = Some(fault);
-        let emptied = match wipe(&self.can, &self.nodes[at]).await {
-            Applied::Seen(text) | Applied::Already(text) => text,
-            Applied::Failed(why) => return Err(Trouble::lab(self.nodes[at].name.as_str(), why)),
+        let emptied = match wipe(&self.capabilities, &self.nodes[at]).await {
+            Applied::Observed(text) | Applied::Already(text) => text,
+            Applied::Failed(why) => {
+                return Err(NodeFailure::lab(self.nodes[at].name.as_str(), why));
+            }
         };
         let joined = self.rejoin(at, fault, &mut holds, deadline).await?;
         Ok(Ok(format!("{emptied}; {joined}")))
@@ -165,14 +167,14 @@ impl Processes {
         fault: u32,
         holds: &mut Holds,
         deadline: Instant,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, NodeFailure> {
         if holds.wiped != Some(fault) {
             return Ok("was not wiped".to_owned());
         }
         let node = &self.nodes[at];
         let name = node.name.as_str();
-        let Some(membership) = &self.can.membership else {
-            return Err(Trouble::lab(
+        let Some(membership) = &self.capabilities.membership else {
+            return Err(NodeFailure::lab(
                 name,
                 "the system lacks the capability to recover the node",
             ));
@@ -184,7 +186,7 @@ impl Processes {
                     return Ok(text);
                 }
                 Err(why) if Instant::now() + RETRY_PAUSE >= deadline => {
-                    return Err(Trouble {
+                    return Err(NodeFailure {
                         node: name.to_owned(),
                         cause: Cause::System,
                         text: format!("was wiped, and could not rejoin: {why}"),
@@ -206,32 +208,32 @@ impl Processes {
         let name = node.name.as_str();
         let mut removed = "was no longer listed";
         if listed.iter().any(|member| member == name) {
-            ended(left(), membership.remove(via, node, true, left())).await?;
+            await_change(left(), membership.remove(via, node, true, left())).await?;
             removed = "removed by force";
         }
         timeout(ACTION_LIMIT, membership.stand_by(node))
             .await
             .map_err(|_| "it was not made ready in time".to_owned())?
             .map_err(|error| with_sources(&error))?;
-        let invitation = ended(left(), membership.invite(via, node, left())).await?;
-        let began = Instant::now();
-        ended(left(), membership.join(via, node, &invitation, left())).await?;
+        let invitation = await_change(left(), membership.invite(via, node, left())).await?;
+        let started = Instant::now();
+        await_change(left(), membership.join(via, node, &invitation, left())).await?;
         Ok(format!(
             "{removed} and rejoined through {} in {:.1} s",
             via.name,
-            began.elapsed().as_secs_f64()
+            started.elapsed().as_secs_f64()
         ))
     }
 
     /// Another member that answers, and its list of members.
     async fn member_that_answers(
         &self,
-        but: &Node,
+        except: &Node,
         membership: &Arc<dyn Membership>,
     ) -> Result<(&Node, Vec<String>), String> {
         let mut last = "there is no other node".to_owned();
-        for via in self.nodes.iter().filter(|via| via.name != but.name) {
-            match ended(LIST_LIMIT, membership.list(via, LIST_LIMIT)).await {
+        for via in self.nodes.iter().filter(|via| via.name != except.name) {
+            match await_change(LIST_LIMIT, membership.list(via, LIST_LIMIT)).await {
                 Ok(listed) if listed.iter().any(|member| member == via.name.as_str()) => {
                     return Ok((via, listed));
                 }
@@ -244,7 +246,7 @@ impl Processes {
 }
 
 /// Awaits a call, and abandons it if it overruns its own timeout.
-async fn ended<T>(
+async fn await_change<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, ChangeError>>,
 ) -> Result<T, String> {

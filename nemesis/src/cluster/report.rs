@@ -18,14 +18,14 @@ pub enum Cause {
 
 /// A failed step on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct NodeFailure {
     pub node: String,
     pub cause: Cause,
     /// A sentence fragment for messages.
     pub text: String,
 }
 
-impl Trouble {
+impl NodeFailure {
     pub(crate) fn lab(node: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             node: node.into(),
@@ -57,7 +57,7 @@ impl Trouble {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for NodeFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Errors of transports and capabilities usually name the node already.
         if self.cause != Cause::Data && self.text.contains(&self.node) {
@@ -69,13 +69,13 @@ impl fmt::Display for Trouble {
 }
 
 /// Whether there are failures, and all of them concern the system's data.
-pub(crate) fn is_data_alone(troubles: &[Trouble]) -> bool {
-    !troubles.is_empty() && troubles.iter().all(|t| t.cause == Cause::Data)
+pub(crate) fn only_data_failures(failures: &[NodeFailure]) -> bool {
+    !failures.is_empty() && failures.iter().all(|t| t.cause == Cause::Data)
 }
 
 /// Joins failures into one message.
-pub(crate) fn reason(troubles: &[Trouble]) -> String {
-    let texts: Vec<String> = troubles.iter().map(Trouble::to_string).collect();
+pub(crate) fn reason(failures: &[NodeFailure]) -> String {
+    let texts: Vec<String> = failures.iter().map(NodeFailure::to_string).collect();
     texts.join("; ")
 }
 
@@ -113,7 +113,7 @@ pub struct NodeHeal {
     pub node: String,
     /// Evidence of the completed steps, in order.
     pub done: Vec<String>,
-    pub troubles: Vec<Trouble>,
+    pub failures: Vec<NodeFailure>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -130,25 +130,25 @@ impl HealReport {
     /// Whether everything was healed.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.troubles().next().is_none() && self.faults.iter().all(|fault| fault.healed)
+        self.failures().next().is_none() && self.faults.iter().all(|fault| fault.healed)
     }
 
     /// Whether a fault may remain on a node (exit code 3). False if the system merely fails to restart.
     #[must_use]
     pub fn lab_is_dirty(&self) -> bool {
-        self.troubles().any(|trouble| trouble.cause == Cause::Lab)
+        self.failures().any(|failure| failure.cause == Cause::Lab)
     }
 
     /// Whether all that is left is damage to the system's data.
     #[must_use]
     pub fn only_data_left(&self) -> bool {
-        let mut troubles = self.troubles().peekable();
-        troubles.peek().is_some() && troubles.all(|trouble| trouble.cause == Cause::Data)
+        let mut failures = self.failures().peekable();
+        failures.peek().is_some() && failures.all(|failure| failure.cause == Cause::Data)
     }
 
     /// The failures of all nodes.
-    pub fn troubles(&self) -> impl Iterator<Item = &Trouble> {
-        self.nodes.iter().flat_map(|node| &node.troubles)
+    pub fn failures(&self) -> impl Iterator<Item = &NodeFailure> {
+        self.nodes.iter().flat_map(|node| &node.failures)
     }
 
     pub(crate) fn node(&mut self, name: &str) -> &mut NodeHeal {
@@ -158,7 +158,7 @@ impl HealReport {
                 self.nodes.push(NodeHeal {
                     node: name.to_owned(),
                     done: Vec::new(),
-                    troubles: Vec::new(),
+                    failures: Vec::new(),
                 });
                 self.nodes.len() - 1
             }
@@ -166,12 +166,12 @@ impl HealReport {
         &mut self.nodes[at]
     }
 
-    pub(crate) fn add(&mut self, undone: &Undone) {
-        for seen in &undone.evidence {
+    pub(crate) fn add(&mut self, outcome: &HealOutcome) {
+        for seen in &outcome.evidence {
             self.node(&seen.node).done.push(seen.text.clone());
         }
-        for trouble in &undone.troubles {
-            self.node(&trouble.node).troubles.push(trouble.clone());
+        for failure in &outcome.failures {
+            self.node(&failure.node).failures.push(failure.clone());
         }
     }
 
@@ -183,13 +183,13 @@ impl HealReport {
 
 /// The evidence and failures of one heal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Undone {
+pub(crate) struct HealOutcome {
     pub(crate) evidence: Vec<Evidence>,
-    pub(crate) troubles: Vec<Trouble>,
+    pub(crate) failures: Vec<NodeFailure>,
 }
 
-impl Undone {
-    pub(crate) fn saw(&mut self, node: &str, text: impl Into<String>) {
+impl HealOutcome {
+    pub(crate) fn add_evidence(&mut self, node: &str, text: impl Into<String>) {
         self.evidence.push(Evidence {
             node: node.to_owned(),
             text: text.into(),
@@ -198,6 +198,6 @@ impl Undone {
 
     pub(crate) fn extend(&mut self, other: Self) {
         self.evidence.extend(other.evidence);
-        self.troubles.extend(other.troubles);
+        self.failures.extend(other.failures);
     }
 }

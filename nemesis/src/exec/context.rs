@@ -14,7 +14,7 @@ use std::{
 };
 
 use harness_core::{
-    fault::{Heal, Intent, Step, Triggered},
+    fault::{Heal, Intent, LedgerStep, Triggered},
     trigger::FaultMoment,
 };
 use harness_lab::{Node, capability::Capabilities};
@@ -24,24 +24,24 @@ use tokio::{
 };
 
 use super::{
-    live::{InForce, Live, Stage},
-    wait::{Listening, Phases, StepEvent},
+    live::{ActiveFault, ActiveFaults, Stage},
+    wait::{PhaseSubscription, Phases, StepEvent},
 };
 use crate::{
     cluster::{
-        Cluster,
-        action::{Members, State},
+        FaultCluster,
+        action::{HeldState, Members},
         guard::{GuardSetting, Guards},
-        journal::{Clock, Head, Journal, Ledger, NemesisLog},
+        journal::{FaultHeader, FaultJournal, JournalClock, Ledger, NemesisLog},
         reach::Connections,
-        report::{Undone, reason},
+        report::{HealOutcome, reason},
     },
     fault::{AtFunction, Injection, Observation},
     plan::Planned,
-    points::{Functions, Point},
+    points::{ArmedPoint, Functions},
     target::{
         Selector, Target, Targets,
-        resolve::{Facts, ResolveError, Resolved},
+        resolve::{ResolveError, Resolved, TargetFacts},
     },
 };
 
@@ -55,12 +55,12 @@ const STEPS_KEPT: usize = 1024;
 pub struct Setup {
     /// In the order that the schedule was drawn for.
     pub nodes: Vec<Node>,
-    pub can: Capabilities,
+    pub capabilities: Capabilities,
     /// Given if the workload changes the membership.
     pub members: Option<Arc<dyn Members>>,
     pub ledger: Arc<dyn Ledger>,
     pub log: Arc<dyn NemesisLog>,
-    pub clock: Arc<dyn Clock>,
+    pub clock: Arc<dyn JournalClock>,
     /// Needed by faults that wait for an operation.
     pub phases: Option<Arc<dyn Phases>>,
     /// Arms probes, for faults at crash points.
@@ -71,13 +71,13 @@ pub struct Setup {
 
 /// A fault whose intent is in the ledger.
 pub(super) struct OpenFault {
-    pub head: Head,
+    pub head: FaultHeader,
     pub injection: Injection,
     lane: u32,
     /// For a fault at a crash point: the node with the probe.
     pub probed: Option<usize>,
     /// The probe, once armed; replaced if its agent is lost.
-    point: Mutex<Option<Arc<Point>>>,
+    point: Mutex<Option<Arc<ArmedPoint>>>,
     observed: AtomicBool,
     healing: AtomicBool,
 }
@@ -93,11 +93,11 @@ impl OpenFault {
         !self.healing.swap(true, Ordering::Relaxed)
     }
 
-    pub fn point(&self) -> Option<Arc<Point>> {
+    pub fn point(&self) -> Option<Arc<ArmedPoint>> {
         lock(&self.point).clone()
     }
 
-    pub fn set_point(&self, point: Point) -> Arc<Point> {
+    pub fn set_point(&self, point: ArmedPoint) -> Arc<ArmedPoint> {
         Arc::clone(lock(&self.point).insert(Arc::new(point)))
     }
 
@@ -112,30 +112,40 @@ impl OpenFault {
     fn heal_scripts(&self) -> Vec<Heal> {
         let Injection { kind, cluster, .. } = &self.injection;
         let mut heals = kind.method.heal_scripts(&self.injection);
-        heals.extend(cluster.processes.heal_scripts(State::Frozen, self.frozen()));
+        heals.extend(
+            cluster
+                .processes
+                .heal_scripts(HeldState::Frozen, self.frozen()),
+        );
         heals
     }
 }
 
-pub(super) struct Context {
-    pub cluster: Arc<Cluster>,
+pub(super) struct LaneContext {
+    pub cluster: Arc<FaultCluster>,
     pub functions: Arc<dyn Functions>,
-    pub journal: Arc<Journal>,
-    pub live: Arc<Live>,
+    pub journal: Arc<FaultJournal>,
+    pub live: Arc<ActiveFaults>,
     /// The progress of every fault, for lanes that begin or end with another.
     pub steps: broadcast::Sender<StepEvent>,
     phases: Option<Arc<dyn Phases>>,
     /// Subscriptions made before the load, by number in the plan.
-    early: Mutex<BTreeMap<u32, Listening>>,
+    early: Mutex<BTreeMap<u32, PhaseSubscription>>,
     open: Mutex<BTreeMap<u32, Arc<OpenFault>>>,
     last_id: AtomicU32,
 }
 
-impl Context {
+impl LaneContext {
     pub fn new(setup: Setup, connections: Connections) -> Self {
-        let journal = Arc::new(Journal::new(setup.ledger, setup.log, setup.clock));
+        let journal = Arc::new(FaultJournal::new(setup.ledger, setup.log, setup.clock));
         let guards = Guards::new(setup.guard, setup.nodes.clone(), Arc::clone(&journal));
-        let cluster = Cluster::new(setup.nodes, setup.can, setup.members, connections, guards);
+        let cluster = FaultCluster::new(
+            setup.nodes,
+            setup.capabilities,
+            setup.members,
+            connections,
+            guards,
+        );
         Self {
             cluster: Arc::new(cluster),
             functions: setup.functions,
@@ -157,10 +167,10 @@ impl Context {
     }
 
     /// The early subscription of this fault, or a new one.
-    pub fn listen(&self, planned: &Planned) -> Option<Listening> {
+    pub fn listen(&self, planned: &Planned) -> Option<PhaseSubscription> {
         let phases = self.phases.as_ref()?;
         let early = lock(&self.early).remove(&planned.id);
-        Some(early.unwrap_or_else(|| Listening::new(phases, planned.during())))
+        Some(early.unwrap_or_else(|| PhaseSubscription::new(phases, planned.during())))
     }
 
     pub fn open_faults(&self) -> Vec<Arc<OpenFault>> {
@@ -195,7 +205,7 @@ impl Context {
                 return Err("every member already has an active fault".to_owned());
             }
         }
-        let facts = Facts {
+        let facts = TargetFacts {
             nodes: &names,
             leader,
             voters: voters.as_deref(),
@@ -204,7 +214,7 @@ impl Context {
         };
         let resolved = match kind.resolve(target, order, &facts) {
             // The plan cannot know the voters: while there are only two, they have no minority.
-            Err(ResolveError::Nobody { .. }) if planned.is_drawn => {
+            Err(ResolveError::NoNode { .. }) if planned.is_drawn => {
                 kind.resolve(&Target::Nodes(Selector::One), order, &facts)
             }
             resolved => resolved,
@@ -216,7 +226,11 @@ impl Context {
 
     /// Asks the system only for what the target needs.
     async fn leader_and_voters(&self, planned: &Planned) -> (Option<usize>, Option<Vec<usize>>) {
-        let Cluster { nodes, can, .. } = &*self.cluster;
+        let FaultCluster {
+            nodes,
+            capabilities: can,
+            ..
+        } = &*self.cluster;
         let Some(system) = &can.leader else {
             return (None, None);
         };
@@ -248,7 +262,7 @@ impl Context {
         let (head, cut) = (&fault.head, &fault.injection.cut);
         if resolved.is_some() {
             lock(&self.open).insert(head.id, Arc::clone(&fault));
-            self.live.enter(InForce {
+            self.live.enter(ActiveFault {
                 fault: head.id,
                 kind: planned.kind,
                 label: head.label.clone(),
@@ -267,7 +281,7 @@ impl Context {
             connections: (!cut.is_empty()).then(|| self.cluster.network.connections(cut)),
             heals: fault.heal_scripts(),
         };
-        if let Err(error) = self.journal.write(head, Step::Intend(intent)).await {
+        if let Err(error) = self.journal.write(head, LedgerStep::Intend(intent)).await {
             self.close(head.id);
             return Err(error);
         }
@@ -278,7 +292,7 @@ impl Context {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let Resolved { nodes, cut, .. } = resolved.cloned().unwrap_or_default();
         OpenFault {
-            head: Head {
+            head: FaultHeader {
                 id,
                 kind: planned.kind.name,
                 label: label(planned, resolved),
@@ -318,10 +332,12 @@ impl Context {
     pub async fn record_injection(&self, fault: &OpenFault, triggered: Option<Triggered>) {
         if let Some(triggered) = triggered {
             self.journal
-                .note(&fault.head, Step::Triggered(triggered))
+                .write_or_report(&fault.head, LedgerStep::Triggered(triggered))
                 .await;
         }
-        self.journal.note(&fault.head, Step::Asked).await;
+        self.journal
+            .write_or_report(&fault.head, LedgerStep::Asked)
+            .await;
         self.announce(fault, FaultMoment::Asked);
     }
 
@@ -329,35 +345,35 @@ impl Context {
         let observed = observation.is_ok();
         fault.observed.store(observed, Ordering::Relaxed);
         let (step, stage) = match observation {
-            Ok(evidence) => (Step::Observed { evidence }, Stage::Holding),
-            Err(reason) => (Step::NotObserved { reason }, Stage::Unseen),
+            Ok(evidence) => (LedgerStep::Observed { evidence }, Stage::Observed),
+            Err(reason) => (LedgerStep::NotObserved { reason }, Stage::NotObserved),
         };
         self.live.stage(fault.head.id, stage);
-        self.journal.note(&fault.head, step).await;
+        self.journal.write_or_report(&fault.head, step).await;
         if observed {
             self.announce(fault, FaultMoment::Observed);
         }
     }
 
     /// A fault that was not healed completely stays open, and with the guards.
-    pub async fn record_heal(&self, fault: &OpenFault, undone: &Undone) {
+    pub async fn record_heal(&self, fault: &OpenFault, undone: &HealOutcome) {
         let id = fault.head.id;
-        if undone.troubles.is_empty() {
+        if undone.failures.is_empty() {
             let evidence = undone.evidence.clone();
             self.journal
-                .note(&fault.head, Step::Healed { evidence })
+                .write_or_report(&fault.head, LedgerStep::Healed { evidence })
                 .await;
             self.cluster.guards.release(id).await;
             self.close(id);
             self.announce(fault, FaultMoment::Healed);
         } else {
-            let reason = reason(&undone.troubles);
+            let reason = reason(&undone.failures);
             tracing::warn!(fault = id, %reason, "healing failed");
-            self.live.stage(id, Stage::Stuck);
+            self.live.stage(id, Stage::HealFailed);
             self.journal
-                .note(
+                .write_or_report(
                     &fault.head,
-                    Step::HealFailed {
+                    LedgerStep::HealFailed {
                         reason,
                         only_data: false,
                     },
@@ -406,15 +422,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Polls until there is an answer; `None` at the deadline.
 async fn poll<T, F: Future<Output = Option<T>>>(
     deadline: Instant,
-    ask: impl Fn() -> F,
+    request: impl Fn() -> F,
 ) -> Option<T> {
-    let asking = async {
+    let polling = async {
         loop {
-            if let Some(answer) = ask().await {
+            if let Some(answer) = request().await {
                 return answer;
             }
             sleep(LEADER_PAUSE).await;
         }
     };
-    timeout_at(deadline, asking).await.ok()
+    timeout_at(deadline, polling).await.ok()
 }

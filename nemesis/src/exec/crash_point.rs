@@ -13,7 +13,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{Evidence, Step, Triggered},
+    fault::{Evidence, LedgerStep, Triggered},
     meta::FunctionEntry,
 };
 use harness_lab::{
@@ -27,22 +27,22 @@ use tokio::{
 };
 
 use super::{
-    context::{Context, OpenFault, Setup},
+    context::{LaneContext, OpenFault, Setup},
     live::Stage,
-    wait::{Cue, cancelled},
-    watched::on_our_clock,
+    wait::{TriggerProgress, cancelled},
+    watched::to_run_time,
 };
 use crate::{
     cluster::{
-        action::{Action, Signal, State},
-        node::{CLOSED, each},
-        report::{Undone, reason, with_sources},
+        action::{Action, HeldState, Signal},
+        node::{CLOSED, join_until},
+        report::{HealOutcome, reason, with_sources},
         signal::{confirm, effect, state},
     },
     error::PrepareError,
     fault::{AtFunction, Observation},
     plan::Planned,
-    points::Point,
+    points::ArmedPoint,
 };
 
 /// How long finding and trying a function on all nodes may take before the run.
@@ -63,7 +63,7 @@ pub(super) enum ProbeOutcome {
 
 /// Arms and disarms each function, without a signal, on every node that its target may select.
 pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
-    let Some(program) = setup.can.program.as_ref().map(|can| can.program()) else {
+    let Some(program) = setup.capabilities.program.as_ref().map(|can| can.program()) else {
         return Ok(());
     };
     let mut tried = BTreeSet::new();
@@ -93,7 +93,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
             }));
         }
     }
-    for ((id, function, node), answer) in each(jobs, Instant::now() + CHECK_LIMIT).await {
+    for ((id, function, node), answer) in join_until(jobs, Instant::now() + CHECK_LIMIT).await {
         match answer {
             Some(Ok(true)) => {}
             Some(Err(source)) => {
@@ -103,7 +103,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
                     source: Box::new(source),
                 });
             }
-            Some(Ok(false)) | None => return Err(PrepareError::Silent { node }),
+            Some(Ok(false)) | None => return Err(PrepareError::NoAnswer { node }),
         }
     }
     Ok(())
@@ -111,17 +111,20 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
 
 /// Arms a probe and waits until it fires, the operation of `cue` completes, or the run is cancelled.
 pub(super) async fn inject(
-    context: &Context,
+    context: &LaneContext,
     fault: &OpenFault,
     entry: &FunctionEntry,
-    cue: &mut Cue,
+    cue: &mut TriggerProgress,
     cancel: &mut watch::Receiver<bool>,
 ) -> (Observation, ProbeOutcome) {
-    let (Some(at), Some(program)) = (fault.probed, context.cluster.can.program.as_deref()) else {
+    let (Some(at), Some(program)) = (
+        fault.probed,
+        context.cluster.capabilities.program.as_deref(),
+    ) else {
         let why = "there is no program with functions to watch".to_owned();
         return (Err(why), ProbeOutcome::NotArmed);
     };
-    let site = Site {
+    let site = CrashSite {
         context,
         fault,
         entry,
@@ -152,7 +155,10 @@ pub(super) async fn inject(
             );
         }
         Err(lost) => {
-            context.journal.note(&fault.head, Step::Asked).await;
+            context
+                .journal
+                .write_or_report(&fault.head, LedgerStep::Asked)
+                .await;
             return (failure(lost.to_string()), ProbeOutcome::Hit);
         }
     };
@@ -166,7 +172,7 @@ pub(super) async fn inject(
 
 /// Removes the fault's probe. Returns `Some` if it certainly never fired, which leaves nothing to
 /// heal.
-pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<Undone> {
+pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<HealOutcome> {
     let (point, at) = (fault.point()?, fault.probed?);
     let ended = timeout_at(deadline, point.probe.disarm()).await;
     match (ended, point.probe.fired()) {
@@ -176,9 +182,9 @@ pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<Undon
             None
         }
         (Ok(Ok(_)), None) => {
-            let mut undone = Undone::default();
+            let mut undone = HealOutcome::default();
             let text = "the probe was removed and had not fired";
-            undone.saw(fault.injection.cluster.name(at), text);
+            undone.add_evidence(fault.injection.cluster.name(at), text);
             Some(undone)
         }
         _ => None,
@@ -202,7 +208,7 @@ async fn hold_process(fault: &OpenFault) {
 }
 
 /// The hit that fired, or else the number of entries.
-async fn final_hit(point: &Point, disarm: bool) -> Result<Result<ProbeHit, u64>, ProbeError> {
+async fn final_hit(point: &ArmedPoint, disarm: bool) -> Result<Result<ProbeHit, u64>, ProbeError> {
     if let Some(hit) = point.probe.fired() {
         return Ok(Ok(hit));
     }
@@ -215,18 +221,18 @@ async fn final_hit(point: &Point, disarm: bool) -> Result<Result<ProbeHit, u64>,
 }
 
 /// One function on one node.
-struct Site<'a> {
-    context: &'a Context,
+struct CrashSite<'a> {
+    context: &'a LaneContext,
     fault: &'a OpenFault,
     entry: &'a FunctionEntry,
     program: &'a dyn Program,
     node: &'a Node,
 }
 
-impl Site<'_> {
+impl CrashSite<'_> {
     /// Dropping the result disarms the probe.
-    async fn arm(&self) -> Result<Point, String> {
-        let Context {
+    async fn arm(&self) -> Result<ArmedPoint, String> {
+        let LaneContext {
             cluster, functions, ..
         } = self.context;
         if cluster.processes.is_closed() {
@@ -249,11 +255,11 @@ impl Site<'_> {
     /// waiting was given up. Times without a probe are described in `gaps`.
     async fn wait(
         &self,
-        mut point: Arc<Point>,
+        mut point: Arc<ArmedPoint>,
         gaps: &mut Vec<String>,
-        cue: &mut Cue,
+        cue: &mut TriggerProgress,
         cancel: &mut watch::Receiver<bool>,
-    ) -> (Arc<Point>, Option<&'static str>) {
+    ) -> (Arc<ArmedPoint>, Option<&'static str>) {
         loop {
             let given_up = tokio::select! {
                 biased;
@@ -292,7 +298,7 @@ impl Site<'_> {
         }
     }
 
-    async fn rearm(&self) -> Result<Point, String> {
+    async fn rearm(&self) -> Result<ArmedPoint, String> {
         let deadline = Instant::now() + REARM_LIMIT;
         let point = loop {
             match self.arm().await {
@@ -342,9 +348,9 @@ impl Site<'_> {
         )
     }
 
-    async fn triggered(&self, hit: &ProbeHit, cue: &Cue) -> Triggered {
+    async fn triggered(&self, hit: &ProbeHit, cue: &TriggerProgress) -> Triggered {
         let clock = self.context.journal.clock();
-        let (fired_ns, bound_ns) = on_our_clock(self.node, hit.wall_ns, &*clock).await;
+        let (fired_ns, bound_ns) = to_run_time(self.node, hit.wall_ns, &*clock).await;
         let what = format!(
             "{} entered, {} time, pid {} on {}",
             self.entry.short_name(),
@@ -391,11 +397,11 @@ impl Site<'_> {
         let processes = &self.context.cluster.processes;
         let deadline = Instant::now() + RESUME_LIMIT;
         let resumed = processes
-            .heal(fault.head.id, State::Frozen, fault.frozen(), deadline)
+            .heal(fault.head.id, HeldState::Frozen, fault.frozen(), deadline)
             .await;
         evidence.extend(injected?);
-        if !resumed.troubles.is_empty() {
-            return Err(reason(&resumed.troubles));
+        if !resumed.failures.is_empty() {
+            return Err(reason(&resumed.failures));
         }
         evidence.extend(resumed.evidence);
         evidence.extend(method.observe(&fault.injection).await?);

@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{NEVER_FIRED, Step},
+    fault::{LedgerStep, NEVER_FIRED},
     meta::Trigger,
 };
 use tokio::{
@@ -12,14 +12,14 @@ use tokio::{
 };
 
 use super::{
-    context::{Context, OpenFault},
+    context::{LaneContext, OpenFault},
     crash_point::{self, ProbeOutcome},
     live::Stage,
-    wait::{self, Cue, StepEvent, cancelled},
+    wait::{self, StepEvent, TriggerProgress, cancelled},
     watched::{self, WatchOutcome},
 };
 use crate::{
-    cluster::{action::State, report::Undone},
+    cluster::{action::HeldState, report::HealOutcome},
     fault::{Fault, Observation},
     plan::Planned,
 };
@@ -28,7 +28,7 @@ const INTERRUPTED: &str = "the run was interrupted";
 
 /// A planned fault that was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct ExecutedFault {
     /// Its number in the ledger.
     pub fault: u32,
     /// Its number in the plan.
@@ -50,9 +50,9 @@ pub struct Skipped {
 
 /// The result of executing a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct PlanOutcome {
     /// Sorted by number in the ledger.
-    pub done: Vec<Done>,
+    pub done: Vec<ExecutedFault>,
     /// Sorted by number in the plan.
     pub skipped: Vec<Skipped>,
     /// Failures of the harness itself (exit code 255).
@@ -60,20 +60,20 @@ pub struct Outcome {
 }
 
 pub(super) struct Runner {
-    context: Arc<Context>,
+    context: Arc<LaneContext>,
     /// The start of the load.
-    began: Instant,
+    started: Instant,
     cancel: watch::Receiver<bool>,
     steps: broadcast::Receiver<StepEvent>,
     /// Why the lane starts no more faults.
     stopped: Option<String>,
     /// Whether the trigger of any of its faults has fired.
     fired: bool,
-    outcome: Outcome,
+    outcome: PlanOutcome,
 }
 
 /// How a lane continues after an attempt at a fault.
-enum Next {
+enum NextAttempt {
     Fault,
     /// The operation did not reach the crash point: try the same fault during the next one.
     Operation,
@@ -81,22 +81,26 @@ enum Next {
 
 impl Runner {
     /// Listens to the other lanes from now on.
-    pub fn new(context: &Arc<Context>, began: Instant, cancel: watch::Receiver<bool>) -> Self {
+    pub fn new(
+        context: &Arc<LaneContext>,
+        started: Instant,
+        cancel: watch::Receiver<bool>,
+    ) -> Self {
         Self {
             context: Arc::clone(context),
-            began,
+            started,
             cancel,
             steps: context.steps.subscribe(),
             stopped: None,
             fired: false,
-            outcome: Outcome::default(),
+            outcome: PlanOutcome::default(),
         }
     }
 
-    pub async fn run(mut self, faults: Vec<Planned>) -> Outcome {
+    pub async fn run(mut self, faults: Vec<Planned>) -> PlanOutcome {
         let mut last_waiting = None;
         for planned in &faults {
-            let due = self.began + Duration::from_millis(planned.inject_ms);
+            let due = self.started + Duration::from_millis(planned.inject_ms);
             if self.stopped.is_some() || !wait::until(due, &mut self.cancel).await {
                 self.skip(planned, INTERRUPTED.to_owned());
                 continue;
@@ -129,7 +133,7 @@ impl Runner {
                 // Only steps from now on can end the fault.
                 self.steps = self.context.steps.subscribe();
             }
-            if let Next::Fault = self.run_fault(planned, cue).await? {
+            if let NextAttempt::Fault = self.run_fault(planned, cue).await? {
                 return Ok(());
             }
         }
@@ -139,7 +143,11 @@ impl Runner {
     }
 
     /// The life of one fault. Once its intent is on disk it is healed, whatever fails in between.
-    async fn run_fault(&mut self, planned: &Planned, mut cue: Cue) -> io::Result<Next> {
+    async fn run_fault(
+        &mut self,
+        planned: &Planned,
+        mut cue: TriggerProgress,
+    ) -> io::Result<NextAttempt> {
         let context = Arc::clone(&self.context);
 
         // Resolve the target, record how to heal it, and arm the guards with that.
@@ -175,8 +183,8 @@ impl Runner {
         // Heal, and record the result.
         let undone = heal(&context, &fault, Instant::now() + planned.kind.heal_limit).await;
         context.record_heal(&fault, &undone).await;
-        let (id, healed) = (fault.head.id, undone.troubles.is_empty());
-        self.outcome.done.push(Done {
+        let (id, healed) = (fault.head.id, undone.failures.is_empty());
+        self.outcome.done.push(ExecutedFault {
             fault: id,
             planned: planned.id,
             kind: planned.kind,
@@ -184,36 +192,38 @@ impl Runner {
             healed,
         });
         if missed && healed {
-            return Ok(Next::Operation);
+            return Ok(NextAttempt::Operation);
         }
         if !healed {
             // The next fault of the lane would overlap this one.
             self.stopped
                 .get_or_insert(format!("fault {id} could not be healed"));
         }
-        Ok(Next::Fault)
+        Ok(NextAttempt::Fault)
     }
 
     /// `None` if the run was cancelled first. For a crash point this waits only for its operation.
-    async fn wait_for_trigger(&mut self, planned: &Planned) -> Option<Cue> {
+    async fn wait_for_trigger(&mut self, planned: &Planned) -> Option<TriggerProgress> {
         let cancel = &mut self.cancel;
         if let Some(Trigger::Fault(step)) = &planned.trigger {
-            return wait::stepped(step, &mut self.steps, cancel)
+            return wait::wait_for_step(step, &mut self.steps, cancel)
                 .await
-                .map(Cue::of);
+                .map(TriggerProgress::of);
         }
         loop {
             let cue = match planned.phase() {
-                Some(phase) => Cue::at_phase(phase, self.context.listen(planned)?, cancel).await?,
-                None => Cue::default(),
+                Some(phase) => {
+                    TriggerProgress::at_phase(phase, self.context.listen(planned)?, cancel).await?
+                }
+                None => TriggerProgress::default(),
             };
             let Some(watch) = planned.watch() else {
                 return Some(cue);
             };
             match watched::wait_for(&self.context, watch, cue, cancel).await {
-                WatchOutcome::Seen(fired) => return Some(Cue::of(fired)),
+                WatchOutcome::Matched(fired) => return Some(TriggerProgress::of(fired)),
                 WatchOutcome::Cancelled => return None,
-                WatchOutcome::Over => {}
+                WatchOutcome::OperationCompleted => {}
             }
         }
     }
@@ -241,22 +251,22 @@ impl Runner {
         let on_ms = planned.heal_ms.saturating_sub(planned.inject_ms);
         let end = match planned.trigger {
             Some(_) => Instant::now() + Duration::from_millis(on_ms),
-            None => self.began + Duration::from_millis(planned.heal_ms),
+            None => self.started + Duration::from_millis(planned.heal_ms),
         };
         let mut cancel = self.cancel.clone();
         let ended_by_other = async {
             match &planned.until {
                 // The step may have happened during the injection; it is still queued then.
-                Some(step) => drop(wait::stepped(step, &mut self.steps, &mut cancel).await),
+                Some(step) => drop(wait::wait_for_step(step, &mut self.steps, &mut cancel).await),
                 None => std::future::pending().await,
             }
         };
-        let goes_on = tokio::select! {
+        let continues = tokio::select! {
             biased;
-            goes_on = wait::until(end, &mut self.cancel) => goes_on,
+            continues = wait::until(end, &mut self.cancel) => continues,
             () = ended_by_other => true,
         };
-        if !goes_on {
+        if !continues {
             self.stopped = Some(INTERRUPTED.to_owned());
         }
     }
@@ -283,7 +293,11 @@ impl Runner {
 }
 
 /// Heals a fault and confirms that, by the deadline. Can be repeated if it fails.
-pub(super) async fn heal(context: &Context, fault: &OpenFault, deadline: Instant) -> Undone {
+pub(super) async fn heal(
+    context: &LaneContext,
+    fault: &OpenFault,
+    deadline: Instant,
+) -> HealOutcome {
     let (injection, id) = (&fault.injection, fault.head.id);
     let method = injection.kind.method;
     // A node that hangs must leave time to heal the others, so the recheck gets only a quarter.
@@ -299,9 +313,12 @@ pub(super) async fn heal(context: &Context, fault: &OpenFault, deadline: Instant
         context.record_observation(fault, Err(reason)).await;
     }
     context.live.stage(id, Stage::Healing);
-    context.journal.note(&fault.head, Step::HealAsked).await;
+    context
+        .journal
+        .write_or_report(&fault.head, LedgerStep::HealAsked)
+        .await;
     if injection.nodes.is_empty() {
-        return Undone::default();
+        return HealOutcome::default();
     }
     if let Some(never_hit) = crash_point::disarm(fault, deadline).await {
         return never_hit;
@@ -310,7 +327,7 @@ pub(super) async fn heal(context: &Context, fault: &OpenFault, deadline: Instant
     let processes = &context.cluster.processes;
     undone.extend(
         processes
-            .heal(id, State::Frozen, fault.frozen(), deadline)
+            .heal(id, HeldState::Frozen, fault.frozen(), deadline)
             .await,
     );
     undone

@@ -14,16 +14,16 @@ pub enum Stage {
     /// A probe is armed and has not fired yet.
     Armed,
     /// Observed to take effect.
-    Holding,
+    Observed,
     /// Not observed, but it may be in effect anyway.
-    Unseen,
+    NotObserved,
     Healing,
     /// The heal failed.
-    Stuck,
+    HealFailed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InForce {
+pub struct ActiveFault {
     /// Its number in this run.
     pub fault: u32,
     pub kind: &'static Fault,
@@ -38,18 +38,18 @@ pub struct InForce {
 
 /// The active faults, by number. Reading them never waits for a node.
 #[derive(Debug, Default)]
-pub struct Live {
-    faults: Mutex<BTreeMap<u32, InForce>>,
+pub struct ActiveFaults {
+    faults: Mutex<BTreeMap<u32, ActiveFault>>,
 }
 
-impl Live {
+impl ActiveFaults {
     /// The currently active faults, sorted by number.
     #[must_use]
-    pub fn snapshot(&self) -> Vec<InForce> {
+    pub fn snapshot(&self) -> Vec<ActiveFault> {
         self.lock().values().cloned().collect()
     }
 
-    pub(super) fn enter(&self, fault: InForce) {
+    pub(super) fn enter(&self, fault: ActiveFault) {
         self.lock().insert(fault.fault, fault);
     }
 
@@ -63,7 +63,7 @@ impl Live {
         self.lock().remove(&fault);
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, InForce>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, ActiveFault>> {
         // Every update under this lock is atomic, so poisoning is harmless.
         self.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }

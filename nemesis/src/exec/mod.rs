@@ -27,27 +27,27 @@ use tokio::{
     time::Instant,
 };
 
-use self::{context::Context, lane::Runner};
+use self::{context::LaneContext, lane::Runner};
 pub use self::{
     context::Setup,
-    lane::{Done, Outcome, Skipped},
-    live::{InForce, Live, Stage},
+    lane::{ExecutedFault, PlanOutcome, Skipped},
+    live::{ActiveFault, ActiveFaults, Stage},
     replay::{heal_everything, heal_ledger, purge},
-    wait::{Held, Hold, PhaseEvent, Phases},
+    wait::{HoldReceiver, OperationHold, PhaseEvent, Phases},
 };
 pub use crate::{
     cluster::{
         action::Members,
         guard::{DEFAULT_LEASE, GuardSetting, MIN_LEASE},
-        journal::{Clock, Ledger, NemesisEvent, NemesisLog, SystemClock},
-        report::{Cause, FaultHeal, HealReport, NodeHeal, Trouble},
+        journal::{JournalClock, Ledger, NemesisEvent, NemesisLog, SystemClock},
+        report::{Cause, FaultHeal, HealReport, NodeFailure, NodeHeal},
     },
     error::PrepareError,
     fault::{LANE_HEAL_LIMIT, WIPE_HEAL_LIMIT},
 };
 use crate::{
     cluster::{
-        guard::stand_down,
+        guard::disarm_guard,
         node::{assert_ours, check_each},
         reach::Connections,
     },
@@ -60,7 +60,7 @@ pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Injects and heals the faults of one run.
 pub struct Executor {
-    context: Arc<Context>,
+    context: Arc<LaneContext>,
     lanes: BTreeMap<u32, Vec<Planned>>,
     /// Renews the leases of the guards until the executor is dropped.
     renewing: Option<AbortHandle>,
@@ -83,10 +83,10 @@ impl Executor {
     async fn prepare_plan(setup: Setup, plan: &Schedule) -> Result<Self, PrepareError> {
         check(&setup, &plan.faults).await?;
         let connections = match plan.faults.iter().any(|planned| planned.kind.needs.traffic) {
-            true => Connections::measure(&setup.nodes, setup.can.peer_port).await,
+            true => Connections::measure(&setup.nodes, setup.capabilities.peer_port).await,
             false => Connections::default(),
         };
-        let context = Arc::new(Context::new(setup, connections));
+        let context = Arc::new(LaneContext::new(setup, connections));
         let mut lanes: BTreeMap<u32, Vec<Planned>> = BTreeMap::new();
         for planned in &plan.faults {
             lanes.entry(planned.lane).or_default().push(planned.clone());
@@ -106,30 +106,30 @@ impl Executor {
 
     /// The active faults, for the progress display.
     #[must_use]
-    pub fn live(&self) -> Arc<Live> {
+    pub fn live(&self) -> Arc<ActiveFaults> {
         Arc::clone(&self.context.live)
     }
 
     /// Executes the plan, whose times count from this call. Returns when all lanes have finished or,
     /// after `cancel` becomes true, have healed their faults. Dropping the future leaves the healing to
     /// [`Self::final_heal`], which must be called in any case.
-    pub fn run(&self, cancel: watch::Receiver<bool>) -> BoxFuture<'_, Outcome> {
+    pub fn run(&self, cancel: watch::Receiver<bool>) -> BoxFuture<'_, PlanOutcome> {
         Box::pin(self.run_plan(cancel))
     }
 
-    async fn run_plan(&self, cancel: watch::Receiver<bool>) -> Outcome {
-        let began = Instant::now();
+    async fn run_plan(&self, cancel: watch::Receiver<bool>) -> PlanOutcome {
+        let started = Instant::now();
         let mut running = JoinSet::new();
         // Every lane subscribes to the others before the first one starts.
         let runners: Vec<_> = self
             .lanes
             .values()
-            .map(|_| Runner::new(&self.context, began, cancel.clone()))
+            .map(|_| Runner::new(&self.context, started, cancel.clone()))
             .collect();
         for (runner, faults) in runners.into_iter().zip(self.lanes.values()) {
             running.spawn(runner.run(faults.clone()));
         }
-        let mut outcome = Outcome::default();
+        let mut outcome = PlanOutcome::default();
         while let Some(ended) = running.join_next().await {
             match ended {
                 Ok(lane) => {
@@ -177,7 +177,7 @@ impl Executor {
                         fault: head.id,
                         kind: head.kind.to_string(),
                         label: head.label,
-                        healed: undone.troubles.is_empty(),
+                        healed: undone.failures.is_empty(),
                     });
                 }
                 Err(error) => report.problems.push(format!("a heal aborted: {error}")),
@@ -222,7 +222,9 @@ fn check_planned(setup: &Setup, planned: &Planned) -> Result<(), PrepareError> {
         let detail = format!("it is for {drawn_for} nodes, and there are {nodes}");
         return Err(PrepareError::Plan { id, detail });
     }
-    let missing = planned.kind.missing(&setup.can, planned.entry().is_some());
+    let missing = planned
+        .kind
+        .missing(&setup.capabilities, planned.entry().is_some());
     if !missing.is_empty() {
         return Err(PrepareError::Missing { kind, missing });
     }
@@ -239,7 +241,7 @@ fn check_planned(setup: &Setup, planned: &Planned) -> Result<(), PrepareError> {
 async fn check_node(node: Node, guarded: bool) -> Result<(), PrepareError> {
     assert_ours(&node).await?;
     // A guard that a killed controller left behind must not act during this run.
-    if guarded && let Err(detail) = stand_down(&node, false).await {
+    if guarded && let Err(detail) = disarm_guard(&node, false).await {
         let node = node.name.to_string();
         return Err(PrepareError::NoGuard { node, detail });
     }
@@ -253,20 +255,22 @@ async fn check_offers(
     faults: &[Planned],
 ) -> Result<(), PrepareError> {
     let kind = fault.name;
-    for (node, offer) in fault.offers(&setup.nodes, &setup.can).await {
+    for (node, offer) in fault.offers(&setup.nodes, &setup.capabilities).await {
         let selects = |planned: &Planned| planned.kind == fault && planned.target.may_select(&node);
         match offer {
             _ if !faults.iter().any(selects) => {}
             Offer::Offered(_) => {}
-            Offer::Lacking(Lack { reason, mend }) => {
+            Offer::Lacking(Lack { reason, remedy }) => {
                 return Err(PrepareError::NotOffered {
                     kind,
                     node,
                     reason,
-                    mend,
+                    remedy,
                 });
             }
-            Offer::Unknown(detail) => return Err(PrepareError::Unasked { kind, node, detail }),
+            Offer::Unknown(detail) => {
+                return Err(PrepareError::SupportUnknown { kind, node, detail });
+            }
         }
     }
     Ok(())

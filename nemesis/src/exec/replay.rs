@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use harness_core::fault::{Connection, FaultRecord, LedgerLine, Step, fold};
+use harness_core::fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold};
 use harness_lab::{
     BoxFuture, Exec, ExitStatus, Node, capability::Capabilities, provider::ssh::AGENT_FOLDERS,
 };
@@ -23,14 +23,14 @@ use tokio::time::Instant;
 
 use crate::{
     cluster::{
-        guard::{evidence, stand_down},
-        journal::{Clock, Ledger},
+        guard::{disarm_guard, evidence},
+        journal::{JournalClock, Ledger},
         network::{has_table, remove_table},
         nft,
-        node::{assert_ours, each, failed, run},
-        reach::{Way, look, note_unconnected, pairs_of, reach},
-        rejoin::{TOO_MANY, let_in_again},
-        report::{FaultHeal, HealReport, Trouble, Undone, is_data_alone, reason},
+        node::{assert_ours, failed, join_until, run},
+        reach::{PeerRoute, await_connectivity, note_unconnected, pairs_of, report_connectivity},
+        rejoin::{TOO_MANY, rejoin_damaged},
+        report::{FaultHeal, HealOutcome, HealReport, NodeFailure, only_data_failures, reason},
     },
     fault::script::{DATA_LEFT, heal_leftovers, is_heal},
     faults,
@@ -44,14 +44,14 @@ const NODE_LIMIT: Duration = Duration::from_secs(180);
 /// How long nodes may take to reach each other again.
 const REACH_LIMIT: Duration = Duration::from_secs(15);
 /// A shorter timeout for nodes that may never have reached each other.
-const PERHAPS_LIMIT: Duration = Duration::from_secs(3);
+const OPTIONAL_REACH_LIMIT: Duration = Duration::from_secs(3);
 /// Heal scripts in older ledgers print this if the system has changed a damaged file.
 const LEFT_CHANGED: &str = "is left as it is";
 /// How much of a script's output appears in messages.
-const SAID_CHARS: usize = 80;
+const OUTPUT_CHARS: usize = 80;
 
 /// A heal script and the faults that it heals.
-struct Job {
+struct HealJob {
     faults: Vec<u32>,
     script: String,
     is_partition: bool,
@@ -65,7 +65,7 @@ pub fn heal_ledger<'a>(
     lines: &'a [LedgerLine],
     nodes: &'a [Node],
     ledger: &'a Arc<dyn Ledger>,
-    clock: &'a Arc<dyn Clock>,
+    clock: &'a Arc<dyn JournalClock>,
     can: Option<&'a Capabilities>,
 ) -> BoxFuture<'a, HealReport> {
     Box::pin(heal_recorded(lines, nodes, ledger, clock, can))
@@ -75,16 +75,16 @@ async fn heal_recorded(
     lines: &[LedgerLine],
     nodes: &[Node],
     ledger: &Arc<dyn Ledger>,
-    clock: &Arc<dyn Clock>,
+    clock: &Arc<dyn JournalClock>,
     can: Option<&Capabilities>,
 ) -> HealReport {
     let open: Vec<FaultRecord> = fold(lines)
         .into_iter()
-        .filter(FaultRecord::is_open)
+        .filter(FaultRecord::needs_heal)
         .collect();
     let mut report = HealReport::default();
-    for (fault, step) in healed_alone(lines, &open, nodes).await {
-        if let Step::SelfHealed { evidence } = &step {
+    for (fault, step) in collect_self_heals(lines, &open, nodes).await {
+        if let LedgerStep::SelfHealed { evidence } = &step {
             for seen in evidence {
                 report
                     .node(&seen.node)
@@ -95,16 +95,16 @@ async fn heal_recorded(
         append(ledger, clock, fault, step, &mut report).await;
     }
     for fault in &open {
-        append(ledger, clock, fault.id, Step::HealAsked, &mut report).await;
+        append(ledger, clock, fault.id, LedgerStep::HealAsked, &mut report).await;
     }
     let mut undone = run_scripts(&open, nodes).await;
-    for (fault, more) in see_partitions_healed(&open, nodes, &undone).await {
+    for (fault, more) in confirm_partitions_healed(&open, nodes, &undone).await {
         undone.entry(fault).or_default().extend(more);
     }
-    let_in_again(nodes, can, &mut undone).await;
+    rejoin_damaged(nodes, can, &mut undone).await;
     for fault in &open {
         let undone = undone.remove(&fault.id).unwrap_or_default();
-        let healed = undone.troubles.is_empty();
+        let healed = undone.failures.is_empty();
         report.add(&undone);
         report.faults.push(FaultHeal {
             fault: fault.id,
@@ -113,13 +113,13 @@ async fn heal_recorded(
             healed,
         });
         let step = if healed {
-            Step::Healed {
+            LedgerStep::Healed {
                 evidence: undone.evidence,
             }
         } else {
-            Step::HealFailed {
-                reason: reason(&undone.troubles),
-                only_data: is_data_alone(&undone.troubles),
+            LedgerStep::HealFailed {
+                reason: reason(&undone.failures),
+                only_data: only_data_failures(&undone.failures),
             }
         };
         append(ledger, clock, fault.id, step, &mut report).await;
@@ -130,25 +130,25 @@ async fn heal_recorded(
 
 /// Makes the guards stand down, and returns what they healed of the open faults. An unreachable
 /// node is reported later, by its heal.
-async fn healed_alone(
+async fn collect_self_heals(
     lines: &[LedgerLine],
     open: &[FaultRecord],
     nodes: &[Node],
-) -> Vec<(u32, Step)> {
+) -> Vec<(u32, LedgerStep)> {
     let mut steps = Vec::new();
     if open.is_empty() {
         return steps;
     }
     let jobs = nodes.iter().map(|node| {
-        let asked = node.clone();
+        let owned_node = node.clone();
         (node, async move {
-            match assert_ours(&asked).await {
-                Ok(()) => stand_down(&asked, true).await,
+            match assert_ours(&owned_node).await {
+                Ok(()) => disarm_guard(&owned_node, true).await,
                 Err(error) => Err(error.to_string()),
             }
         })
     });
-    for (node, answer) in each(jobs, Instant::now() + NODE_LIMIT).await {
+    for (node, answer) in join_until(jobs, Instant::now() + NODE_LIMIT).await {
         let healed = match answer {
             Some(Ok(healed)) => healed,
             Some(Err(why)) => {
@@ -162,12 +162,12 @@ async fn healed_alone(
             // run.
             let begun = lines.iter().any(|line| {
                 let begun_ns = i64::try_from(line.wall_ns).unwrap_or(i64::MAX);
-                let intends = matches!(line.step, Step::Intend(_));
+                let intends = matches!(line.step, LedgerStep::Intend(_));
                 intends && line.fault == healed.fault && begun_ns <= healed.wall_ns
             });
             if begun && open.iter().any(|fault| fault.id == healed.fault) {
                 let evidence = vec![evidence(node, &healed)];
-                steps.push((healed.fault, Step::SelfHealed { evidence }));
+                steps.push((healed.fault, LedgerStep::SelfHealed { evidence }));
             }
         }
     }
@@ -194,39 +194,41 @@ async fn purge_all(nodes: &[Node]) -> HealReport {
 async fn on_each<F>(
     nodes: &[Node],
     purge: bool,
-    mend: impl Fn(Node) -> F,
+    heal: impl Fn(Node) -> F,
 ) -> (HealReport, Vec<usize>)
 where
-    F: Future<Output = Result<String, Trouble>> + Send + 'static,
+    F: Future<Output = Result<String, NodeFailure>> + Send + 'static,
 {
     let jobs = nodes.iter().enumerate().map(|(at, node)| {
-        let (checked, mending) = (node.clone(), mend(node.clone()));
+        let (checked, healing) = (node.clone(), heal(node.clone()));
         (at, async move {
             let name = checked.name.as_str();
             assert_ours(&checked)
                 .await
-                .map_err(|error| Trouble::transport(name, &error))?;
-            stand_down(&checked, purge)
+                .map_err(|error| NodeFailure::transport(name, &error))?;
+            disarm_guard(&checked, purge)
                 .await
-                .map_err(|why| Trouble::lab(name, why))?;
-            mending.await
+                .map_err(|why| NodeFailure::lab(name, why))?;
+            healing.await
         })
     });
     let mut report = HealReport::default();
-    let mut mended = Vec::new();
-    for (at, answer) in each(jobs, Instant::now() + NODE_LIMIT).await {
+    let mut healed = Vec::new();
+    for (at, answer) in join_until(jobs, Instant::now() + NODE_LIMIT).await {
         let name = nodes[at].name.as_str();
         let entry = report.node(name);
         match answer {
             Some(Ok(text)) => {
                 entry.done.push(text);
-                mended.push(at);
+                healed.push(at);
             }
-            Some(Err(trouble)) => entry.troubles.push(trouble),
-            None => entry.troubles.push(Trouble::lab(name, "no answer in time")),
+            Some(Err(trouble)) => entry.failures.push(trouble),
+            None => entry
+                .failures
+                .push(NodeFailure::lab(name, "no answer in time")),
         }
     }
-    (report, mended)
+    (report, healed)
 }
 
 /// Heals without a ledger: removes our table from every node and heals each fault that left notes
@@ -237,69 +239,69 @@ where
 /// which should run.
 pub fn heal_everything<'a>(
     nodes: &'a [Node],
-    known: &'a [Connection],
+    known: &'a [NodeConnection],
 ) -> BoxFuture<'a, HealReport> {
     Box::pin(heal_all(nodes, known))
 }
 
-async fn heal_all(nodes: &[Node], known: &[Connection]) -> HealReport {
-    let (mut report, mended) = on_each(nodes, false, |node| async move {
+async fn heal_all(nodes: &[Node], known: &[NodeConnection]) -> HealReport {
+    let (mut report, healed) = on_each(nodes, false, |node| async move {
         let done = remove_table(&node).await?;
-        let said = undo(&node, &heal_leftovers()).await?;
-        Ok(match said.trim() {
+        let output = run_heal_script(&node, &heal_leftovers()).await?;
+        Ok(match output.trim() {
             "" => done,
-            said => format!("{done}; {}", said.replace('\n', ", ")),
+            output => format!("{done}; {}", output.replace('\n', ", ")),
         })
     })
     .await;
-    let (ways, apart) = ways_between(known, nodes, &mended);
-    let known: BTreeSet<(usize, usize)> = ways
+    let (routes, apart) = routes_between(known, nodes, &healed);
+    let known: BTreeSet<(usize, usize)> = routes
         .iter()
-        .map(|way| (way.from.min(way.to), way.from.max(way.to)))
+        .map(|route| (route.from.min(route.to), route.from.max(route.to)))
         .chain(apart)
         .collect();
-    let unknown: Vec<Way> = pairs_of(&mended)
+    let unknown: Vec<PeerRoute> = pairs_of(&healed)
         .into_iter()
         .filter(|pair| !known.contains(pair))
-        .map(Way::by_ssh)
+        .map(PeerRoute::by_ssh)
         .collect();
     let now = Instant::now();
-    let (reached, perhaps) = tokio::join!(
-        reach(nodes, &ways, now + REACH_LIMIT),
-        look(nodes, &unknown, now + PERHAPS_LIMIT)
+    let (reached, optional) = tokio::join!(
+        await_connectivity(nodes, &routes, now + REACH_LIMIT),
+        report_connectivity(nodes, &unknown, now + OPTIONAL_REACH_LIMIT)
     );
     report.add(&reached);
-    report.add(&perhaps);
+    report.add(&optional);
     tidy(&mut report);
     report
 }
 
 /// Splits the recorded pairs within `among` into those that connected and those that did not.
-fn ways_between(
-    recorded: &[Connection],
+fn routes_between(
+    recorded: &[NodeConnection],
     nodes: &[Node],
     among: &[usize],
-) -> (Vec<Way>, Vec<(usize, usize)>) {
-    let place = |name: &str| {
+) -> (Vec<PeerRoute>, Vec<(usize, usize)>) {
+    let index = |name: &str| {
         let mut among = among.iter().copied();
         among.find(|at| nodes[*at].name.as_str() == name)
     };
-    let (mut ways, mut apart) = (BTreeSet::new(), BTreeSet::new());
+    let (mut routes, mut apart) = (BTreeSet::new(), BTreeSet::new());
     for pair in recorded {
-        let (Some(from), Some(to)) = (place(&pair.from), place(&pair.to)) else {
+        let (Some(from), Some(to)) = (index(&pair.from), index(&pair.to)) else {
             continue;
         };
         match pair.port {
-            Some(port) => ways.insert(Way { from, to, port }),
+            Some(port) => routes.insert(PeerRoute { from, to, port }),
             None => apart.insert((from.min(to), from.max(to))),
         };
     }
-    (ways.into_iter().collect(), apart.into_iter().collect())
+    (routes.into_iter().collect(), apart.into_iter().collect())
 }
 
 /// The scripts of all open faults, by node, each distinct one once.
-fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
-    let mut by_node: BTreeMap<String, Vec<Job>> = BTreeMap::new();
+fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<HealJob>> {
+    let mut by_node: BTreeMap<String, Vec<HealJob>> = BTreeMap::new();
     // The heal script of a wipe also wipes, so it must not run if the wipe was refused.
     let refused = |fault: &FaultRecord| {
         let mut problems = fault.problems.iter();
@@ -310,7 +312,7 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
             let jobs = by_node.entry(heal.node.clone()).or_default();
             match jobs.iter_mut().find(|job| job.script == heal.script) {
                 Some(job) => job.faults.push(fault.id),
-                None => jobs.push(Job {
+                None => jobs.push(HealJob {
                     faults: vec![fault.id],
                     script: heal.script.clone(),
                     is_partition: heal.script == nft::HEAL,
@@ -323,26 +325,26 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<Job>> {
 }
 
 /// Runs the heal scripts. Returns the results by fault.
-async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, Undone> {
-    let mut all: BTreeMap<u32, Undone> = BTreeMap::new();
+async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, HealOutcome> {
+    let mut all: BTreeMap<u32, HealOutcome> = BTreeMap::new();
     let mut tasks = Vec::new();
     for (name, jobs) in jobs_by_node(open) {
         let faults: Vec<u32> = jobs.iter().flat_map(|job| job.faults.clone()).collect();
         match nodes.iter().find(|node| node.name.as_str() == name) {
             Some(node) => tasks.push(((name, faults), heal_node(node.clone(), jobs))),
             None => {
-                let trouble = Trouble::lab(&name, "no node of that name is in this lab");
+                let trouble = NodeFailure::lab(&name, "no node of that name is in this lab");
                 for fault in faults {
-                    all.entry(fault).or_default().troubles.push(trouble.clone());
+                    all.entry(fault).or_default().failures.push(trouble.clone());
                 }
             }
         }
     }
-    for ((name, faults), answer) in each(tasks, Instant::now() + NODE_LIMIT).await {
+    for ((name, faults), answer) in join_until(tasks, Instant::now() + NODE_LIMIT).await {
         let Some(done) = answer else {
             for fault in faults {
-                let trouble = Trouble::lab(&name, "no answer in time");
-                all.entry(fault).or_default().troubles.push(trouble);
+                let trouble = NodeFailure::lab(&name, "no answer in time");
+                all.entry(fault).or_default().failures.push(trouble);
             }
             continue;
         };
@@ -350,8 +352,8 @@ async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, Undo
             for fault in faults {
                 let undone = all.entry(fault).or_default();
                 match &result {
-                    Ok(text) => undone.saw(&name, text),
-                    Err(trouble) => undone.troubles.push(trouble.clone()),
+                    Ok(text) => undone.add_evidence(&name, text),
+                    Err(trouble) => undone.failures.push(trouble.clone()),
                 }
             }
         }
@@ -359,10 +361,10 @@ async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, Undo
     all
 }
 
-async fn heal_node(node: Node, jobs: Vec<Job>) -> Vec<(Vec<u32>, Result<String, Trouble>)> {
+async fn heal_node(node: Node, jobs: Vec<HealJob>) -> Vec<(Vec<u32>, Result<String, NodeFailure>)> {
     let name = node.name.as_str();
     if let Err(error) = assert_ours(&node).await {
-        let trouble = Trouble::transport(name, &error);
+        let trouble = NodeFailure::transport(name, &error);
         let all = jobs
             .into_iter()
             .map(|job| (job.faults, Err(trouble.clone())));
@@ -377,42 +379,46 @@ async fn heal_node(node: Node, jobs: Vec<Job>) -> Vec<(Vec<u32>, Result<String, 
 }
 
 /// Runs a heal script and returns its output.
-async fn undo(node: &Node, script: &str) -> Result<String, Trouble> {
+async fn run_heal_script(node: &Node, script: &str) -> Result<String, NodeFailure> {
     let name = node.name.as_str();
     let undoing = Exec::shell(script).timeout(SCRIPT_TIMEOUT);
     let output = node.transport.exec(undoing).await;
-    let output = output.map_err(|error| Trouble::transport(name, &error))?;
+    let output = output.map_err(|error| NodeFailure::transport(name, &error))?;
     match output.status {
         ExitStatus::Code(0) => Ok(output.stdout_text()),
         ExitStatus::Code(DATA_LEFT) => {
             let left = output.stderr_text().trim().replace('\n', "; ");
-            Err(Trouble::data(name, left))
+            Err(NodeFailure::data(name, left))
         }
         _ => Err(failed(name, &output)),
     }
 }
 
-async fn heal_one(node: &Node, job: &Job) -> Result<String, Trouble> {
-    let said = undo(node, &job.script).await?;
+async fn heal_one(node: &Node, job: &HealJob) -> Result<String, NodeFailure> {
+    let output = run_heal_script(node, &job.script).await?;
     if job.wipes {
         let text = "its data were removed by the fault, and it is no longer a member";
-        return Err(Trouble::data(node.name.as_str(), text));
+        return Err(NodeFailure::data(node.name.as_str(), text));
     }
     if is_heal(&job.script) {
-        let said = said.trim().replace('\n', "; ");
+        let output = output.trim().replace('\n', "; ");
         // Scripts in older ledgers report remaining damage on stdout, with exit code 0.
-        return match said.contains(LEFT_CHANGED) {
-            true => Err(Trouble::data(node.name.as_str(), said)),
-            false => Ok(said),
+        return match output.contains(LEFT_CHANGED) {
+            true => Err(NodeFailure::data(node.name.as_str(), output)),
+            false => Ok(output),
         };
     }
     if !job.is_partition {
-        let last = said.lines().rev().find(|line| !line.trim().is_empty());
-        let last: String = last.unwrap_or("nothing").chars().take(SAID_CHARS).collect();
+        let last = output.lines().rev().find(|line| !line.trim().is_empty());
+        let last: String = last
+            .unwrap_or("nothing")
+            .chars()
+            .take(OUTPUT_CHARS)
+            .collect();
         return Ok(format!("its script succeeded, and printed: {last}"));
     }
     if has_table(node).await? {
-        return Err(Trouble::lab(
+        return Err(NodeFailure::lab(
             node.name.as_str(),
             "table inet harness is still there",
         ));
@@ -422,11 +428,11 @@ async fn heal_one(node: &Node, job: &Job) -> Result<String, Trouble> {
 
 /// Waits until the separated pairs connect. If the ledger lists none, all pairs of the partition's
 /// nodes have to.
-async fn see_partitions_healed(
+async fn confirm_partitions_healed(
     open: &[FaultRecord],
     nodes: &[Node],
-    so_far: &BTreeMap<u32, Undone>,
-) -> BTreeMap<u32, Undone> {
+    so_far: &BTreeMap<u32, HealOutcome>,
+) -> BTreeMap<u32, HealOutcome> {
     let deadline = Instant::now() + REACH_LIMIT;
     let mut jobs = Vec::new();
     for fault in open {
@@ -435,7 +441,7 @@ async fn see_partitions_healed(
         }
         let failed = |name: &str| {
             let undone = so_far.get(&fault.id);
-            undone.is_some_and(|undone| undone.troubles.iter().any(|t| t.node == name))
+            undone.is_some_and(|undone| undone.failures.iter().any(|t| t.node == name))
         };
         let healed: Vec<usize> = (0..nodes.len())
             .filter(|at| {
@@ -443,26 +449,29 @@ async fn see_partitions_healed(
                 fault.heals.iter().any(|heal| heal.node == name) && !failed(name)
             })
             .collect();
-        let (ways, apart) = match &fault.connections {
-            Some(recorded) => ways_between(recorded, nodes, &healed),
+        let (routes, apart) = match &fault.connections {
+            Some(recorded) => routes_between(recorded, nodes, &healed),
             None => {
-                let all = pairs_of(&healed).into_iter().map(Way::by_ssh);
+                let all = pairs_of(&healed).into_iter().map(PeerRoute::by_ssh);
                 (all.collect(), Vec::new())
             }
         };
         let nodes = nodes.to_vec();
         jobs.push((fault.id, async move {
-            let mut undone = reach(&nodes, &ways, deadline).await;
+            let mut undone = await_connectivity(&nodes, &routes, deadline).await;
             note_unconnected(&nodes, &apart, &mut undone);
             undone
         }));
     }
     let mut seen = BTreeMap::new();
     // Each ends by its own deadline.
-    for (fault, answer) in each(jobs, deadline + REACH_LIMIT).await {
-        let lost = || Undone {
-            troubles: vec![Trouble::lab("its nodes", "were not observed to reconnect")],
-            ..Undone::default()
+    for (fault, answer) in join_until(jobs, deadline + REACH_LIMIT).await {
+        let lost = || HealOutcome {
+            failures: vec![NodeFailure::lab(
+                "its nodes",
+                "were not observed to reconnect",
+            )],
+            ..HealOutcome::default()
         };
         seen.insert(fault, answer.unwrap_or_else(lost));
     }
@@ -471,9 +480,9 @@ async fn see_partitions_healed(
 
 async fn append(
     ledger: &Arc<dyn Ledger>,
-    clock: &Arc<dyn Clock>,
+    clock: &Arc<dyn JournalClock>,
     fault: u32,
-    step: Step,
+    step: LedgerStep,
     report: &mut HealReport,
 ) {
     let line = LedgerLine {
@@ -493,13 +502,13 @@ async fn append(
 fn tidy(report: &mut HealReport) {
     report.nodes.sort_by(|a, b| a.node.cmp(&b.node));
     for node in &mut report.nodes {
-        let mut said = BTreeSet::new();
-        node.done.retain(|text| said.insert(text.clone()));
-        let mut said: Vec<Trouble> = Vec::new();
-        node.troubles.retain(|trouble| {
-            let new = !said.contains(trouble);
+        let mut output = BTreeSet::new();
+        node.done.retain(|text| output.insert(text.clone()));
+        let mut output: Vec<NodeFailure> = Vec::new();
+        node.failures.retain(|trouble| {
+            let new = !output.contains(trouble);
             if new {
-                said.push(trouble.clone());
+                output.push(trouble.clone());
             }
             new
         });

@@ -44,24 +44,24 @@ pub(super) struct StepEvent {
 /// Delays the start of a recorded operation until it is dropped, so that a probe or watch can be set
 /// up.
 #[derive(Debug)]
-pub struct Hold {
+pub struct OperationHold {
     _released: oneshot::Sender<()>,
 }
 
-/// The operation's half of a [`Hold`].
+/// The operation's half of a [`OperationHold`].
 #[derive(Debug)]
-pub struct Held(oneshot::Receiver<()>);
+pub struct HoldReceiver(oneshot::Receiver<()>);
 
-impl Hold {
+impl OperationHold {
     #[must_use]
-    pub fn new() -> (Self, Held) {
+    pub fn new() -> (Self, HoldReceiver) {
         let (sender, receiver) = oneshot::channel();
         let hold = Self { _released: sender };
-        (hold, Held(receiver))
+        (hold, HoldReceiver(receiver))
     }
 }
 
-impl Held {
+impl HoldReceiver {
     /// Waits until the other half is dropped.
     pub async fn released(self) {
         // Nothing is ever sent.
@@ -74,17 +74,17 @@ pub trait Phases: Send + Sync {
     /// Receives all phases after this call.
     fn subscribe(&self) -> broadcast::Receiver<PhaseEvent>;
     /// Also delays the next operation of this kind until the hold is dropped, for a limited time.
-    fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, Hold);
+    fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, OperationHold);
 }
 
 /// A subscription to phases, with an optional hold on the awaited operation.
 #[derive(Debug)]
-pub(super) struct Listening {
+pub(super) struct PhaseSubscription {
     pub(super) events: broadcast::Receiver<PhaseEvent>,
-    pub(super) hold: Option<Hold>,
+    pub(super) hold: Option<OperationHold>,
 }
 
-impl Listening {
+impl PhaseSubscription {
     /// Subscribes. Holds the operation if a watch must cover it from its invocation.
     pub(super) fn new(phases: &Arc<dyn Phases>, during: Option<&OperationPhase>) -> Self {
         match during {
@@ -103,7 +103,7 @@ impl Listening {
 
 /// The event that triggered a fault.
 #[derive(Clone, Debug)]
-pub(super) struct Fired {
+pub(super) struct FiredTrigger {
     pub(super) triggered: Triggered,
     pub(super) subject: Option<String>,
 }
@@ -113,7 +113,7 @@ async fn fired(
     phase: &OperationPhase,
     events: &mut broadcast::Receiver<PhaseEvent>,
     cancel: &mut watch::Receiver<bool>,
-) -> Option<Fired> {
+) -> Option<FiredTrigger> {
     let OperationPhase {
         f,
         moment,
@@ -134,7 +134,7 @@ async fn fired(
         Moment::Invoked => "invoked",
         Moment::Completed => "completed",
     };
-    let fired = Fired {
+    let fired = FiredTrigger {
         triggered: Triggered {
             what: format!("{f}{of} {what} (event {})", event.index),
             fired_ns: event.time_ns,
@@ -147,11 +147,11 @@ async fn fired(
 }
 
 /// Waits for a step of another lane's fault and then for its delay; `None` if cancelled first.
-pub(super) async fn stepped(
+pub(super) async fn wait_for_step(
     step: &FaultStep,
     events: &mut broadcast::Receiver<StepEvent>,
     cancel: &mut watch::Receiver<bool>,
-) -> Option<Fired> {
+) -> Option<FiredTrigger> {
     let fits = |event: &StepEvent| event.lane == step.lane && event.step == step.step;
     let event = tokio::select! {
         biased;
@@ -159,7 +159,7 @@ pub(super) async fn stepped(
         event = next(events, fits) => event,
     };
     let delay = Duration::from_millis(step.delay_ms);
-    let fired = Fired {
+    let fired = FiredTrigger {
         triggered: Triggered {
             what: format!(
                 "fault {} ({}) {}",
@@ -187,16 +187,16 @@ async fn pause(delay: Duration, cancel: &mut watch::Receiver<bool>) -> bool {
 
 /// The progress of a trigger.
 #[derive(Default)]
-pub(super) struct Cue {
-    pub fired: Option<Fired>,
+pub(super) struct TriggerProgress {
+    pub fired: Option<FiredTrigger>,
     /// Delays the operation until a probe or watch is in place.
-    pub hold: Option<Hold>,
+    pub hold: Option<OperationHold>,
     /// The kind of the operation that was invoked, and the events since.
     running: Option<(String, broadcast::Receiver<PhaseEvent>)>,
 }
 
-impl Cue {
-    pub fn of(fired: Fired) -> Self {
+impl TriggerProgress {
+    pub fn of(fired: FiredTrigger) -> Self {
         Self {
             fired: Some(fired),
             ..Self::default()
@@ -206,10 +206,10 @@ impl Cue {
     /// Waits for a phase of an operation; `None` if the run was cancelled first.
     pub async fn at_phase(
         phase: &OperationPhase,
-        listening: Listening,
+        listening: PhaseSubscription,
         cancel: &mut watch::Receiver<bool>,
     ) -> Option<Self> {
-        let Listening { mut events, hold } = listening;
+        let PhaseSubscription { mut events, hold } = listening;
         Some(Self {
             fired: Some(fired(phase, &mut events, cancel).await?),
             hold,

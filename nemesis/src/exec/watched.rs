@@ -14,12 +14,12 @@ use std::{
 
 use harness_core::{
     fault::Triggered,
-    trigger::{Predicate, Shown, Watch, Watched},
+    trigger::{MemberCondition, Predicate, Watch, WatchCondition},
     view::{LOG, Member, Reading, Source},
 };
 use harness_lab::{
     Node, TransportError,
-    capability::{Capabilities, Cost, Place, Query, Sources},
+    capability::{Capabilities, Query, ReadCost, SourceStore, Sources},
     watch::{WatchRequest, WatchTarget},
 };
 use regex_lite::Regex;
@@ -31,11 +31,11 @@ use tokio::{
 };
 
 use super::{
-    context::{Context, Setup},
-    wait::{Cue, Fired, Hold, cancelled},
+    context::{LaneContext, Setup},
+    wait::{FiredTrigger, OperationHold, TriggerProgress, cancelled},
 };
 use crate::{
-    cluster::{journal::Clock, node::each, report::with_sources},
+    cluster::{journal::JournalClock, node::join_until, report::with_sources},
     error::PrepareError,
     plan::Planned,
 };
@@ -45,21 +45,21 @@ const CHECK_LIMIT: Duration = Duration::from_secs(60);
 /// Pause before a lost watch is restarted.
 const REARM_PAUSE: Duration = Duration::from_millis(250);
 /// Pause between polls.
-const ASK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_PAUSE: Duration = Duration::from_millis(50);
 /// Timeout of one poll.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
+const POLL_LIMIT: Duration = Duration::from_secs(2);
 /// How much of a line or an answer is recorded.
 const SHOWN_CHARS: usize = 160;
 
 pub(super) enum WatchOutcome {
-    Seen(Fired),
+    Matched(FiredTrigger),
     /// The operation completed before the watch fired.
-    Over,
+    OperationCompleted,
     Cancelled,
 }
 
 /// An event that matched a watch.
-struct Sighting {
+struct WatchMatch {
     what: String,
     /// Nanoseconds since the run started.
     fired_ns: u64,
@@ -71,14 +71,14 @@ struct Sighting {
 fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchRequest> {
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let what = match &watch.what {
-        Watched::Log { pattern } => {
+        WatchCondition::Log { pattern } => {
             let paths = can.log_files.as_ref()?.log_files(node);
             WatchTarget::Log {
                 paths: paths.iter().map(|path| text(path)).collect(),
                 pattern: pattern.clone(),
             }
         }
-        Watched::File { event, glob } => {
+        WatchCondition::File { event, glob } => {
             let folder = can.data.as_ref()?.files_folder(node);
             // `join` leaves an absolute glob unchanged.
             WatchTarget::File {
@@ -86,7 +86,7 @@ fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchReques
                 event: *event,
             }
         }
-        Watched::Query(_) | Watched::View { .. } => return None,
+        WatchCondition::Query(_) | WatchCondition::View { .. } => return None,
     };
     let nth = watch.nth;
     Some(WatchRequest { what, nth })
@@ -100,7 +100,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
         let Some(watch) = planned.watch() else {
             continue;
         };
-        if let Some(missing) = missing_to_watch(&setup.can, &watch.what) {
+        if let Some(missing) = missing_to_watch(&setup.capabilities, &watch.what) {
             let missing = vec![missing];
             return Err(PrepareError::Missing {
                 kind: planned.kind.name,
@@ -118,43 +118,44 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
             if meant.is_some_and(|name| node.name.as_str() != name) {
                 continue;
             }
-            if let Some(request) = request(&setup.can, watch, node) {
+            if let Some(request) = request(&setup.capabilities, watch, node) {
                 let node = node.clone();
                 let key = (id, watch.what.to_string(), node.name.to_string());
                 jobs.push((key, async move {
                     // Dropping the watch removes it.
-                    begin(&node, request).await.map(drop)
+                    start_watch(&node, request).await.map(drop)
                 }));
             }
         }
     }
-    for ((id, what, node), answer) in each(jobs, Instant::now() + CHECK_LIMIT).await {
+    for ((id, what, node), answer) in join_until(jobs, Instant::now() + CHECK_LIMIT).await {
         match answer {
             Some(Ok(())) => {}
             Some(Err(source)) => {
                 return Err(PrepareError::Watch { id, what, source });
             }
-            None => return Err(PrepareError::Silent { node }),
+            None => return Err(PrepareError::NoAnswer { node }),
         }
     }
     Ok(())
 }
 
-fn missing_to_watch(can: &Capabilities, what: &Watched) -> Option<&'static str> {
+fn missing_to_watch(can: &Capabilities, what: &WatchCondition) -> Option<&'static str> {
     let (name, there) = match what {
-        Watched::Log { .. } => ("logs to follow", can.log_files.is_some()),
-        Watched::File { .. } => ("data folder to watch", can.data.is_some()),
-        Watched::Query(_) => ("answers to queries", can.query.is_some()),
-        Watched::View { .. } => ("sources of membership to read", can.sources.is_some()),
+        WatchCondition::Log { .. } => ("logs to follow", can.log_files.is_some()),
+        WatchCondition::File { .. } => ("data folder to watch", can.data.is_some()),
+        WatchCondition::Query(_) => ("answers to queries", can.query.is_some()),
+        WatchCondition::View { .. } => ("sources of membership to read", can.sources.is_some()),
     };
     (!there).then_some(name)
 }
 
-fn check_view(setup: &Setup, id: u32, what: &Watched) -> Result<(), PrepareError> {
-    let (Watched::View { source, .. }, Some(can)) = (what, &setup.can.sources) else {
+fn check_view(setup: &Setup, id: u32, what: &WatchCondition) -> Result<(), PrepareError> {
+    let (WatchCondition::View { source, .. }, Some(can)) = (what, &setup.capabilities.sources)
+    else {
         return Ok(());
     };
-    let places = can.places();
+    let places = can.stores();
     if places.iter().any(|place| place.source == *source) {
         return Ok(());
     }
@@ -169,10 +170,10 @@ fn check_view(setup: &Setup, id: u32, what: &Watched) -> Result<(), PrepareError
     })
 }
 
-async fn begin(
+async fn start_watch(
     node: &Node,
     request: WatchRequest,
-) -> Result<harness_lab::watch::Watching, TransportError> {
+) -> Result<harness_lab::watch::NodeWatch, TransportError> {
     match node.transport.watches() {
         Some(watches) => watches.watch(request).await,
         None => Err(TransportError::Refused {
@@ -185,16 +186,16 @@ async fn begin(
 
 /// Waits until the watch fires or the operation of `cue` completes.
 pub(super) async fn wait_for(
-    context: &Context,
+    context: &LaneContext,
     watch: &Watch,
-    mut cue: Cue,
+    mut cue: TriggerProgress,
     cancel: &mut watch::Receiver<bool>,
 ) -> WatchOutcome {
     let nodes = watched_nodes(&context.cluster.nodes, watch, cue.fired.as_ref());
-    let mut looking = start_watching(context, watch, &nodes, cue.hold.take());
+    let mut watchers = start_watching(context, watch, &nodes, cue.hold.take());
     let seen = async {
         loop {
-            match looking.join_next().await {
+            match watchers.join_next().await {
                 Some(Ok(sighting)) => return sighting,
                 Some(Err(error)) => tracing::error!(%error, "a watch aborted"),
                 None => return std::future::pending().await,
@@ -205,9 +206,9 @@ pub(super) async fn wait_for(
         biased;
         () = cancelled(cancel) => return WatchOutcome::Cancelled,
         sighting = seen => sighting,
-        () = cue.operation_completed() => return WatchOutcome::Over,
+        () = cue.operation_completed() => return WatchOutcome::OperationCompleted,
     };
-    WatchOutcome::Seen(Fired {
+    WatchOutcome::Matched(FiredTrigger {
         triggered: Triggered {
             what: cue.followed_by(&sighting.what),
             fired_ns: sighting.fired_ns,
@@ -220,10 +221,10 @@ pub(super) async fn wait_for(
 
 /// The nodes to watch: the one that the trigger names; otherwise, for a log or file during an
 /// operation, the operation's subject; otherwise all.
-fn watched_nodes(nodes: &[Node], watch: &Watch, first: Option<&Fired>) -> Vec<Node> {
+fn watched_nodes(nodes: &[Node], watch: &Watch, first: Option<&FiredTrigger>) -> Vec<Node> {
     let of_one_node = match &watch.what {
-        Watched::Log { .. } | Watched::File { .. } => true,
-        Watched::Query(_) | Watched::View { .. } => false,
+        WatchCondition::Log { .. } | WatchCondition::File { .. } => true,
+        WatchCondition::Query(_) | WatchCondition::View { .. } => false,
     };
     let subject = first.and_then(|first| first.subject.as_ref());
     let name = watch.node.as_ref().or(subject.filter(|_| of_one_node));
@@ -232,47 +233,47 @@ fn watched_nodes(nodes: &[Node], watch: &Watch, first: Option<&Fired>) -> Vec<No
 }
 
 fn start_watching(
-    context: &Context,
+    context: &LaneContext,
     watch: &Watch,
     nodes: &[Node],
-    hold: Option<Hold>,
-) -> JoinSet<Sighting> {
-    let mut looking = JoinSet::new();
+    hold: Option<OperationHold>,
+) -> JoinSet<WatchMatch> {
+    let mut watchers = JoinSet::new();
     let hold = hold.map(Arc::new);
     match &watch.what {
-        Watched::Log { .. } | Watched::File { .. } => {
+        WatchCondition::Log { .. } | WatchCondition::File { .. } => {
             for node in nodes {
-                if let Some(request) = request(&context.cluster.can, watch, node) {
+                if let Some(request) = request(&context.cluster.capabilities, watch, node) {
                     let clock = context.journal.clock();
-                    looking.spawn(follow(node.clone(), request, clock, hold.clone()));
+                    watchers.spawn(follow(node.clone(), request, clock, hold.clone()));
                 }
             }
         }
-        Watched::Query(Predicate::Sql(statement)) => {
-            if let Some(can) = &context.cluster.can.query {
-                let ask = Statement {
+        WatchCondition::Query(Predicate::Sql(statement)) => {
+            if let Some(can) = &context.cluster.capabilities.query {
+                let poll = SqlPoll {
                     can: Arc::clone(can),
                     nodes: nodes.to_vec(),
                     statement: statement.clone(),
                 };
-                looking.spawn(ask_until(ask, context.journal.clock()));
+                watchers.spawn(poll_until(poll, context.journal.clock()));
             }
         }
-        Watched::Query(Predicate::Http { path, pattern }) => {
+        WatchCondition::Query(Predicate::Http { path, pattern }) => {
             for node in nodes {
-                if let Some(can) = &context.cluster.can.query {
-                    let ask = Get {
+                if let Some(can) = &context.cluster.capabilities.query {
+                    let poll = HttpPoll {
                         can: Arc::clone(can),
                         node: node.clone(),
                         path: path.clone(),
                         // The parser has validated the pattern.
                         pattern: pattern.as_ref().and_then(|text| Regex::new(text).ok()),
                     };
-                    looking.spawn(ask_until(ask, context.journal.clock()));
+                    watchers.spawn(poll_until(poll, context.journal.clock()));
                 }
             }
         }
-        Watched::View {
+        WatchCondition::View {
             source,
             member,
             state,
@@ -282,31 +283,31 @@ fn start_watching(
                 .nodes
                 .iter()
                 .find(|node| node.name.as_str() == member);
-            if let (Some(can), Some(member)) = (&context.cluster.can.sources, member) {
-                for place in cheap_places(can.places(), *source) {
+            if let (Some(can), Some(member)) = (&context.cluster.capabilities.sources, member) {
+                for place in cheap_locations(can.stores(), *source) {
                     for node in nodes {
-                        let ask = Look {
+                        let poll = ViewPoll {
                             can: Arc::clone(can),
                             node: node.clone(),
                             place,
                             member: member.clone(),
                             state: *state,
                         };
-                        looking.spawn(ask_until(ask, context.journal.clock()));
+                        watchers.spawn(poll_until(poll, context.journal.clock()));
                     }
                 }
             }
         }
     }
-    looking
+    watchers
 }
 
 /// The locations to read a source from; costly ones only if there are no others.
-fn cheap_places(places: &[Place], source: Source) -> Vec<Place> {
+fn cheap_locations(places: &[SourceStore], source: Source) -> Vec<SourceStore> {
     let of_source = places.iter().filter(|place| place.source == source);
-    let (cheap, costly): (Vec<Place>, Vec<Place>) = of_source
+    let (cheap, costly): (Vec<SourceStore>, Vec<SourceStore>) = of_source
         .copied()
-        .partition(|place| place.cost == Cost::Low);
+        .partition(|place| place.cost == ReadCost::Low);
     if cheap.is_empty() { costly } else { cheap }
 }
 
@@ -318,14 +319,14 @@ fn clip(text: &str) -> String {
 async fn follow(
     node: Node,
     request: WatchRequest,
-    clock: Arc<dyn Clock>,
-    mut hold: Option<Arc<Hold>>,
-) -> Sighting {
+    clock: Arc<dyn JournalClock>,
+    mut hold: Option<Arc<OperationHold>>,
+) -> WatchMatch {
     let hit = loop {
-        let begun = begin(&node, request.clone()).await;
+        let started = start_watch(&node, request.clone()).await;
         drop(hold.take());
-        let lost = match begun {
-            Ok(watching) => match watching.seen().await {
+        let lost = match started {
+            Ok(watching) => match watching.wait_hit().await {
                 Ok(hit) => break hit,
                 Err(lost) => lost.to_string(),
             },
@@ -342,8 +343,8 @@ async fn follow(
             format!("{} {} on {}", hit.path, event.as_str(), node.name)
         }
     };
-    let (fired_ns, bound_ns) = on_our_clock(&node, hit.wall_ns, &*clock).await;
-    Sighting {
+    let (fired_ns, bound_ns) = to_run_time(&node, hit.wall_ns, &*clock).await;
+    WatchMatch {
         what,
         fired_ns,
         bound_ns,
@@ -352,10 +353,10 @@ async fn follow(
 }
 
 /// Converts a node's wall time to run time. Also returns the error bound.
-pub(super) async fn on_our_clock(
+pub(super) async fn to_run_time(
     node: &Node,
     node_wall_ns: i64,
-    clock: &dyn Clock,
+    clock: &dyn JournalClock,
 ) -> (u64, Option<u64>) {
     let offset = node.transport.clock_offset().await;
     let (run_ns, wall_ns) = (clock.run_ns(), clock.wall_ns());
@@ -375,40 +376,40 @@ pub(super) async fn on_our_clock(
 #[async_trait::async_trait]
 trait Poll: Send + Sync {
     /// Describes the observation if the condition holds.
-    async fn ask(&self) -> Option<String>;
+    async fn check(&self) -> Option<String>;
 
     /// The node that it is about.
     fn subject(&self) -> Option<String>;
 }
 
-async fn ask_until(asked: impl Poll + 'static, clock: Arc<dyn Clock>) -> Sighting {
+async fn poll_until(condition: impl Poll + 'static, clock: Arc<dyn JournalClock>) -> WatchMatch {
     let mut before_ns = None;
     loop {
-        let asked_ns = clock.run_ns();
-        if let Some(what) = asked.ask().await {
+        let polled_ns = clock.run_ns();
+        if let Some(what) = condition.check().await {
             let fired_ns = clock.run_ns();
-            return Sighting {
+            return WatchMatch {
                 what,
                 fired_ns,
                 bound_ns: before_ns.map(|before_ns| fired_ns.saturating_sub(before_ns)),
-                subject: asked.subject(),
+                subject: condition.subject(),
             };
         }
-        before_ns = Some(asked_ns);
-        sleep(ASK_PAUSE).await;
+        before_ns = Some(polled_ns);
+        sleep(POLL_PAUSE).await;
     }
 }
 
-struct Statement {
+struct SqlPoll {
     can: Arc<dyn Query>,
     nodes: Vec<Node>,
     statement: String,
 }
 
 #[async_trait::async_trait]
-impl Poll for Statement {
-    async fn ask(&self) -> Option<String> {
-        let answer = self.can.sql(&self.nodes, &self.statement, ASK_LIMIT).await;
+impl Poll for SqlPoll {
+    async fn check(&self) -> Option<String> {
+        let answer = self.can.sql(&self.nodes, &self.statement, POLL_LIMIT).await;
         let value = answer.ok()??;
         let holds = match &value {
             Value::Null => false,
@@ -434,7 +435,7 @@ impl Poll for Statement {
     }
 }
 
-struct Get {
+struct HttpPoll {
     can: Arc<dyn Query>,
     node: Node,
     path: String,
@@ -442,9 +443,9 @@ struct Get {
 }
 
 #[async_trait::async_trait]
-impl Poll for Get {
-    async fn ask(&self) -> Option<String> {
-        let answer = self.can.get(&self.node, &self.path, ASK_LIMIT).await;
+impl Poll for HttpPoll {
+    async fn check(&self) -> Option<String> {
+        let answer = self.can.get(&self.node, &self.path, POLL_LIMIT).await;
         let (status, body) = answer.ok()?;
         let body = String::from_utf8_lossy(&body);
         let found = match &self.pattern {
@@ -466,26 +467,28 @@ impl Poll for Get {
     }
 }
 
-struct Look {
+struct ViewPoll {
     can: Arc<dyn Sources>,
     node: Node,
-    place: Place,
+    place: SourceStore,
     member: Node,
-    state: Shown,
+    state: MemberCondition,
 }
 
 #[async_trait::async_trait]
-impl Poll for Look {
-    async fn ask(&self) -> Option<String> {
-        let reading = self.can.read(&self.node, &self.place, ASK_LIMIT);
+impl Poll for ViewPoll {
+    async fn check(&self) -> Option<String> {
+        let reading = self.can.read(&self.node, &self.place, POLL_LIMIT);
         // The read may ignore its deadline.
-        let readings = tokio::time::timeout(ASK_LIMIT, reading).await.ok()?;
-        let of_now = readings.iter().filter(|reading| reading.label != Some(LOG));
-        for reading in of_now {
+        let readings = tokio::time::timeout(POLL_LIMIT, reading).await.ok()?;
+        let current = readings.iter().filter(|reading| reading.label != Some(LOG));
+        for reading in current {
             let Reading::Members(members) = &reading.reading else {
                 continue;
             };
-            let found = members.iter().find(|listed| is(listed, &self.member));
+            let found = members
+                .iter()
+                .find(|listed| is_same_node(listed, &self.member));
             // A node outside the cluster has an empty list, which says nothing about the member.
             if self.state.is(found) && !members.is_empty() {
                 let label = reading
@@ -509,7 +512,7 @@ impl Poll for Look {
 }
 
 /// Whether an entry of a list means a node, by name or by address.
-fn is(listed: &Member, node: &Node) -> bool {
+fn is_same_node(listed: &Member, node: &Node) -> bool {
     let address = |text: &String| {
         let socket = text.parse::<SocketAddr>().map(|socket| socket.ip());
         socket.or_else(|_| text.parse::<IpAddr>()).ok()

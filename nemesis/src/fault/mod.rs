@@ -15,16 +15,16 @@ use harness_lab::{
 use tokio::time::Instant;
 
 use self::{
-    options::{OptionError, OptionInfo, Options},
+    options::{FaultOptionError, FaultOptions, OptionInfo},
     script::{Lack, Scripted},
 };
 use crate::{
-    cluster::{Cluster, action::Action, report::Undone},
+    cluster::{FaultCluster, action::Action, report::HealOutcome},
     error::PrepareError,
     target::{
         Target, Targets,
         cut::Cut,
-        resolve::{Facts, ResolveError, Resolved, resolve},
+        resolve::{ResolveError, Resolved, TargetFacts, resolve},
     },
 };
 
@@ -45,7 +45,7 @@ pub struct Fault {
     pub heal: &'static str,
     pub options: &'static [OptionInfo],
     pub targets: Targets,
-    pub needs: Needs,
+    pub needs: FaultNeeds,
     /// The part of a node that its scripts take over. Of the [`Scripted`] faults that name the same
     /// part, only one can be active on a node.
     pub exclusive: Option<&'static str>,
@@ -56,7 +56,7 @@ pub struct Fault {
     /// The node loses its data, so the heal removes it from the cluster and lets it join again.
     pub changes_membership: bool,
     /// Whether it accounts for an exit of the system's process on one of its nodes.
-    pub explains_exit: fn(&Exit) -> bool,
+    pub explains_exit: fn(&ExitAfterFault) -> bool,
     pub at_function: AtFunction,
     pub heal_limit: Duration,
     /// Its colour and pattern in plots, 0 to 7. `None` takes one that is free in that report.
@@ -74,7 +74,7 @@ impl Fault {
             heal: "",
             options: &[],
             targets: Targets::ANY_NODES,
-            needs: Needs::NOTHING,
+            needs: FaultNeeds::NOTHING,
             exclusive: None,
             keeps_node_down: false,
             boots_node: false,
@@ -90,8 +90,8 @@ impl Fault {
     }
 
     /// Parses `NAME=VALUE` pieces; the other options get their defaults.
-    pub fn parse_options(&self, pieces: &[&str]) -> Result<Options, OptionError> {
-        Options::parse(self.name, self.options, pieces)
+    pub fn parse_options(&self, pieces: &[&str]) -> Result<FaultOptions, FaultOptionError> {
+        FaultOptions::parse(self.name, self.options, pieces)
     }
 
     /// Turns a target into nodes. `order` is the plan's permutation of the nodes.
@@ -99,7 +99,7 @@ impl Fault {
         &self,
         target: &Target,
         order: &[u32],
-        facts: &Facts<'_>,
+        facts: &TargetFacts<'_>,
     ) -> Result<Resolved, ResolveError> {
         resolve(self.name, self.targets, target, order, facts)
     }
@@ -155,7 +155,7 @@ impl fmt::Debug for Fault {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Needs {
+pub struct FaultNeeds {
     /// Checked before the run.
     pub system: &'static [Capability],
     /// For help: what nodes must have. The fault's method checks it.
@@ -166,7 +166,7 @@ pub struct Needs {
     pub traffic: bool,
 }
 
-impl Needs {
+impl FaultNeeds {
     pub(crate) const NOTHING: Self = Self::system(&[]);
 
     pub(crate) const fn system(system: &'static [Capability]) -> Self {
@@ -250,7 +250,7 @@ pub enum AtFunction {
 
 /// An exit of the system's process after a fault was injected into its node.
 #[derive(Clone, Copy, Debug)]
-pub struct Exit {
+pub struct ExitAfterFault {
     pub code: Option<i32>,
     pub by_sigkill: bool,
     pub by_sigterm: bool,
@@ -260,7 +260,7 @@ pub struct Exit {
     pub during_shutdown: bool,
 }
 
-impl Exit {
+impl ExitAfterFault {
     pub(crate) fn killed_before_healed(&self) -> bool {
         self.by_sigkill && self.before_healed
     }
@@ -272,10 +272,10 @@ pub(crate) struct Injection {
     /// Its number in the ledger.
     pub id: u32,
     pub kind: &'static Fault,
-    pub options: Options,
+    pub options: FaultOptions,
     pub nodes: Vec<usize>,
     pub cut: Cut,
-    pub cluster: Arc<Cluster>,
+    pub cluster: Arc<FaultCluster>,
 }
 
 /// Proof that a fault took effect, or the reason why it does not count.
@@ -301,7 +301,7 @@ pub(crate) trait Method: Sync {
     }
 
     /// Refuses resolved nodes before the ledger names them.
-    async fn permit(&self, _cluster: &Cluster, _nodes: &[usize]) -> Result<(), String> {
+    async fn permit(&self, _cluster: &FaultCluster, _nodes: &[usize]) -> Result<(), String> {
         Ok(())
     }
 
@@ -324,7 +324,7 @@ pub(crate) trait Method: Sync {
 
     /// Heals it and confirms that. Also called if `inject` failed or never ran, and retried after a
     /// failure.
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone;
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome;
 
     fn as_scripted(&self) -> Option<&Scripted> {
         None
@@ -348,7 +348,7 @@ impl Method for OnProcess {
         processes.inject(fault.id, self.0, &fault.nodes).await
     }
 
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome {
         let processes = &fault.cluster.processes;
         processes
             .heal(fault.id, self.0.state(), &fault.nodes, deadline)

@@ -28,7 +28,7 @@ const PATTERN_MAX_CHARS: usize = 100;
 
 /// The type of an option's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum OptionType {
     /// Percent.
     Share,
     /// Milliseconds.
@@ -48,7 +48,7 @@ pub enum Shape {
     Drift,
 }
 
-impl Shape {
+impl OptionType {
     /// Describes the syntax, for help and errors.
     #[must_use]
     pub fn example(self) -> String {
@@ -82,7 +82,7 @@ pub(crate) fn enumerate(words: &[&str], conjunction: &str) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OptionInfo {
     pub name: &'static str,
-    pub shape: Shape,
+    pub shape: OptionType,
     pub default: &'static str,
     /// For help.
     pub meaning: &'static str,
@@ -92,7 +92,7 @@ pub struct OptionInfo {
 
 pub(crate) const fn option(
     name: &'static str,
-    shape: Shape,
+    shape: OptionType,
     default: &'static str,
     meaning: &'static str,
 ) -> OptionInfo {
@@ -118,7 +118,7 @@ impl OptionInfo {
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum OptionError {
+pub enum FaultOptionError {
     /// Not `NAME=VALUE`.
     #[error("{text:?} is not an option; options are written NAME=VALUE, as in {kind}/{example}")]
     NotAnOption {
@@ -159,33 +159,33 @@ pub enum OptionError {
 
 /// A parsed value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
+pub(crate) enum OptionValue {
     Number(i64),
     Word(String),
 }
 
 /// The options of one fault, validated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Options {
+pub struct FaultOptions {
     /// As the user wrote them, for labels and `plan.json`.
     pub(crate) given: BTreeMap<String, String>,
     /// Every declared option, with defaults filled in.
-    pub(crate) values: BTreeMap<&'static str, Value>,
+    pub(crate) values: BTreeMap<&'static str, OptionValue>,
 }
 
-impl Options {
+impl FaultOptions {
     pub(super) fn parse(
         kind: &'static str,
         declared: &[OptionInfo],
         pieces: &[&str],
-    ) -> Result<Self, OptionError> {
+    ) -> Result<Self, FaultOptionError> {
         let given = split(kind, declared, pieces)?;
         let mut values = BTreeMap::new();
         for option in declared {
             let text = given
                 .get(option.name)
                 .map_or(option.default, String::as_str);
-            let value = read(option.shape, text).ok_or_else(|| OptionError::BadValue {
+            let value = read(option.shape, text).ok_or_else(|| FaultOptionError::BadValue {
                 kind,
                 name: option.name.to_owned(),
                 value: text.to_owned(),
@@ -203,7 +203,7 @@ impl Options {
                     .iter()
                     .map(|word| format!("{other}={word}"))
                     .collect();
-                return Err(OptionError::Pointless {
+                return Err(FaultOptionError::Pointless {
                     kind,
                     name: option.name.to_owned(),
                     needed: needed.join(" or "),
@@ -217,7 +217,7 @@ impl Options {
     #[must_use]
     pub fn number(&self, name: &str) -> i64 {
         match self.values.get(name) {
-            Some(Value::Number(number)) => *number,
+            Some(OptionValue::Number(number)) => *number,
             _ => 0,
         }
     }
@@ -226,7 +226,7 @@ impl Options {
     #[must_use]
     pub fn word(&self, name: &str) -> &str {
         match self.values.get(name) {
-            Some(Value::Word(word)) => word,
+            Some(OptionValue::Word(word)) => word,
             _ => "",
         }
     }
@@ -237,17 +237,17 @@ fn split(
     kind: &'static str,
     declared: &[OptionInfo],
     pieces: &[&str],
-) -> Result<BTreeMap<String, String>, OptionError> {
+) -> Result<BTreeMap<String, String>, FaultOptionError> {
     let names: Vec<&str> = declared.iter().map(|option| option.name).collect();
     let mut given = BTreeMap::new();
     for piece in pieces {
         let text = (*piece).to_owned();
         let Some(first) = declared.first() else {
-            return Err(OptionError::HasNone { kind, text });
+            return Err(FaultOptionError::HasNone { kind, text });
         };
         let Some((name, value)) = piece.split_once('=') else {
             let example = format!("{}={}", first.name, first.default);
-            return Err(OptionError::NotAnOption {
+            return Err(FaultOptionError::NotAnOption {
                 kind,
                 text,
                 example,
@@ -255,7 +255,7 @@ fn split(
         };
         if !names.contains(&name) {
             let near = nearest(name, names.iter().copied());
-            return Err(OptionError::Unknown {
+            return Err(FaultOptionError::Unknown {
                 kind,
                 name: name.to_owned(),
                 hint: near.map_or_else(String::new, |near| format!("; did you mean {near:?}?")),
@@ -263,7 +263,7 @@ fn split(
             });
         }
         if given.insert(name.to_owned(), value.to_owned()).is_some() {
-            return Err(OptionError::Twice {
+            return Err(FaultOptionError::Twice {
                 kind,
                 name: name.to_owned(),
             });
@@ -272,18 +272,18 @@ fn split(
     Ok(given)
 }
 
-fn read(shape: Shape, text: &str) -> Option<Value> {
-    let number = |number: u64| i64::try_from(number).ok().map(Value::Number);
+fn read(shape: OptionType, text: &str) -> Option<OptionValue> {
+    let number = |number: u64| i64::try_from(number).ok().map(OptionValue::Number);
     let between =
         |value: u64, least: u64, most: u64| (least..=most).contains(&value).then_some(value);
     match shape {
-        Shape::Share => number(between(
-            whole(text.strip_suffix('%').unwrap_or(text))?,
+        OptionType::Share => number(between(
+            parse_digits(text.strip_suffix('%').unwrap_or(text))?,
             1,
             100,
         )?),
-        Shape::Time => number(between(milliseconds(text)?, 1, TIME_MAX_MS)?),
-        Shape::Bandwidth => {
+        OptionType::Time => number(between(milliseconds(text)?, 1, TIME_MAX_MS)?),
+        OptionType::Bandwidth => {
             let units = [
                 ("kbit", 1_000),
                 ("mbit", 1_000_000),
@@ -295,29 +295,31 @@ fn read(shape: Shape, text: &str) -> Option<Value> {
                 BANDWIDTH_MAX_BITS,
             )?)
         }
-        Shape::Bytes => number(between(parse_bytes(text)?, 0, BYTES_MAX)?),
-        Shape::Count => number(between(whole(text)?, 0, COUNT_MAX)?),
-        Shape::Pattern => {
+        OptionType::Bytes => number(between(parse_bytes(text)?, 0, BYTES_MAX)?),
+        OptionType::Count => number(between(parse_digits(text)?, 0, COUNT_MAX)?),
+        OptionType::Pattern => {
             let fits = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
             let good =
                 !text.is_empty() && text.len() <= PATTERN_MAX_CHARS && text.chars().all(fits);
-            good.then(|| Value::Word(text.to_owned()))
+            good.then(|| OptionValue::Word(text.to_owned()))
         }
-        Shape::OneOf(words) => words.contains(&text).then(|| Value::Word(text.to_owned())),
-        Shape::SomeOf(words) => {
+        OptionType::OneOf(words) => words
+            .contains(&text)
+            .then(|| OptionValue::Word(text.to_owned())),
+        OptionType::SomeOf(words) => {
             let good = text == "all" || text.split('+').all(|word| words.contains(&word));
-            good.then(|| Value::Word(text.to_owned()))
+            good.then(|| OptionValue::Word(text.to_owned()))
         }
-        Shape::Shift => {
+        OptionType::Shift => {
             let (sign, rest) = signed(text)?;
             let far = between(milliseconds(rest)?, 1, SHIFT_MAX_MS)?;
-            Some(Value::Number(sign * i64::try_from(far).ok()?))
+            Some(OptionValue::Number(sign * i64::try_from(far).ok()?))
         }
-        Shape::Drift => {
+        OptionType::Drift => {
             let (sign, rest) = signed(text)?;
             let rate = scaled(rest, &[("ppm", 1), ("%", 10_000)])?;
             let rate = between(rate, 1, DRIFT_MAX_PPM)?;
-            Some(Value::Number(sign * i64::try_from(rate).ok()?))
+            Some(OptionValue::Number(sign * i64::try_from(rate).ok()?))
         }
     }
 }
@@ -337,17 +339,17 @@ fn milliseconds(text: &str) -> Option<u64> {
 fn scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     units
         .iter()
-        .find_map(|(unit, each)| whole(text.strip_suffix(unit)?)?.checked_mul(*each))
+        .find_map(|(unit, each)| parse_digits(text.strip_suffix(unit)?)?.checked_mul(*each))
 }
 
 /// Parses a string that consists only of digits.
-fn whole(text: &str) -> Option<u64> {
+fn parse_digits(text: &str) -> Option<u64> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     digits.then(|| text.parse().ok())?
 }
 
 /// Options as on the command line, each with the slash before it.
-impl fmt::Display for Options {
+impl fmt::Display for FaultOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (name, value) in &self.given {
             write!(f, "/{name}={value}")?;

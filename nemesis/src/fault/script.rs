@@ -19,7 +19,7 @@ use std::{
 
 pub use harness_lab::provider::ssh::{DATA_LEFT, FAULT_NOTES as NOTES};
 
-use super::options::Options;
+use super::options::FaultOptions;
 
 /// The folder of a fault's notes on a node.
 #[must_use]
@@ -29,7 +29,7 @@ pub fn notes(fault: u32) -> String {
 
 /// The facts about a node that scripts need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct ScriptEnv {
     /// The addresses of the other nodes.
     pub peers: Vec<IpAddr>,
     /// The pid of the system's process, if the fault needs it.
@@ -38,7 +38,7 @@ pub struct Place {
     pub data_folder: Option<PathBuf>,
 }
 
-impl Place {
+impl ScriptEnv {
     /// The data folder, quoted for a shell.
     pub(crate) fn folder(&self) -> String {
         quote(self.data_folder.as_deref().unwrap_or(Path::new("")))
@@ -60,9 +60,9 @@ pub struct Scripts {
 #[derive(Clone, Copy)]
 pub struct Scripted {
     /// Renders the check script, which must change nothing.
-    pub(crate) check: fn(&Place) -> String,
+    pub(crate) check: fn(&ScriptEnv) -> String,
     /// Renders the scripts for the fault with this number. The heal must not depend on the node.
-    pub(crate) render: fn(&Options, u32, &Place) -> Scripts,
+    pub(crate) render: fn(&FaultOptions, u32, &ScriptEnv) -> Scripts,
     /// For a fault that a service on the node could undo: renders, given the observe script, one
     /// that confirms before the heal that it is still in effect. It may rely only on the notes.
     pub(crate) recheck: Option<fn(&str) -> String>,
@@ -70,14 +70,14 @@ pub struct Scripted {
 
 impl Scripted {
     #[must_use]
-    pub fn check_script(&self, place: &Place) -> String {
-        format!("{SETUP}{}", (self.check)(place))
+    pub fn check_script(&self, env: &ScriptEnv) -> String {
+        format!("{SETUP}{}", (self.check)(env))
     }
 
     /// The scripts of a fault with that number.
     #[must_use]
-    pub fn scripts(&self, options: &Options, fault: u32, place: &Place) -> Scripts {
-        let scripts = (self.render)(options, fault, place);
+    pub fn scripts(&self, options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
+        let scripts = (self.render)(options, fault, env);
         let setup = setup(fault);
         let heal = heal(&setup, &scripts.heal);
         // The notes contain the heal, so `heal_leftovers` needs no ledger.
@@ -95,14 +95,14 @@ impl Scripted {
     /// The heal for use during the run. It accepts damaged data that the system has rewritten
     /// since, because the checkers judge those.
     #[must_use]
-    pub fn heal_in_run(&self, options: &Options, fault: u32) -> String {
-        let body = (self.render)(options, fault, &Place::default()).heal;
+    pub fn heal_in_run(&self, options: &FaultOptions, fault: u32) -> String {
+        let body = (self.render)(options, fault, &ScriptEnv::default()).heal;
         heal(&format!("{}in_run=yes\n", setup(fault)), &body)
     }
 
     #[must_use]
-    pub fn recheck_script(&self, options: &Options, fault: u32) -> Option<String> {
-        let observe = (self.render)(options, fault, &Place::default()).observe;
+    pub fn recheck_script(&self, options: &FaultOptions, fault: u32) -> Option<String> {
+        let observe = (self.render)(options, fault, &ScriptEnv::default()).observe;
         Some(setup(fault) + &self.recheck?(&observe))
     }
 }
@@ -164,8 +164,8 @@ pub(crate) const START_TIME: &str = r#"begun() {
 pub(crate) const STARTER: &str = "\"/proc/$PPID/exe\"";
 
 /// Sets `$pid`, and refuses if there is no such process.
-pub(crate) fn process(place: &Place) -> String {
-    match place.process {
+pub(crate) fn process(env: &ScriptEnv) -> String {
+    match env.process {
         None => "fail 'no process of the system was ever started here'\n".to_owned(),
         Some(pid) => format!(
             "{START_TIME}pid={pid}\nstart=$(begun $pid)\n[ -n \"$start\" ] || fail \"process $pid does not run\"\n"
@@ -196,46 +196,46 @@ fn quote(path: &Path) -> String {
 pub struct Lack {
     pub reason: String,
     /// A remedy, if there is one.
-    pub mend: Option<String>,
+    pub remedy: Option<String>,
 }
 
 /// Parses the output of a check script; `None` if the fault is supported.
 #[must_use]
-pub fn lack(said: &str) -> Option<Lack> {
-    let find = |word: &str| said.lines().find_map(|line| line.strip_prefix(word));
+pub fn parse_lack(output: &str) -> Option<Lack> {
+    let find = |word: &str| output.lines().find_map(|line| line.strip_prefix(word));
     Some(Lack {
         reason: find("lacks ")?.trim().to_owned(),
-        mend: find("mend ").map(|mend| mend.trim().to_owned()),
+        remedy: find("mend ").map(|remedy| remedy.trim().to_owned()),
     })
 }
 
 /// The fallback that the output of a check script names, if any.
 #[must_use]
-pub fn way(said: &str) -> Option<String> {
-    let way = said.lines().find_map(|line| line.strip_prefix("way "));
+pub fn parse_fallback(output: &str) -> Option<String> {
+    let way = output.lines().find_map(|line| line.strip_prefix("way "));
     way.map(|way| way.trim().to_owned())
 }
 
 /// The result of an observe script.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum ScriptObservation {
     /// The fault is in effect, with this evidence.
-    Seen(String),
+    Observed(String),
     /// The fault was not observed, for this reason.
-    Unseen(String),
+    NotObserved(String),
 }
 
 /// Parses the output of an observe script.
 #[must_use]
-pub fn look(said: &str) -> Look {
-    let line = said.lines().rev().find_map(|line| {
+pub fn parse_observation(output: &str) -> ScriptObservation {
+    let line = output.lines().rev().find_map(|line| {
         let seen = line
             .strip_prefix("seen ")
-            .map(|text| Look::Seen(text.trim().to_owned()));
+            .map(|text| ScriptObservation::Observed(text.trim().to_owned()));
         seen.or_else(|| {
             let unseen = line.strip_prefix("unseen ");
-            unseen.map(|text| Look::Unseen(text.trim().to_owned()))
+            unseen.map(|text| ScriptObservation::NotObserved(text.trim().to_owned()))
         })
     });
-    line.unwrap_or_else(|| Look::Unseen(format!("its script printed {said:?}")))
+    line.unwrap_or_else(|| ScriptObservation::NotObserved(format!("its script printed {output:?}")))
 }

@@ -16,15 +16,15 @@ use tokio::{
 
 use super::{
     Capability, Fault, Injection, Method, Observation, Offer,
-    options::{OptionInfo, Shape, option},
-    script::{self, Look, Place, Scripted},
+    options::{OptionInfo, OptionType, option},
+    script::{self, ScriptEnv, ScriptObservation, Scripted},
 };
 use crate::{
     cluster::{
-        Conditions,
-        action::{Signal, State},
-        node::{CLOSED, assert_ours, check_each, each, heal_each, heals, run},
-        report::{Trouble, Undone, reason, with_sources},
+        ScriptedFaults,
+        action::{HeldState, Signal},
+        node::{CLOSED, assert_ours, check_each, heal_each, heals, join_until, run},
+        report::{HealOutcome, NodeFailure, reason, with_sources},
     },
     error::{PREPARE_LIMIT, PrepareError},
 };
@@ -43,20 +43,20 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long a process that was killed for a fault may take to be started again.
 const START_LIMIT: Duration = Duration::from_secs(30);
 /// Connect timeout for generated traffic.
-const TALK_LIMIT: Duration = Duration::from_secs(1);
+const TRAFFIC_LIMIT: Duration = Duration::from_secs(1);
 /// The size of generated traffic; more than the burst of a rate-limited class.
-const TALK_BYTES: usize = 16 << 10;
+const TRAFFIC_BYTES: usize = 16 << 10;
 
 // Options that this module implements for every fault that lists them.
 pub(crate) const KILL: OptionInfo = option(
     "kill",
-    Shape::OneOf(&["yes", "no"]),
+    OptionType::OneOf(&["yes", "no"]),
     "yes",
     "kill the process before the damage, and start it afterwards",
 );
 pub(crate) const REJOIN: OptionInfo = option(
     "rejoin",
-    Shape::OneOf(&["yes", "no"]),
+    OptionType::OneOf(&["yes", "no"]),
     "yes",
     "heal by wiping and rejoining the node; otherwise restore the file",
 );
@@ -80,14 +80,16 @@ impl Method for Scripted {
                 assert_ours(&nodes[at])
                     .await
                     .map_err(|error| with_sources(&error))?;
-                let place = place(kind, &can, &nodes, at).await?;
-                run_script(&nodes[at], &scripted.check_script(&place)).await
+                let env = script_env(kind, &can, &nodes, at).await?;
+                run_script(&nodes[at], &scripted.check_script(&env)).await
             }));
         }
-        let answers = each(jobs, Instant::now() + PREPARE_LIMIT).await;
+        let answers = join_until(jobs, Instant::now() + PREPARE_LIMIT).await;
         let offer = |answer: Option<Result<String, String>>| match answer {
-            Some(Ok(output)) => script::lack(&output)
-                .map_or_else(|| Offer::Offered(script::way(&output)), Offer::Lacking),
+            Some(Ok(output)) => script::parse_lack(&output).map_or_else(
+                || Offer::Offered(script::parse_fallback(&output)),
+                Offer::Lacking,
+            ),
             Some(Err(why)) => Offer::Unknown(why),
             None => Offer::Unknown("no answer in time".to_owned()),
         };
@@ -99,11 +101,11 @@ impl Method for Scripted {
 
     fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
         let undo = self
-            .scripts(&fault.options, fault.id, &Place::default())
+            .scripts(&fault.options, fault.id, &ScriptEnv::default())
             .heal;
         let start = fault
             .cluster
-            .can
+            .capabilities
             .start
             .as_ref()
             .filter(|_| may_end_process(fault));
@@ -123,7 +125,7 @@ impl Method for Scripted {
             .map(|at| (*at, inject_node(*self, fault.clone(), *at)))
             .collect();
         let mut failures = Vec::new();
-        for (at, answer) in each(jobs, Instant::now() + INJECT_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + INJECT_LIMIT).await {
             let node = fault.cluster.name(at).to_owned();
             match answer {
                 Some(Ok(texts)) => evidence.extend(texts.into_iter().map(|text| Evidence {
@@ -151,14 +153,14 @@ impl Method for Scripted {
             .iter()
             .map(|at| (*at, recheck(nodes[*at].clone(), script.clone())))
             .collect();
-        let answers = each(jobs, deadline).await.into_iter();
+        let answers = join_until(jobs, deadline).await.into_iter();
         let lapsed: Vec<String> = answers
             .filter_map(|(at, why)| Some(format!("{}: {}", nodes[at].name, why??)))
             .collect();
         (!lapsed.is_empty()).then(|| lapsed.join("; "))
     }
 
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome {
         let rejoin = may_rejoin(fault).await;
         heal_each(&fault.cluster.nodes, &fault.nodes, deadline, |at| {
             heal_node(*self, fault.clone(), at, rejoin.clone(), deadline)
@@ -184,33 +186,36 @@ async fn refuse_leftovers(node: Node) -> Result<(), PrepareError> {
             node,
             faults: left.replace('\n', ", "),
         }),
-        Err(_) => Err(PrepareError::Silent { node }),
+        Err(_) => Err(PrepareError::NoAnswer { node }),
     }
 }
 
 /// Registers the fault on a node, unless another one owns its exclusive part. Idempotent.
-fn claim(fault: &Injection, at: usize, held: &mut Conditions) -> Result<(), String> {
+fn claim(fault: &Injection, at: usize, active: &mut ScriptedFaults) -> Result<(), String> {
     let processes = &fault.cluster.processes;
     if processes.is_closed() {
         return Err(CLOSED.to_owned());
     }
     if let Some(part) = fault.kind.exclusive {
-        let owner = *held.owners.entry(part).or_insert(fault.id);
+        let owner = *active.owners.entry(part).or_insert(fault.id);
         if owner != fault.id {
             return Err(format!(
                 "fault {owner} has it already; the two faults cannot overlap on a node"
             ));
         }
     }
-    held.begun.entry(fault.id).or_insert(processes.wipings(at));
+    active
+        .injected
+        .entry(fault.id)
+        .or_insert(processes.wipe_count(at));
     Ok(())
 }
 
 async fn kill_together(fault: &Injection) -> Observation {
     for at in &fault.nodes {
-        let mut held = fault.cluster.conditions[*at].lock().await;
-        claim(fault, *at, &mut held)?;
-        held.down.insert(fault.id);
+        let mut active = fault.cluster.scripted[*at].lock().await;
+        claim(fault, *at, &mut active)?;
+        active.down.insert(fault.id);
     }
     Ok(kill(fault, &fault.nodes).await)
 }
@@ -233,26 +238,26 @@ async fn inject_node(
     at: usize,
 ) -> Result<Vec<String>, String> {
     let (cluster, id) = (&fault.cluster, fault.id);
-    let mut held = cluster.conditions[at].lock().await;
-    claim(&fault, at, &mut held)?;
-    let place = place(fault.kind, &cluster.can, &cluster.nodes, at).await?;
-    let scripts = scripted.scripts(&fault.options, id, &place);
+    let mut active = cluster.scripted[at].lock().await;
+    claim(&fault, at, &mut active)?;
+    let env = script_env(fault.kind, &cluster.capabilities, &cluster.nodes, at).await?;
+    let scripts = scripted.scripts(&fault.options, id, &env);
     let mut texts = Vec::new();
     if fault.options.word(KILL.name) == "yes" {
-        held.down.insert(id);
+        active.down.insert(id);
         texts.extend(kill(&fault, &[at]).await.into_iter().map(|seen| seen.text));
     }
     let output = run_script(&cluster.nodes[at], &scripts.inject).await?;
     texts.extend(output.lines().map(str::to_owned));
-    if !fault.kind.keeps_node_down && held.down.remove(&id) {
+    if !fault.kind.keeps_node_down && active.down.remove(&id) {
         let deadline = Instant::now() + START_LIMIT;
         let started = cluster
             .processes
-            .heal(id, State::Down, &[at], deadline)
+            .heal(id, HeldState::Down, &[at], deadline)
             .await;
         texts.extend(started.evidence.into_iter().map(|seen| seen.text));
         // A system that refuses to start on damaged data is a result, not a failed injection.
-        texts.extend((!started.troubles.is_empty()).then(|| reason(&started.troubles)));
+        texts.extend((!started.failures.is_empty()).then(|| reason(&started.failures)));
     }
     let seen = observe_node(&fault, at, &scripts.observe).await?;
     if !texts.contains(&seen) {
@@ -266,23 +271,26 @@ async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<Str
     let cluster = &fault.cluster;
     let began = Instant::now();
     let node = &cluster.nodes[at];
-    let mut talks = JoinSet::new();
+    let mut traffic = JoinSet::new();
     loop {
-        let why = match script::look(&run_script(node, observe).await?) {
-            Look::Seen(text) => return Ok(text),
-            Look::Unseen(why) => why,
+        let why = match script::parse_observation(&run_script(node, observe).await?) {
+            ScriptObservation::Observed(text) => return Ok(text),
+            ScriptObservation::NotObserved(why) => why,
         };
         if began.elapsed() >= OBSERVE_LIMIT {
             return Err(format!("not observed: {why}"));
         }
-        while talks.try_join_next().is_some() {}
-        if fault.kind.needs.traffic && talks.is_empty() {
+        while traffic.try_join_next().is_some() {}
+        if fault.kind.needs.traffic && traffic.is_empty() {
             // The direction does not matter: an answer is a packet, too.
             for peer in (0..cluster.nodes.len()).filter(|peer| *peer != at) {
-                if let Some(way) = cluster.connections.way(at, peer) {
-                    let (from, to) = (cluster.nodes[way.from].clone(), way.address(&cluster.nodes));
-                    let bytes = if way.is_ssh() { TALK_BYTES } else { 0 };
-                    talks.spawn(talk(from, to, bytes));
+                if let Some(route) = cluster.connections.route(at, peer) {
+                    let (from, to) = (
+                        cluster.nodes[route.from].clone(),
+                        route.address(&cluster.nodes),
+                    );
+                    let bytes = if route.is_ssh() { TRAFFIC_BYTES } else { 0 };
+                    traffic.spawn(generate_traffic(from, to, bytes));
                 }
             }
         }
@@ -293,16 +301,18 @@ async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<Str
 async fn recheck(node: Node, script: String) -> Option<String> {
     let began = Instant::now();
     loop {
-        let asking = Exec::shell(&script).timeout(SCRIPT_TIMEOUT);
+        let exec = Exec::shell(&script).timeout(SCRIPT_TIMEOUT);
         // A node that does not answer is reported by the heal.
-        let output = node.transport.exec(asking).await.ok()?;
+        let output = node.transport.exec(exec).await.ok()?;
         if !output.status.success() {
             return Some(output.stderr_text().trim().to_owned());
         }
-        match script::look(&output.stdout_text()) {
-            Look::Seen(_) => return None,
-            Look::Unseen(why) if began.elapsed() >= RECHECK_LIMIT => return Some(why),
-            Look::Unseen(_) => sleep(OBSERVE_PAUSE).await,
+        match script::parse_observation(&output.stdout_text()) {
+            ScriptObservation::Observed(_) => return None,
+            ScriptObservation::NotObserved(why) if began.elapsed() >= RECHECK_LIMIT => {
+                return Some(why);
+            }
+            ScriptObservation::NotObserved(_) => sleep(OBSERVE_PAUSE).await,
         }
     }
 }
@@ -317,7 +327,7 @@ async fn may_rejoin(fault: &Injection) -> Option<Result<(), String>> {
         let why = "the workload manages the membership";
         return Some(Err(why.to_owned()));
     }
-    if cluster.can.wipe.is_none() || cluster.can.membership.is_none() {
+    if cluster.capabilities.wipe.is_none() || cluster.capabilities.membership.is_none() {
         return Some(Err("the system cannot wipe and rejoin a node".to_owned()));
     }
     Some(cluster.processes.may_wipe(&fault.nodes).await)
@@ -329,17 +339,17 @@ async fn heal_node(
     at: usize,
     rejoin: Option<Result<(), String>>,
     deadline: Instant,
-) -> Result<Vec<String>, Trouble> {
+) -> Result<Vec<String>, NodeFailure> {
     let (processes, id) = (&fault.cluster.processes, fault.id);
-    let mut held = fault.cluster.conditions[at].lock().await;
-    let Some(wipings) = held.begun.get(&id).copied() else {
+    let mut active = fault.cluster.scripted[at].lock().await;
+    let Some(wipings) = active.injected.get(&id).copied() else {
         return Ok(vec!["nothing was done here".to_owned()]);
     };
     let node = &fault.cluster.nodes[at];
     let mut texts = Vec::new();
-    let wiped = processes.wipings(at) > wipings;
+    let wiped = processes.wipe_count(at) > wipings;
     let renewed = match rejoin {
-        Some(Ok(())) => Some(processes.renew(at, id, deadline).await?),
+        Some(Ok(())) => Some(processes.wipe_and_rejoin(at, id, deadline).await?),
         Some(Err(why)) => Some(Err(why)),
         None => None,
     };
@@ -351,7 +361,7 @@ async fn heal_node(
     // Restore files only while no process has them open.
     let kills = fault.options.word(KILL.name) == "yes" && !wiped && !is_new;
     if kills {
-        held.down.insert(id);
+        active.down.insert(id);
         // Down already, or gone: then no process has them open either.
         if let Ok(seen) = processes.kill_to_heal(at, id).await {
             texts.push(seen);
@@ -366,17 +376,17 @@ async fn heal_node(
         }
     };
     texts.extend(output.stdout_text().lines().map(str::to_owned));
-    held.owners.retain(|_, owner| *owner != id);
-    if held.down.remove(&id) {
-        let back = processes.heal(id, State::Down, &[at], deadline).await;
+    active.owners.retain(|_, owner| *owner != id);
+    if active.down.remove(&id) {
+        let back = processes.heal(id, HeldState::Down, &[at], deadline).await;
         texts.extend(back.evidence.into_iter().map(|seen| seen.text));
-        if let Some(trouble) = back.troubles.into_iter().next() {
+        if let Some(trouble) = back.failures.into_iter().next() {
             return Err(trouble);
         }
     } else if may_end_process(&fault) && !is_new {
         texts.push(processes.ensure_running(at, wipings).await?);
     }
-    held.begun.remove(&id);
+    active.injected.remove(&id);
     Ok(texts)
 }
 
@@ -386,12 +396,12 @@ async fn run_script(node: &Node, script: &str) -> Result<String, String> {
     Ok(output.map_err(|trouble| trouble.text)?.stdout_text())
 }
 
-async fn place(
+async fn script_env(
     kind: &Fault,
     can: &Capabilities,
     nodes: &[Node],
     at: usize,
-) -> Result<Place, String> {
+) -> Result<ScriptEnv, String> {
     let node = &nodes[at];
     let process = match &can.program {
         Some(program) if kind.needs.system.contains(&Capability::Program) => program
@@ -401,7 +411,7 @@ async fn place(
         _ => None,
     };
     let others = nodes.iter().enumerate().filter(|(other, _)| *other != at);
-    Ok(Place {
+    Ok(ScriptEnv {
         peers: others.map(|(_, other)| other.address).collect(),
         process,
         data_folder: can.data.as_ref().map(|data| data.data_folder(node)),
@@ -409,13 +419,16 @@ async fn place(
 }
 
 /// Generates traffic from one node to another. Errors and timeouts are expected under a fault.
-async fn talk(node: Node, to: SocketAddr, bytes: usize) {
-    let saying = async {
-        let stream = node.transport.connect(&Address::Tcp(to), TALK_LIMIT).await;
+async fn generate_traffic(node: Node, to: SocketAddr, bytes: usize) {
+    let sending = async {
+        let stream = node
+            .transport
+            .connect(&Address::Tcp(to), TRAFFIC_LIMIT)
+            .await;
         if let Ok(mut stream) = stream {
             let _ = stream.write_all(&vec![b'\n'; bytes]).await;
             let _ = stream.flush().await;
         }
     };
-    let _ = timeout(2 * TALK_LIMIT, saying).await;
+    let _ = timeout(2 * TRAFFIC_LIMIT, sending).await;
 }

@@ -3,8 +3,8 @@
 use super::shared::damage;
 use crate::fault::{
     Fault,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
     scripted::{KILL, REJOIN},
 };
 
@@ -13,7 +13,7 @@ pub static FAULT: Fault = Fault {
     evidence: "the file, the offset, and the old and new value of the byte",
     options: &[
         damage::FILE,
-        option("at", Shape::Share, "50%", "position in the file"),
+        option("at", OptionType::Share, "50%", "position in the file"),
         KILL,
         REJOIN,
     ],
@@ -26,7 +26,7 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let script = format!(
         "at=$((size * {percent} / 100)); [ $at -lt $size ] || at=$((size - 1))\n\
              old=$(od -An -tu1 -j $at -N 1 \"$file\" | tr -d ' ')\nnew=$((old ^ 1))\n\
@@ -34,5 +34,5 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
              echo \"byte $at of $size of $name: $old is $new now\" >\"$notes/done\"\n",
         percent = options.number("at"),
     );
-    damage::render(&script, damage::File::Changed, options, place)
+    damage::render(&script, damage::DamagedFile::Changed, options, env)
 }

@@ -8,39 +8,44 @@
 use harness_lab::doctor::{CLOCK_SERVICES, KernelFeature};
 
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, STARTER, Scripted, Scripts, process, seconds},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{STARTER, ScriptEnv, Scripted, Scripts, process, seconds},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "makes the wall clock jump, strobe or drift. On a node that owns its clock, time services are stopped and that clock is set. In a container, and always for drift, only the system's process (C and Go) is affected, until it restarts",
     evidence: "the offset, measured against the monotonic clock; for a process, the result of running its patched clock functions",
     heal: "resets the clock and starts the time services, or restores the process's clock functions; confirmed when the clock is correct, the functions match the original bytes, or the process is gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "a clock of its own, or x86-64 and permission to trace processes",
         kernel: &[KernelFeature::ProcessClock],
-        ..Needs::system(&[Capability::Program])
+        ..FaultNeeds::system(&[Capability::Program])
     },
     options: &[
         option(
             "how",
-            Shape::OneOf(&["jump", "strobe", "skew"]),
+            OptionType::OneOf(&["jump", "strobe", "skew"]),
             "jump",
             "jump once, jump back and forth, or drift",
         ),
-        option("by", Shape::Shift, "+60s", "size and direction of the jump")
-            .only_with("how", &["jump", "strobe"]),
+        option(
+            "by",
+            OptionType::Shift,
+            "+60s",
+            "size and direction of the jump",
+        )
+        .only_with("how", &["jump", "strobe"]),
         option(
             "period",
-            Shape::Time,
+            OptionType::Time,
             "1s",
             "for strobe: time between jumps",
         )
         .only_with("how", &["strobe"]),
         option(
             "rate",
-            Shape::Drift,
+            OptionType::Drift,
             "+5%",
             "for skew: how much faster or slower the clock runs",
         )
@@ -82,8 +87,8 @@ const OWNS: &str = r#"owns_clock() {
 }
 "#;
 
-fn check(place: &Place) -> String {
-    let pid = place.process.map(|pid| pid.to_string()).unwrap_or_default();
+fn check(env: &ScriptEnv) -> String {
+    let pid = env.process.map(|pid| pid.to_string()).unwrap_or_default();
     format!(
         "{OWNS}owns_clock && exit 0\n\
          said=$({STARTER} clock-check {pid} 2>&1) || lacks \"$why, and that of a process cannot be shifted: $said\" \
@@ -127,7 +132,7 @@ const SET: &str =
 /// Sets `$off` to how far the wall clock is off since the notes were made. Succeeds if that is near `$1`.
 const OFF: &str = "near() { clocks; off=$((wall - was - (mono - since))); far=$((off - ($1))); [ $far -ge 0 ] || far=$((-far)); [ $far -le $2 ]; }\n";
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let how = options.word("how");
     let (by, period) = (options.number("by"), options.number("period"));
     let near = NEAR_MAX_MS.min(by.abs() / 2);
@@ -142,7 +147,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
     let of_process = format!(
         "{process}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from its notes'\n\
          \"$notes/agent\" clock-shift $pid \"$notes/process\" {on_process} || exit 1\n",
-        process = process(place),
+        process = process(env),
     );
     let inject = match on_node {
         Some(on_node) => format!(
@@ -153,7 +158,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
         None => of_process,
     };
     let look = match how {
-        "strobe" => look_both(by, near, period),
+        "strobe" => observe_strobe(by, near, period),
         _ => format!(
             "if near {by} {near}; then echo \"seen the wall clock is off by $off ms\"; else echo \"unseen the wall clock is off by $off ms\"; fi\n"
         ),
@@ -221,7 +226,7 @@ fn alternate(by: i64, period: i64) -> String {
 
 /// Polls until the clock was observed both shifted and correct. With a long period, shifted is
 /// enough.
-fn look_both(by: i64, near: i64, period: i64) -> String {
+fn observe_strobe(by: i64, near: i64, period: i64) -> String {
     let both = if period * 2 <= WATCH_MS { "yes" } else { "" };
     format!(
         "clocks\nend=$((mono + {WATCH_MS})) there= back=\n\

@@ -1,21 +1,21 @@
 //! Limits the CPU time of the system's process.
 
-use super::shared::cgroup::{self, Controller, Limit};
+use super::shared::cgroup::{self, CgroupLimit, Controller};
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "limits the process to a share of one CPU, using a cgroup",
     evidence: "how often the process was throttled",
     heal: "removes the cgroup; confirmed when it is gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "a writable cgroup (v1, or v2 with the cpu controller for children)",
-        ..Needs::system(&[Capability::Program])
+        ..FaultNeeds::system(&[Capability::Program])
     },
-    options: &[option("share", Shape::Share, "5%", "share of one CPU")],
+    options: &[option("share", OptionType::Share, "5%", "share of one CPU")],
     exclusive: Some("cpu cgroup"),
     ..Fault::new("cpu", &SCRIPTS)
 };
@@ -37,7 +37,7 @@ const CONTROLLER: Controller = Controller {
     v2: "cpu.max",
 };
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let Controller { v1, v2, .. } = CONTROLLER;
     let share = options.number("share");
     let limit = (share * PERIOD_US / 100).max(QUOTA_MIN_US);
@@ -48,10 +48,10 @@ fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
          ms=$(awk '$1 == \"throttled_time\" { printf \"%d\", $2 / 1000000 } $1 == \"throttled_usec\" { printf \"%d\", $2 / 1000 }' \"$ours/cpu.stat\")\n\
          [ \"${times:-0}\" -gt 0 ] && { echo \"seen held back $times times, $ms ms in all\"; exit 0; }\n\
          echo 'unseen it was not held back'\n";
-    let limit = Limit {
+    let limit = CgroupLimit {
         write,
         seen,
         description: format!("{share} % of a CPU"),
     };
-    cgroup::render(&CONTROLLER, &limit, fault, place)
+    cgroup::render(&CONTROLLER, &limit, fault, env)
 }

@@ -4,23 +4,23 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::mount::{MOUNT, TRIAL, check_own};
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "fills the data folder, which must be a separate mount",
     evidence: "a test write failed with ENOSPC, and no space is free",
     heal: "removes the filler file and starts the process if it exited; confirmed when a write succeeds",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "a mount of at most 4 GiB on just the data folder (--data-size)",
         kernel: &[KernelFeature::LoopDevices],
-        ..Needs::system(&[Capability::DataFolder, Capability::Start])
+        ..FaultNeeds::system(&[Capability::DataFolder, Capability::Start])
     },
     options: &[option(
         "keep",
-        Shape::Bytes,
+        OptionType::Bytes,
         "0",
         "how many bytes are left free",
     )],
@@ -41,8 +41,8 @@ const LAST_BYTES: u64 = 1 << 20;
 /// Sets `$free` to the KiB that are free.
 const FREE: &str = "free=$(df -Pk \"$folder\" | awk 'NR == 2 { print $4 }')\n";
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
-    let folder = place.folder();
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
+    let folder = env.folder();
     let keep = options.number("keep");
     let fill =
         format!("dd if=/dev/zero of=\"$folder/{BALLOON}\" bs=4k conv=fsync,notrunc oflag=append");

@@ -3,13 +3,18 @@
 use super::shared::netem;
 use crate::fault::{
     Fault,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "duplicates some packets to other nodes",
-    options: &[option("share", Shape::Share, "10%", "share of the packets")],
+    options: &[option(
+        "share",
+        OptionType::Share,
+        "10%",
+        "share of the packets",
+    )],
     ..netem::fault("duplicate", &SCRIPTS)
 };
 
@@ -19,13 +24,13 @@ static SCRIPTS: Scripted = Scripted {
     recheck: Some(str::to_owned),
 };
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let share = options.number("share");
-    let effect = netem::Effect {
+    let effect = netem::NetemEffect {
         netem: format!("netem duplicate {share}%"),
         relay: format!("duplicate {share}"),
         description: format!("{share} % of it twice"),
         affected: "went out twice",
     };
-    netem::render(&effect, fault, place)
+    netem::render(&effect, fault, env)
 }

@@ -1,22 +1,22 @@
 //! Lowers the limit of open files of the running process. A process started later has no such limit.
 
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts, noted, process},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts, noted, process},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "lowers the process's limit of open files to its lowest unused file descriptor",
     evidence: "all file descriptors below the limit are in use, so the next open fails with EMFILE",
     heal: "restores the limit; confirmed when it reads back, or the process is gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "prlimit",
-        ..Needs::system(&[Capability::Program])
+        ..FaultNeeds::system(&[Capability::Program])
     },
     options: &[option(
         "spare",
-        Shape::Count,
+        OptionType::Count,
         "0",
         "how many more files the process may open",
     )],
@@ -35,12 +35,12 @@ const LOWEST_FREE: &str = "free() { n=0; while [ -e \"/proc/$1/fd/$n\" ] || [ -L
 /// The limits of a process's open files, soft then hard.
 const LIMITS: &str = "limits() { awk '/^Max open files/ { print $4, $5 }' \"/proc/$1/limits\"; }\n";
 
-fn check(_place: &Place) -> String {
+fn check(_env: &ScriptEnv) -> String {
     "command -v prlimit >/dev/null || lacks 'the node has no prlimit' 'install util-linux'\n"
         .to_owned()
 }
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let spare = options.number("spare");
     Scripts {
         inject: format!(
@@ -49,7 +49,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
              echo \"$pid $start $1 $2 $to\" >\"$notes/process\" || exit 1\n\
              prlimit --pid $pid --nofile=$to:$2 || exit 1\n\
              echo \"process $pid may have files open up to number $to, before up to $1\"\n",
-            process(place)
+            process(env)
         ),
         // If the process has closed files since, the limit is lowered further.
         observe: format!(

@@ -4,34 +4,34 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::layer::{self, FIND, LAYER, begin};
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "fails reads, writes and syncs in the data folder, using a FUSE layer; creating, renaming and removing files still work",
     evidence: "a test read, write or sync failed with that error; the system's failed calls are counted",
     heal: "stops the errors and starts the process if it exited; confirmed when a write, a sync and a read succeed",
-    needs: Needs {
+    needs: FaultNeeds {
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
-        ..Needs::system(&[Capability::DataFolder, Capability::Start])
+        ..FaultNeeds::system(&[Capability::DataFolder, Capability::Start])
     },
     options: &[
         option(
             "errno",
-            Shape::OneOf(&["EIO", "ENOSPC", "EDQUOT", "EROFS"]),
+            OptionType::OneOf(&["EIO", "ENOSPC", "EDQUOT", "EROFS"]),
             "EIO",
             "the error to return",
         ),
         option(
             "ops",
-            Shape::SomeOf(&["read", "write", "sync"]),
+            OptionType::SomeOf(&["read", "write", "sync"]),
             "all",
             "the calls that fail",
         ),
-        option("share", Shape::Share, "100%", "share of those calls"),
+        option("share", OptionType::Share, "100%", "share of those calls"),
     ],
     exclusive: Some(LAYER),
     ..Fault::new("io-error", &SCRIPTS)
@@ -48,14 +48,14 @@ const TRIAL: &str = ".harness-trial";
 /// Attempts per observation, since only a share of the calls may fail.
 const TRIES: u32 = 60;
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let (errno, works) = (options.word("errno"), options.word("ops"));
     let share = options.number("share");
     let inject = format!(
         "{begin}dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || fail 'a write fails before anything was done'\n\
          \"$folder.layer/agent\" layer-tell \"$folder\" refuse {errno} {works} {share} || exit 1\n\
          echo '{share} % of these fail with {errno} in the data folder: {words}'\n",
-        begin = begin(place),
+        begin = begin(env),
         words = words(works),
     );
     let tries = [
@@ -80,7 +80,7 @@ fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
          set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
          if [ -n \"$failed\" ]; then echo \"seen of ours failed with {errno} ($error): $failed; of the system's until then $1 reads, $2 writes, $3 syncs\"\n\
          else echo \"unseen nothing of ours failed in $n tries\"; fi\n",
-        folder = place.folder(),
+        folder = env.folder(),
         text = text(errno),
     );
     let heal = format!(

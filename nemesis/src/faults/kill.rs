@@ -4,16 +4,16 @@ use harness_lab::probe::ProbeSignal;
 
 use crate::{
     cluster::action::Signal,
-    fault::{AtFunction, Capability, Exit, Fault, Needs, OnProcess},
+    fault::{AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds, OnProcess},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "kills the system's process (SIGKILL)",
     evidence: "the process is gone, ended by signal 9",
     heal: "starts the system; confirmed when its process runs",
-    needs: Needs::system(&[Capability::Kill, Capability::Start]),
+    needs: FaultNeeds::system(&[Capability::Kill, Capability::Start]),
     keeps_node_down: true,
-    explains_exit: Exit::killed_before_healed,
+    explains_exit: ExitAfterFault::killed_before_healed,
     at_function: AtFunction::Signal(ProbeSignal::Kill),
     hatch: Some(1),
     ..Fault::new("kill", &OnProcess(&Signal(ProbeSignal::Kill)))

@@ -8,12 +8,12 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     cluster::{
-        Cluster,
+        FaultCluster,
         action::ACTION_LIMIT,
         node::CLOSED,
-        report::{Undone, with_sources},
+        report::{HealOutcome, with_sources},
     },
-    fault::{Capability, Fault, Injection, Method, Needs, Observation},
+    fault::{Capability, Fault, FaultNeeds, Injection, Method, Observation},
     target::Targets,
 };
 
@@ -21,30 +21,30 @@ pub static FAULT: Fault = Fault {
     summary: "transfers leadership to another voter",
     evidence: "that voter is the leader",
     heal: "nothing to heal",
-    needs: Needs::system(&[Capability::Transfer, Capability::Leader]),
+    needs: FaultNeeds::system(&[Capability::Transfer, Capability::Leader]),
     targets: Targets::Successor,
-    ..Fault::new("leader-transfer", &Transfer)
+    ..Fault::new("leader-transfer", &TransferMethod)
 };
 
 /// How long the system may take to name its leader.
 const LEADER_LIMIT: Duration = Duration::from_secs(3);
 
-struct Transfer;
+struct TransferMethod;
 
 #[async_trait]
-impl Method for Transfer {
+impl Method for TransferMethod {
     fn heal_scripts(&self, _fault: &Injection) -> Vec<Heal> {
         Vec::new()
     }
 
     async fn inject(&self, fault: &Injection) -> Observation {
-        let Cluster {
+        let FaultCluster {
             nodes,
-            can,
+            capabilities: can,
             processes,
             ..
         } = &*fault.cluster;
-        let (Some(at), Some(transfer), Some(knows)) =
+        let (Some(at), Some(transfer), Some(leader)) =
             (fault.nodes.first(), &can.transfer, &can.leader)
         else {
             return Err("leadership cannot be handed over here".to_owned());
@@ -53,7 +53,7 @@ impl Method for Transfer {
             return Err(CLOSED.to_owned());
         }
         let to = &nodes[*at];
-        let before = timeout(LEADER_LIMIT, knows.leader(nodes)).await;
+        let before = timeout(LEADER_LIMIT, leader.leader(nodes)).await;
         let before = before.ok().flatten();
         if before.as_ref().is_some_and(|before| before.name == to.name) {
             return Err(format!("{} leads already", to.name));
@@ -72,10 +72,10 @@ impl Method for Transfer {
         }])
     }
 
-    async fn heal(&self, fault: &Injection, _deadline: Instant) -> Undone {
-        let mut undone = Undone::default();
+    async fn heal(&self, fault: &Injection, _deadline: Instant) -> HealOutcome {
+        let mut undone = HealOutcome::default();
         for at in &fault.nodes {
-            undone.saw(fault.cluster.name(*at), "nothing to heal");
+            undone.add_evidence(fault.cluster.name(*at), "nothing to heal");
         }
         undone
     }

@@ -4,23 +4,23 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::layer::{self, FIND, LAYER, begin};
 use crate::fault::{
-    Capability, Exit, Fault, Needs,
-    options::Options,
-    script::{Place, Scripted, Scripts},
+    Capability, ExitAfterFault, Fault, FaultNeeds,
+    options::FaultOptions,
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "simulates a power cut: kills the process on all target nodes at one instant and discards unsynced writes in the data folder; creations, renames and removals of files survive",
     evidence: "the process is gone; the bytes lost in each file, if any",
     heal: "starts the process on the remaining data; lost writes stay lost",
-    needs: Needs {
+    needs: FaultNeeds {
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
-        ..Needs::system(&[Capability::DataFolder, Capability::Kill, Capability::Start])
+        ..FaultNeeds::system(&[Capability::DataFolder, Capability::Kill, Capability::Start])
     },
     exclusive: Some(LAYER),
     keeps_node_down: true,
-    explains_exit: Exit::killed_before_healed,
+    explains_exit: ExitAfterFault::killed_before_healed,
     ..Fault::new("lose-writes", &SCRIPTS)
 };
 
@@ -33,7 +33,7 @@ static SCRIPTS: Scripted = Scripted {
 /// How many files the evidence lists by name.
 const LISTED_MAX: u32 = 12;
 
-fn render(_options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(_options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let inject = format!(
         "{begin}said=$(\"$folder.layer/agent\" layer-tell \"$folder\" lose) || exit 1\n\
          echo \"$said\" | awk '\n\
@@ -45,7 +45,7 @@ fn render(_options: &Options, _fault: u32, place: &Place) -> Scripts {
          if (files > {LISTED_MAX}) printf \"and of %d files more\\n\", files - {LISTED_MAX}\n\
          if (kept) printf \"kept were changes of which there were too many to be undone, %d times\\n\", kept }}' >\"$notes/done\"\n\
          [ -s \"$notes/done\" ] || fail \"the layer said: $said\"\ncat \"$notes/done\"\n",
-        begin = begin(place),
+        begin = begin(env),
     );
     let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
     let heal = format!(

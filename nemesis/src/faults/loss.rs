@@ -7,22 +7,27 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::traffic::{PRIORITY, apply, family, remove_table};
 use crate::fault::{
-    Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "drops random packets to and from other nodes; the controller's traffic is not affected",
     evidence: "the counts of dropped and passed packets",
     heal: "removes the rules; confirmed when they are gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "nftables, a kernel with nft_numgen",
         kernel: &[KernelFeature::Numgen],
         traffic: true,
-        ..Needs::NOTHING
+        ..FaultNeeds::NOTHING
     },
-    options: &[option("share", Shape::Share, "30%", "share of the packets")],
+    options: &[option(
+        "share",
+        OptionType::Share,
+        "30%",
+        "share of the packets",
+    )],
     ..Fault::new("loss", &SCRIPTS)
 };
 
@@ -32,7 +37,7 @@ static SCRIPTS: Scripted = Scripted {
     recheck: Some(str::to_owned),
 };
 
-fn check(_place: &Place) -> String {
+fn check(_env: &ScriptEnv) -> String {
     let trial = "add table inet harness_trial\nadd chain inet harness_trial c { type filter hook output priority -299; }\n\
         add rule inet harness_trial c ip daddr 192.0.2.1 numgen random mod 100 < 1 counter drop\n";
     format!(
@@ -42,7 +47,7 @@ fn check(_place: &Place) -> String {
     )
 }
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let table = format!("inet harness_loss_{fault}");
     let share = options.number("share");
     let mut body = String::new();
@@ -52,7 +57,7 @@ fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
             body,
             "chain {hook} {{ type filter hook {hook} priority {PRIORITY}; policy accept;"
         );
-        for peer in &place.peers {
+        for peer in &env.peers {
             let family = family(peer);
             let _ = writeln!(
                 body,

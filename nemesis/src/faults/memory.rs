@@ -1,28 +1,28 @@
 //! Limits the memory of the system's process; the kernel may kill it.
 
-use super::shared::cgroup::{self, Controller, Limit};
+use super::shared::cgroup::{self, CgroupLimit, Controller};
 use crate::fault::{
-    Capability, Exit, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Capability, ExitAfterFault, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "limits the process's memory, using a cgroup; only new allocations count, including page cache, and the kernel may kill the process",
     evidence: "how often the limit was hit",
     heal: "removes the cgroup and starts the process if it was killed; confirmed when the cgroup is gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "a writable cgroup (v1, or v2 with the memory controller for children)",
-        ..Needs::system(&[Capability::Program, Capability::Start])
+        ..FaultNeeds::system(&[Capability::Program, Capability::Start])
     },
     options: &[option(
         "limit",
-        Shape::Bytes,
+        OptionType::Bytes,
         "1MiB",
         "how much more memory the process may allocate",
     )],
     exclusive: Some("memory cgroup"),
-    explains_exit: Exit::killed_before_healed,
+    explains_exit: ExitAfterFault::killed_before_healed,
     ..Fault::new("memory", &SCRIPTS)
 };
 
@@ -38,7 +38,7 @@ const CONTROLLER: Controller = Controller {
     v2: "memory.max",
 };
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let Controller { v1, v2, .. } = CONTROLLER;
     let limit = options.number("limit");
     let write = format!(
@@ -48,10 +48,10 @@ fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
          else hits=$(awk '$1 == \"max\" { print $2 }' \"$ours/memory.events\"); oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/memory.events\"); fi\n\
          [ \"${hits:-0}\" -gt 0 ] && { echo \"seen the limit was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
          echo 'unseen the limit was not met'\n";
-    let limit = Limit {
+    let limit = CgroupLimit {
         write,
         seen,
         description: format!("{limit} bytes"),
     };
-    cgroup::render(&CONTROLLER, &limit, fault, place)
+    cgroup::render(&CONTROLLER, &limit, fault, env)
 }

@@ -14,10 +14,10 @@ use crate::{
         network::has_table,
         nft,
         node::{check_each, heals},
-        report::{Undone, reason},
+        report::{HealOutcome, reason},
     },
     error::PrepareError,
-    fault::{AtFunction, Fault, Injection, Method, Needs, Observation},
+    fault::{AtFunction, Fault, FaultNeeds, Injection, Method, Observation},
     target::Targets,
 };
 
@@ -25,10 +25,10 @@ pub static FAULT: Fault = Fault {
     summary: "drops all packets between groups of nodes, on established connections too; the controller is never cut off",
     evidence: "each node dropped packets of every peer that it is cut off from",
     heal: "removes the rules; confirmed when they are gone and every separated pair connects as it did before the load",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "nftables",
         traffic: true,
-        ..Needs::NOTHING
+        ..FaultNeeds::NOTHING
     },
     targets: Targets::Sides,
     at_function: AtFunction::WhileFrozen,
@@ -73,7 +73,7 @@ impl Method for Partition {
         fault.cluster.network.lapsed(&fault.cut, deadline).await
     }
 
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome {
         let network = &fault.cluster.network;
         network.heal(fault.id, &fault.cut, deadline).await
     }

@@ -4,14 +4,14 @@ use harness_lab::probe::ProbeSignal;
 
 use crate::{
     cluster::action::Signal,
-    fault::{AtFunction, Capability, Fault, Needs, OnProcess},
+    fault::{AtFunction, Capability, Fault, FaultNeeds, OnProcess},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "freezes the system's process (SIGSTOP); its connections stay open",
     evidence: "the process is in state T",
     heal: "resumes the process (SIGCONT); confirmed when it has left state T",
-    needs: Needs::system(&[Capability::Pause]),
+    needs: FaultNeeds::system(&[Capability::Pause]),
     keeps_node_down: true,
     at_function: AtFunction::Signal(ProbeSignal::Stop),
     hatch: Some(2),

@@ -2,26 +2,26 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::traffic::{BURST_BYTES, Class, QUEUE, check_queue, queue};
+use super::shared::traffic::{BURST_BYTES, HtbClass, QUEUE, check_queue, queue};
 use crate::fault::{
-    Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "limits the bandwidth to other nodes; the controller's traffic is not affected",
     evidence: "the limit delayed packets to other nodes",
     heal: "removes the queue discipline and the rules; confirmed when both are gone",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "tc, nftables, a kernel with sch_htb",
         kernel: &[KernelFeature::Htb],
         traffic: true,
-        ..Needs::NOTHING
+        ..FaultNeeds::NOTHING
     },
     options: &[option(
         "bw",
-        Shape::Bandwidth,
+        OptionType::Bandwidth,
         "256kbit",
         "total bandwidth to all other nodes",
     )],
@@ -38,14 +38,14 @@ static SCRIPTS: Scripted = Scripted {
 /// How many packets wait in a limited class before more are dropped.
 const QUEUE_PACKETS: u32 = 200;
 
-fn check(place: &Place) -> String {
+fn check(env: &ScriptEnv) -> String {
     let without = "lacks \"the kernel has no htb ($(echo \"$said\" | head -n 1))\" 'take a kernel with sch_htb'";
-    check_queue("htb", "", without, place)
+    check_queue("htb", "", without, env)
 }
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let bits = options.number("bw");
-    let class = Class {
+    let class = HtbClass {
         rate: format!(
             "rate {bits}bit burst {BURST_BYTES}b cburst {BURST_BYTES}b quantum {BURST_BYTES}"
         ),
@@ -53,5 +53,5 @@ fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
         description: format!("a class of {bits} bit/s"),
         must_wait: true,
     };
-    queue(&class, fault, place)
+    queue(&class, fault, env)
 }

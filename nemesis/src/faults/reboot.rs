@@ -10,20 +10,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     cluster::{
-        action::{ACTION_LIMIT, Action, Applied, Holds, Locked},
+        action::{ACTION_LIMIT, Action, Applied, Holds, LockedProcess},
         node::check_each,
-        report::{Undone, with_sources},
+        report::{HealOutcome, with_sources},
         signal::{start_time, stat},
     },
     error::PrepareError,
-    fault::{Capability, Fault, Injection, Method, Needs, Observation, OnProcess},
+    fault::{Capability, Fault, FaultNeeds, Injection, Method, Observation, OnProcess},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "reboots the node: all its processes end at once (in order on a machine with systemd); the system stays down until the heal",
     evidence: "the boot id or the start time of process 1 changed",
     heal: "starts the system; confirmed when its process runs",
-    needs: Needs::system(&[Capability::Start]),
+    needs: FaultNeeds::system(&[Capability::Start]),
     keeps_node_down: true,
     boots_node: true,
     explains_exit: |exit| {
@@ -43,7 +43,7 @@ const CAP_SYS_BOOT: u32 = 22;
 /// The kernel's initial pid namespace.
 const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
 /// Prints the node's capabilities, boot id and pid namespace, for the check before the run.
-const LOOK: &str = "grep CapEff: /proc/self/status; cat /proc/sys/kernel/random/boot_id; readlink /proc/self/ns/pid";
+const CHECK_SCRIPT: &str = "grep CapEff: /proc/self/status; cat /proc/sys/kernel/random/boot_id; readlink /proc/self/ns/pid";
 
 struct Reboot;
 
@@ -61,11 +61,11 @@ impl Method for Reboot {
         let _booting = fault.cluster.begin_boot(&fault.nodes).await;
         let observation = OnProcess(&Self).inject(fault).await;
         fault.cluster.network.restore_rules(&fault.nodes).await;
-        fault.cluster.guards.remind(&fault.nodes).await;
+        fault.cluster.guards.rearm(&fault.nodes).await;
         observation
     }
 
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome {
         OnProcess(&Self).heal(fault, deadline).await
     }
 }
@@ -78,16 +78,16 @@ impl Action for Reboot {
         None
     }
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
-        process.holds.wipings = process.wipings;
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
+        process.holds.wipe_count = process.wipe_count;
         match timeout(ACTION_LIMIT, reboot(process)).await {
             Ok(Ok((ran, detail))) => {
                 // A frozen process did not survive the boot.
                 process.holds.frozen.clear();
                 if !ran && process.holds.down.len() == 1 {
-                    process.found_none();
+                    process.record_no_process();
                 }
-                Applied::Seen(detail)
+                Applied::Observed(detail)
             }
             Ok(Err(why)) => Applied::Failed(why),
             Err(_) => Applied::Failed(format!(
@@ -99,9 +99,9 @@ impl Action for Reboot {
 }
 
 /// Returns whether the system was running before, and the evidence.
-async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
+async fn reboot(process: &LockedProcess<'_>) -> Result<(bool, String), String> {
     let node = process.node;
-    let (Some(agent), Some(start)) = (node.transport.agent(), &process.can.start) else {
+    let (Some(agent), Some(start)) = (node.transport.agent(), &process.capabilities.start) else {
         return Err("it cannot be rebooted".to_owned());
     };
     let describe = |error: TransportError| with_sources(&error);
@@ -138,8 +138,8 @@ async fn reboot(process: &Locked<'_>) -> Result<(bool, String), String> {
         format!(
             "rebooted, back after {:.1} s: process 1 began at tick {} and now at {}, boot id {} and now {}; {system}",
             began.elapsed().as_secs_f64(),
-            before.began,
-            after.began,
+            before.init_start_ticks,
+            after.init_start_ticks,
             short(&before.id),
             short(&after.id)
         ),
@@ -152,7 +152,7 @@ struct Boot {
     /// The kernel's boot id, or a container's own if its manager provides one.
     id: String,
     /// The start time of process 1, in clock ticks.
-    began: String,
+    init_start_ticks: String,
 }
 
 async fn boot(node: &Node) -> Result<Boot, TransportError> {
@@ -160,7 +160,7 @@ async fn boot(node: &Node) -> Result<Boot, TransportError> {
     let id = node.transport.read_file(path, 0, BOOT_BYTES).await?;
     Ok(Boot {
         id: String::from_utf8_lossy(&id).trim().to_owned(),
-        began: start_time(&stat(node, 1).await?).to_owned(),
+        init_start_ticks: start_time(&stat(node, 1).await?).to_owned(),
     })
 }
 
@@ -179,9 +179,13 @@ async fn check_node(node: Node) -> Result<(), PrepareError> {
     if node.transport.agent().is_none() {
         return refused("there is no agent on it");
     }
-    let said = node.transport.exec(Exec::shell(LOOK)).await?.stdout_text();
-    let mut lines = said.lines().map(str::trim);
-    let may = lines
+    let stdout = node
+        .transport
+        .exec(Exec::shell(CHECK_SCRIPT))
+        .await?
+        .stdout_text();
+    let mut lines = stdout.lines().map(str::trim);
+    let capabilities = lines
         .next()
         .and_then(|line| line.strip_prefix("CapEff:"))
         .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
@@ -190,7 +194,7 @@ async fn check_node(node: Node) -> Result<(), PrepareError> {
     if namespace == Some(FIRST_PID_NAMESPACE) && id == Some(own.trim()) {
         return refused("it is the machine that the harness runs on");
     }
-    match may {
+    match capabilities {
         Some(mask) if mask & (1 << CAP_SYS_BOOT) != 0 => Ok(()),
         _ => refused(
             "its root lacks CAP_SYS_BOOT, which a privileged container or a machine of its own has",

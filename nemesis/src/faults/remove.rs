@@ -3,8 +3,8 @@
 use super::shared::damage;
 use crate::fault::{
     Fault,
-    options::Options,
-    script::{Place, Scripted, Scripts},
+    options::FaultOptions,
+    script::{ScriptEnv, Scripted, Scripts},
     scripted::{KILL, REJOIN},
 };
 
@@ -21,7 +21,7 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let script = "rm -f \"$file\" || fail 'it cannot be removed'\necho \"$name of $size bytes is removed\" >\"$notes/done\"\n";
-    damage::render(script, damage::File::Removed, options, place)
+    damage::render(script, damage::DamagedFile::Removed, options, env)
 }

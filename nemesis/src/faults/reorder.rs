@@ -3,15 +3,20 @@
 use super::shared::netem;
 use crate::fault::{
     Fault,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "reorders packets to other nodes: some are sent at once, the rest are delayed",
     options: &[
-        option("share", Shape::Share, "25%", "share of the packets"),
-        option("delay", Shape::Time, "50ms", "delay of the other packets"),
+        option("share", OptionType::Share, "25%", "share of the packets"),
+        option(
+            "delay",
+            OptionType::Time,
+            "50ms",
+            "delay of the other packets",
+        ),
     ],
     ..netem::fault("reorder", &SCRIPTS)
 };
@@ -22,14 +27,14 @@ static SCRIPTS: Scripted = Scripted {
     recheck: Some(str::to_owned),
 };
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let share = options.number("share");
     let delay = options.number("delay");
-    let effect = netem::Effect {
+    let effect = netem::NetemEffect {
         netem: format!("netem delay {delay}ms reorder {share}%"),
         relay: format!("reorder {share} {delay}"),
         description: format!("{share} % of it at once and the rest {delay} ms late"),
         affected: "overtook the others",
     };
-    netem::render(&effect, fault, place)
+    netem::render(&effect, fault, env)
 }

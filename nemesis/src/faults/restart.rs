@@ -4,15 +4,15 @@ use async_trait::async_trait;
 
 use super::stop;
 use crate::{
-    cluster::action::{Action, Applied, Holds, Locked, Simultaneity, limited},
-    fault::{Capability, Fault, Needs, OnProcess},
+    cluster::action::{Action, Applied, Holds, LockedProcess, Simultaneity, call_with_timeout},
+    fault::{Capability, Fault, FaultNeeds, OnProcess},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "stops the system (SIGTERM) and starts it as soon as it has exited",
     evidence: "the process is gone, and another one runs",
     heal: "starts the system if it is not running; confirmed when its process runs",
-    needs: Needs::system(&[Capability::Stop, Capability::Start]),
+    needs: FaultNeeds::system(&[Capability::Stop, Capability::Start]),
     explains_exit: stop::explains_exit,
     ..Fault::new("restart", &OnProcess(&Restart))
 };
@@ -36,8 +36,8 @@ impl Action for Restart {
         refusal
     }
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
-        process.holds.wipings = process.wipings;
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
+        process.holds.wipe_count = process.wipe_count;
         let stopped = match process.stop().await {
             Ok(stopped) if stopped.pid.is_some() => stopped,
             Ok(nothing) => {
@@ -46,11 +46,11 @@ impl Action for Restart {
             }
             Err(why) => return Applied::Failed(why),
         };
-        let start = process.can.start.as_ref();
-        match limited("start", start.map(|can| can.start(process.node))).await {
+        let start = process.capabilities.start.as_ref();
+        match call_with_timeout("start", start.map(|can| can.start(process.node))).await {
             Ok(started) if started.pid.is_some() && started.pid != stopped.pid => {
                 process.holds.down.remove(&process.fault);
-                Applied::Seen(format!("{}; then {}", stopped.detail, started.detail))
+                Applied::Observed(format!("{}; then {}", stopped.detail, started.detail))
             }
             Ok(nothing) => Applied::Failed(format!("it does not run again: {}", nothing.detail)),
             Err(why) => Applied::Failed(why),

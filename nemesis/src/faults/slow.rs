@@ -3,15 +3,15 @@
 use super::shared::netem;
 use crate::fault::{
     Fault,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "delays packets to other nodes; the controller's traffic is not affected",
     options: &[
-        option("delay", Shape::Time, "100ms", "added delay"),
-        option("jitter", Shape::Time, "20ms", "variation of the delay"),
+        option("delay", OptionType::Time, "100ms", "added delay"),
+        option("jitter", OptionType::Time, "20ms", "variation of the delay"),
     ],
     ..netem::fault("slow", &SCRIPTS)
 };
@@ -22,14 +22,14 @@ static SCRIPTS: Scripted = Scripted {
     recheck: Some(str::to_owned),
 };
 
-fn render(options: &Options, fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let delay = options.number("delay");
     let jitter = options.number("jitter");
-    let effect = netem::Effect {
+    let effect = netem::NetemEffect {
         netem: format!("netem delay {delay}ms {jitter}ms"),
         relay: format!("slow {delay} {jitter}"),
         description: format!("{delay} ms late, and up to {jitter} ms more or less"),
         affected: "came late",
     };
-    netem::render(&effect, fault, place)
+    netem::render(&effect, fault, env)
 }

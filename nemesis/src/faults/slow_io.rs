@@ -7,25 +7,30 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::mount::{MOUNT, REMEDY, TRIAL, check_own};
 use crate::fault::{
-    Capability, Fault, Needs,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts, seconds},
+    Capability, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts, seconds},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "repeatedly freezes the file system of the data folder, which must be a separate mount, so that writes stall",
     evidence: "a test write took at least a quarter of the stall time",
     heal: "stops the freezing and thaws the file system; confirmed when a write succeeds",
-    needs: Needs {
+    needs: FaultNeeds {
         node: "a mount of at most 4 GiB on just the data folder (--data-size), fsfreeze",
         kernel: &[KernelFeature::LoopDevices],
-        ..Needs::system(&[Capability::DataFolder])
+        ..FaultNeeds::system(&[Capability::DataFolder])
     },
     options: &[
-        option("stall", Shape::Time, "400ms", "duration of each freeze"),
+        option(
+            "stall",
+            OptionType::Time,
+            "400ms",
+            "duration of each freeze",
+        ),
         option(
             "every",
-            Shape::Time,
+            OptionType::Time,
             "1s",
             "time from one freeze to the next",
         ),
@@ -43,17 +48,17 @@ static SCRIPTS: Scripted = Scripted {
 /// The loop ends by itself after this many seconds.
 const SLOW_MAX_S: u32 = 1_800;
 
-fn check(place: &Place) -> String {
+fn check(env: &ScriptEnv) -> String {
     format!(
         "command -v fsfreeze >/dev/null && command -v setsid >/dev/null || lacks 'the node has no fsfreeze' 'install util-linux'\n{}\
          type=$(stat -f -c %T \"$folder\")\n\
          case \"$type\" in ext*|xfs|btrfs|f2fs) ;; *) lacks \"a file system of type $type cannot be frozen\" '{REMEDY}' ;; esac\n",
-        check_own(place)
+        check_own(env)
     )
 }
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
-    let folder = place.folder();
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
+    let folder = env.folder();
     let stall = options.number("stall");
     let pause = (options.number("every") - stall).max(1);
     let inject = format!(

@@ -3,36 +3,36 @@
 use async_trait::async_trait;
 
 use crate::{
-    cluster::action::{Action, Applied, Holds, Locked, Simultaneity},
-    fault::{AtFunction, Capability, Exit, Fault, Needs, OnProcess},
+    cluster::action::{Action, Applied, Holds, LockedProcess, Simultaneity},
+    fault::{AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds, OnProcess},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "stops the system gracefully (SIGTERM)",
     evidence: "the process is gone, with its exit code",
     heal: "starts the system; confirmed when its process runs",
-    needs: Needs::system(&[Capability::Stop, Capability::Start]),
+    needs: FaultNeeds::system(&[Capability::Stop, Capability::Start]),
     keeps_node_down: true,
     explains_exit,
     at_function: AtFunction::Refused(
         "a process that is frozen there does not react when asked to stop",
     ),
     hatch: Some(3),
-    ..Fault::new("stop", &OnProcess(&Stop))
+    ..Fault::new("stop", &OnProcess(&StopAction))
 };
 
 /// SIGTERM ends a process that has no handler yet, and the heal kills one that does not stop. A
 /// process that fails after the heal started it is not explained.
-pub(super) fn explains_exit(exit: &Exit) -> bool {
+pub(super) fn explains_exit(exit: &ExitAfterFault) -> bool {
     let failed_later = exit.code.is_some_and(|code| code != 0) && !exit.before_healed;
     let stopped = exit.code.is_some() || exit.by_sigkill || exit.by_sigterm;
     stopped && !failed_later && exit.during_shutdown
 }
 
-struct Stop;
+struct StopAction;
 
 #[async_trait]
-impl Action for Stop {
+impl Action for StopAction {
     fn simultaneity(&self) -> Simultaneity {
         Simultaneity::ByCommand
     }
@@ -46,7 +46,7 @@ impl Action for Stop {
         settled
     }
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
         let stopped = process.stop().await;
         process.conclude(self.state(), stopped)
     }

@@ -2,19 +2,19 @@
 
 use std::net::IpAddr;
 
-use harness_core::fault::{Intent, LedgerLine, Step, fold};
+use harness_core::fault::{Intent, LedgerLine, LedgerStep, fold};
 
 use crate::{
     fault::{
         Fault,
-        options::Options,
-        script::{self, Look, Place, Scripted},
+        options::FaultOptions,
+        script::{self, ScriptEnv, ScriptObservation, Scripted},
     },
     faults,
 };
 
-fn place() -> Place {
-    Place {
+fn script_env() -> ScriptEnv {
+    ScriptEnv {
         peers: ["10.77.0.12", "fd00::3"]
             .map(|ip| ip.parse::<IpAddr>().unwrap())
             .to_vec(),
@@ -23,7 +23,7 @@ fn place() -> Place {
     }
 }
 
-fn options(fault: &Fault, given: &[&str]) -> Options {
+fn options(fault: &Fault, given: &[&str]) -> FaultOptions {
     fault.parse_options(given).unwrap()
 }
 
@@ -71,7 +71,7 @@ fn ledgers_without_the_field_are_read_as_the_kind_says() {
             fault: 1,
             time_ns: 0,
             wall_ns: 0,
-            step: Step::Intend(Intent {
+            step: LedgerStep::Intend(Intent {
                 kind: kind.to_string(),
                 ..Intent::default()
             }),
@@ -164,7 +164,7 @@ fn values_have_units_and_bounds() {
 
 /// An option that has no effect in the chosen mode is refused, not ignored.
 #[test]
-fn options_of_a_clock_go_with_its_way() {
+fn clock_options_must_match_the_mode() {
     let read = |given: &[&str]| {
         faults::clock::FAULT
             .parse_options(given)
@@ -196,16 +196,16 @@ fn options_of_a_clock_go_with_its_way() {
 
 /// Checks the syntax with `sh -n`, without running the scripts.
 #[test]
-fn every_script_is_one_that_a_shell_can_read() {
+fn every_script_has_valid_syntax() {
     let reads = |what: &str, text: &str| {
         let shell = std::process::Command::new("/bin/sh")
             .args(["-n", "-c", text])
             .output()
             .expect("a shell");
-        let said = String::from_utf8_lossy(&shell.stderr).into_owned();
+        let stderr = String::from_utf8_lossy(&shell.stderr).into_owned();
         assert!(
-            shell.status.success() && said.is_empty(),
-            "{what}: {said}\n{text}"
+            shell.status.success() && stderr.is_empty(),
+            "{what}: {stderr}\n{text}"
         );
     };
     reads("heal_leftovers", &script::heal_leftovers());
@@ -213,9 +213,9 @@ fn every_script_is_one_that_a_shell_can_read() {
     let usual = |fault| (fault, &[][..]);
     let ways = [&["how=strobe"][..], &["how=skew"]].map(|way| (&faults::clock::FAULT, way));
     for (fault, given) in scripted().map(usual).chain(ways) {
-        reads("check", &scripts_of(fault).check_script(&place()));
-        for place in [place(), Place::default()] {
-            let all = scripts_of(fault).scripts(&options(fault, given), 7, &place);
+        reads("check", &scripts_of(fault).check_script(&script_env()));
+        for env in [script_env(), ScriptEnv::default()] {
+            let all = scripts_of(fault).scripts(&options(fault, given), 7, &env);
             reads(fault.name, &all.inject);
             reads(fault.name, &all.observe);
             reads(fault.name, &all.heal);
@@ -232,14 +232,10 @@ fn every_script_is_one_that_a_shell_can_read() {
 
 /// The heal script is written to the ledger before the node is inspected.
 #[test]
-fn heals_do_not_depend_on_the_place() {
+fn heals_do_not_depend_on_the_node() {
     for fault in scripted() {
-        let heal = |place: &Place| {
-            scripts_of(fault)
-                .scripts(&options(fault, &[]), 3, place)
-                .heal
-        };
-        assert_eq!(heal(&place()), heal(&Place::default()), "{fault}");
+        let heal = |env: &ScriptEnv| scripts_of(fault).scripts(&options(fault, &[]), 3, env).heal;
+        assert_eq!(heal(&script_env()), heal(&ScriptEnv::default()), "{fault}");
     }
 }
 
@@ -247,7 +243,7 @@ fn heals_do_not_depend_on_the_place() {
 fn only_other_nodes_are_named() {
     for fault in scripted().filter(|c| c.needs.traffic) {
         let inject = scripts_of(fault)
-            .scripts(&options(fault, &[]), 3, &place())
+            .scripts(&options(fault, &[]), 3, &script_env())
             .inject;
         assert!(inject.contains("ip daddr 10.77.0.12 "), "{inject}");
         assert!(inject.contains("ip6 daddr fd00::3 "), "{inject}");
@@ -264,21 +260,24 @@ fn only_other_nodes_are_named() {
 }
 
 #[test]
-fn what_scripts_say_is_read() {
-    assert_eq!(script::lack(""), None);
-    let lack = script::lack("lacks no netem\nmend another kernel\n").unwrap();
+fn script_output_is_parsed() {
+    assert_eq!(script::parse_lack(""), None);
+    let lack = script::parse_lack("lacks no netem\nmend another kernel\n").unwrap();
     assert_eq!(
-        (lack.reason.as_str(), lack.mend.as_deref()),
+        (lack.reason.as_str(), lack.remedy.as_deref()),
         ("no netem", Some("another kernel"))
     );
-    assert_eq!(script::lack("lacks x").unwrap().mend, None);
+    assert_eq!(script::parse_lack("lacks x").unwrap().remedy, None);
     assert_eq!(
-        script::look("noise\nseen 7 of 9\n"),
-        Look::Seen("7 of 9".to_owned())
+        script::parse_observation("noise\nseen 7 of 9\n"),
+        ScriptObservation::Observed("7 of 9".to_owned())
     );
     assert_eq!(
-        script::look("unseen 0 of 9"),
-        Look::Unseen("0 of 9".to_owned())
+        script::parse_observation("unseen 0 of 9"),
+        ScriptObservation::NotObserved("0 of 9".to_owned())
     );
-    assert!(matches!(script::look("what"), Look::Unseen(_)));
+    assert!(matches!(
+        script::parse_observation("what"),
+        ScriptObservation::NotObserved(_)
+    ));
 }

@@ -3,8 +3,8 @@
 use super::shared::damage;
 use crate::fault::{
     Fault,
-    options::{Options, Shape, option},
-    script::{Place, Scripted, Scripts},
+    options::{FaultOptions, OptionType, option},
+    script::{ScriptEnv, Scripted, Scripts},
     scripted::{KILL, REJOIN},
 };
 
@@ -13,7 +13,12 @@ pub static FAULT: Fault = Fault {
     evidence: "the file and its remaining size",
     options: &[
         damage::FILE,
-        option("keep", Shape::Share, "50%", "share of the file to keep"),
+        option(
+            "keep",
+            OptionType::Share,
+            "50%",
+            "share of the file to keep",
+        ),
         KILL,
         REJOIN,
     ],
@@ -26,12 +31,12 @@ static SCRIPTS: Scripted = Scripted {
     recheck: None,
 };
 
-fn render(options: &Options, _fault: u32, place: &Place) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let script = format!(
         "left=$((size * {percent} / 100)); [ $left -lt $size ] || left=$((size - 1))\n\
              truncate -s $left \"$file\" || fail 'it cannot be written'\n\
              echo \"$name has $left of its $size bytes\" >\"$notes/done\"\n",
         percent = options.number("keep"),
     );
-    damage::render(&script, damage::File::Changed, options, place)
+    damage::render(&script, damage::DamagedFile::Changed, options, env)
 }

@@ -8,14 +8,15 @@ use tokio::time::Instant;
 
 use crate::{
     cluster::{
-        Cluster,
-        action::{Action, Applied, Holds, Locked},
+        FaultCluster,
+        action::{Action, Applied, Holds, LockedProcess},
         node::{heal_each, heals},
         rejoin,
-        report::Undone,
+        report::HealOutcome,
     },
     fault::{
-        Capability, Exit, Fault, Injection, Method, Needs, Observation, OnProcess, WIPE_HEAL_LIMIT,
+        Capability, ExitAfterFault, Fault, FaultNeeds, Injection, Method, Observation, OnProcess,
+        WIPE_HEAL_LIMIT,
     },
     target::{Count, Selector, Target, Targets},
 };
@@ -24,13 +25,13 @@ pub static FAULT: Fault = Fault {
     summary: "kills the system's process and removes its data, as if the disk were lost; not available with the membership workload",
     evidence: "the process and its data are gone",
     heal: "a live member removes the node by force, and it joins again; confirmed when the join succeeds",
-    needs: Needs::system(&[Capability::Wipe, Capability::Membership]),
+    needs: FaultNeeds::system(&[Capability::Wipe, Capability::Membership]),
     targets: Targets::Nodes(&TARGETS),
     keeps_node_down: true,
     changes_membership: true,
-    explains_exit: Exit::killed_before_healed,
+    explains_exit: ExitAfterFault::killed_before_healed,
     heal_limit: WIPE_HEAL_LIMIT,
-    ..Fault::new("wipe", &Wipe)
+    ..Fault::new("wipe", &WipeMethod)
 };
 
 /// A majority that lost its data could not be healed.
@@ -41,18 +42,18 @@ const TARGETS: [Target; 4] = [
     Target::Nodes(Selector::Leader),
 ];
 
-struct Wipe;
+struct WipeMethod;
 
 #[async_trait]
-impl Method for Wipe {
+impl Method for WipeMethod {
     /// The heal script wipes too, so a node that must keep its data must not be in the ledger.
-    async fn permit(&self, cluster: &Cluster, nodes: &[usize]) -> Result<(), String> {
+    async fn permit(&self, cluster: &FaultCluster, nodes: &[usize]) -> Result<(), String> {
         cluster.processes.may_wipe(nodes).await
     }
 
     /// A node cannot rejoin on its own; the script only leaves it clean.
     fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
-        let wipe = fault.cluster.can.wipe.as_ref();
+        let wipe = fault.cluster.capabilities.wipe.as_ref();
         heals(&fault.cluster.nodes, &fault.nodes, |node| {
             Some(wipe?.wipe_script(node))
         })
@@ -64,7 +65,7 @@ impl Method for Wipe {
         OnProcess(&Self).inject(fault).await
     }
 
-    async fn heal(&self, fault: &Injection, deadline: Instant) -> Undone {
+    async fn heal(&self, fault: &Injection, deadline: Instant) -> HealOutcome {
         heal_each(&fault.cluster.nodes, &fault.nodes, deadline, |at| {
             let (processes, id) = (Arc::clone(&fault.cluster.processes), fault.id);
             async move {
@@ -77,7 +78,7 @@ impl Method for Wipe {
 }
 
 #[async_trait]
-impl Action for Wipe {
+impl Action for WipeMethod {
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         let paused = holds
             .frozen
@@ -90,7 +91,7 @@ impl Action for Wipe {
         refusal.map(Applied::Failed)
     }
 
-    async fn apply(&self, process: &mut Locked<'_>) -> Applied {
-        rejoin::wipe(process.can, process.node).await
+    async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
+        rejoin::wipe(process.capabilities, process.node).await
     }
 }

@@ -34,7 +34,7 @@ use harness_core::{
     suggest::nearest,
     trigger::{FaultMoment, FaultStep},
 };
-use harness_lab::yaml::{Document, Step, YamlError};
+use harness_lab::yaml::{Document, YamlError, YamlStep};
 use rand::{Rng, seq::SliceRandom};
 use serde::{
     Deserialize, Deserializer,
@@ -45,8 +45,10 @@ use super::{
     parse::{self, Lane, MAX_LANES},
     phase::range_ms,
     planned::{Planned, Schedule},
-    schedule::{DEFAULT_OFF_MS, DEFAULT_ON_MS, MAX_FAULTS, MIN_ON_MS, MIN_SEEN_MS, drawn_target},
-    trigger::WaitsFor,
+    schedule::{
+        DEFAULT_OFF_MS, DEFAULT_ON_MS, MAX_FAULTS, MIN_OBSERVABLE_MS, MIN_ON_MS, drawn_target,
+    },
+    trigger::TriggerSpec,
 };
 
 const MAX_NAME_CHARS: usize = 40;
@@ -79,10 +81,10 @@ fn wrong(
     field: &[&str],
     reason: impl fmt::Display,
 ) -> YamlError {
-    let lane = [Step::Field("lanes"), Step::Item(at)];
-    let path: Vec<Step<'_>> = lane
+    let lane = [YamlStep::Field("lanes"), YamlStep::Item(at)];
+    let path: Vec<YamlStep<'_>> = lane
         .into_iter()
-        .chain(field.iter().copied().map(Step::Field))
+        .chain(field.iter().copied().map(YamlStep::Field))
         .collect();
     YamlError {
         field: format!("lane {name}: {}", field.join(".")),
@@ -96,7 +98,7 @@ pub struct NamedLane {
     pub name: String,
     /// The fault, target and trigger.
     pub lane: Lane,
-    pub start: Start,
+    pub start: LaneStart,
     /// The range that each fault's duration is drawn from.
     pub duration_ms: (u64, u64),
     /// From a fault's end to the next one's start.
@@ -104,21 +106,21 @@ pub struct NamedLane {
     /// The number of faults; `None` for as many as fit.
     pub count: Option<u64>,
     /// Ends a fault before its duration is over.
-    pub end: Option<With>,
+    pub end: Option<LaneDependency>,
 }
 
 /// When a lane's first fault starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum LaneStart {
     /// Drawn from this range, in milliseconds since the start of the load.
     At(u64, u64),
     /// With a fault of another lane.
-    With(With),
+    With(LaneDependency),
 }
 
 /// A step of another lane's fault, plus a delay.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct With {
+pub struct LaneDependency {
     /// The other lane.
     pub lane: u32,
     pub name: String,
@@ -216,7 +218,7 @@ pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
         .iter()
         .enumerate()
         .map(|(at, lane)| {
-            let reader = Reader {
+            let reader = LaneReader {
                 document: &document,
                 names: &names,
                 at,
@@ -230,18 +232,18 @@ pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
 }
 
 /// Reads one lane.
-struct Reader<'a> {
+struct LaneReader<'a> {
     document: &'a Document,
     names: &'a [String],
     at: usize,
 }
 
-impl Reader<'_> {
-    fn wrong(&self, field: &str, reason: impl fmt::Display) -> YamlError {
-        self.wrong_in(&[field], reason)
+impl LaneReader<'_> {
+    fn error(&self, field: &str, reason: impl fmt::Display) -> YamlError {
+        self.error_in(&[field], reason)
     }
 
-    fn wrong_in(&self, field: &[&str], reason: impl fmt::Display) -> YamlError {
+    fn error_in(&self, field: &[&str], reason: impl fmt::Display) -> YamlError {
         let lane = (self.at, self.names[self.at].as_str());
         wrong(self.document, lane, field, reason)
     }
@@ -254,38 +256,38 @@ impl Reader<'_> {
             let reason = format!(
                 "{name:?} is not a valid name; write letters, digits, - and _, {MAX_NAME_CHARS} at most"
             );
-            return Err(self.wrong("name", reason));
+            return Err(self.error("name", reason));
         }
         if self.names[..self.at].contains(name) {
-            return Err(self.wrong("name", format!("there are two lanes {name}; rename one")));
+            return Err(self.error("name", format!("there are two lanes {name}; rename one")));
         }
         let range = |field: &str, text: &Option<String>, usual: u64| match text {
             None => Ok((usual, usual)),
-            Some(text) => range_ms(text).map_err(|reason| self.wrong(field, reason)),
+            Some(text) => range_ms(text).map_err(|reason| self.error(field, reason)),
         };
         let duration_ms = range("duration", &raw.duration, DEFAULT_ON_MS)?;
         if duration_ms.0 < MIN_ON_MS {
             let reason = format!("less than {MIN_ON_MS} ms cannot be observed");
-            return Err(self.wrong("duration", reason));
+            return Err(self.error("duration", reason));
         }
         if raw.count == Some(0) {
-            return Err(self.wrong("count", "must be 1 at least; leave the lane out instead"));
+            return Err(self.error("count", "must be 1 at least; leave the lane out instead"));
         }
         let start = match &raw.start {
-            None => Start::At(0, 0),
+            None => LaneStart::At(0, 0),
             Some(RawStart::Time(text)) => {
-                let (from, to) = range_ms(text).map_err(|reason| self.wrong("start", reason))?;
-                Start::At(from, to)
+                let (from, to) = range_ms(text).map_err(|reason| self.error("start", reason))?;
+                LaneStart::At(from, to)
             }
-            Some(RawStart::With(with)) => Start::With(self.with("start", with)?),
+            Some(RawStart::With(with)) => LaneStart::With(self.with("start", with)?),
         };
-        if matches!(lane.trigger, Some(WaitsFor::At(_))) {
-            return Err(self.wrong("trigger", "a time belongs in start, as in start: 12s"));
+        if matches!(lane.trigger, Some(TriggerSpec::At(_))) {
+            return Err(self.error("trigger", "a time belongs in start, as in start: 12s"));
         }
-        if matches!(start, Start::With(_)) && lane.trigger.is_some() {
+        if matches!(start, LaneStart::With(_)) && lane.trigger.is_some() {
             let reason =
                 "the lane already starts with another fault (start); use only one of the two";
-            return Err(self.wrong("trigger", reason));
+            return Err(self.error("trigger", reason));
         }
         let end = raw.end.as_ref().map(|end| self.with("end", end));
         Ok(NamedLane {
@@ -305,9 +307,9 @@ impl Reader<'_> {
             let reason = format!(
                 "{part:?} is more than a kind; write target and trigger as fields of their own"
             );
-            return Err(self.wrong("fault", reason));
+            return Err(self.error("fault", reason));
         }
-        parse::parse_part(&part).map_err(|error| self.wrong("fault", error))?;
+        parse::parse_part(&part).map_err(|error| self.error("fault", error))?;
         if let Some(target) = &raw.target {
             part = format!("{part}:{target}");
         }
@@ -318,7 +320,7 @@ impl Reader<'_> {
         {
             // The other fault supplies the subject. A dummy trigger makes the parser accept that target.
             let mut lane = parse::parse_part(&format!("{part}@join"))
-                .map_err(|error| self.wrong("target", error))?;
+                .map_err(|error| self.error("target", error))?;
             lane.trigger = None;
             return Ok(lane);
         }
@@ -326,13 +328,13 @@ impl Reader<'_> {
             Some(_) => "trigger",
             None => "target",
         };
-        parse::parse_part(&part).map_err(|error| self.wrong(field, error))
+        parse::parse_part(&part).map_err(|error| self.error(field, error))
     }
 
-    fn with(&self, field: &str, raw: &RawWith) -> Result<With, YamlError> {
+    fn with(&self, field: &str, raw: &RawWith) -> Result<LaneDependency, YamlError> {
         let Some(other) = &raw.with else {
             let reason = "name the lane to wait for, as in {with: LANE, when: observed, after: 2s}; write a plain time without braces, as in start: 10s";
-            return Err(self.wrong(field, reason));
+            return Err(self.error(field, reason));
         };
         let Some(lane) = self.names.iter().position(|name| name == other) else {
             let names = self.names.iter().map(String::as_str);
@@ -342,10 +344,10 @@ impl Reader<'_> {
                 "no lane is called {other:?}{hint}; there are {}",
                 self.names.join(", ")
             );
-            return Err(self.wrong_in(&[field, "with"], reason));
+            return Err(self.error_in(&[field, "with"], reason));
         };
         if lane == self.at {
-            return Err(self.wrong_in(
+            return Err(self.error_in(
                 &[field, "with"],
                 "a lane cannot wait for itself; name another one",
             ));
@@ -356,16 +358,16 @@ impl Reader<'_> {
                 let found = FaultMoment::ALL.iter().find(|(_, known)| known == word);
                 found.map(|(when, _)| *when).ok_or_else(|| {
                     let reason = format!("{word:?} is not a step; write asked, observed or healed");
-                    self.wrong_in(&[field, "when"], reason)
+                    self.error_in(&[field, "when"], reason)
                 })?
             }
         };
         let after = raw.after.as_deref().unwrap_or("0s");
-        Ok(With {
+        Ok(LaneDependency {
             lane: u32::try_from(lane).unwrap_or(u32::MAX),
             name: other.clone(),
             when,
-            after_ms: range_ms(after).map_err(|reason| self.wrong_in(&[field, "after"], reason))?,
+            after_ms: range_ms(after).map_err(|reason| self.error_in(&[field, "after"], reason))?,
         })
     }
 }
@@ -374,7 +376,7 @@ impl Reader<'_> {
 fn refuse_cycle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlError> {
     for (number, lane) in lanes.iter().enumerate() {
         let (mut at, mut way) = (lane, vec![lane.name.as_str()]);
-        while let Start::With(with) = &at.start {
+        while let LaneStart::With(with) = &at.start {
             at = &lanes[with.lane as usize];
             way.push(&at.name);
             if way.len() > lanes.len() + 1 || at.name == lane.name {
@@ -432,13 +434,13 @@ fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64)
     let targets = seed.stream(&format!("targets/lane/{name}"));
     let delays = seed.stream(&format!("triggers/lane/{name}"));
     let (mut inject_ms, with) = match &named.start {
-        Start::At(from, to) => (
+        LaneStart::At(from, to) => (
             seed.stream(&format!("starts/lane/{name}"))
                 .draw(0)
                 .random_range(*from..=*to),
             None,
         ),
-        Start::With(with) => (0, Some(with)),
+        LaneStart::With(with) => (0, Some(with)),
     };
     let mut faults = Vec::new();
     let most = named.count.unwrap_or(MAX_FAULTS + 1);
@@ -448,10 +450,10 @@ fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64)
         let mut drawn = |(from, to): (u64, u64)| draw.random_range(from..=to);
         let duration_ms = drawn(named.duration_ms);
         let interval_ms = drawn(named.interval_ms);
-        if inject_ms.saturating_add(duration_ms.min(MIN_SEEN_MS)) > load_ms {
+        if inject_ms.saturating_add(duration_ms.min(MIN_OBSERVABLE_MS)) > load_ms {
             break;
         }
-        let step = |with: &With, delay_ms: u64| FaultStep {
+        let step = |with: &LaneDependency, delay_ms: u64| FaultStep {
             lane: with.lane,
             name: with.name.clone(),
             step: with.when,

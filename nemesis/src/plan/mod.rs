@@ -13,8 +13,8 @@ pub mod watch;
 
 pub use lanes::{LaneFile, NamedLane, parse_lanes, schedule_lanes};
 pub use parse::{Lane, ParseError, check_nodes, parse};
-pub use phase::Phase;
+pub use phase::PhaseTrigger;
 pub use planned::{Planned, Schedule};
-pub use schedule::{ScheduleError, Timing, schedule};
-pub use trigger::{At, Entry, TriggerError, WaitsFor, parse_trigger};
-pub use watch::Watching;
+pub use schedule::{FaultTiming, ScheduleError, schedule};
+pub use trigger::{EntryTrigger, TimeTrigger, TriggerError, TriggerSpec, parse_trigger};
+pub use watch::WatchTrigger;

@@ -26,11 +26,11 @@ use std::fmt;
 use harness_core::suggest::nearest;
 use thiserror::Error;
 
-use super::trigger::{TriggerError, WaitsFor, parse_trigger};
+use super::trigger::{TriggerError, TriggerSpec, parse_trigger};
 use crate::{
     fault::{
         AtFunction, Fault,
-        options::{OptionError, Options, enumerate},
+        options::{FaultOptionError, FaultOptions, enumerate},
     },
     faults,
     target::{Selector, Target, Targets},
@@ -45,10 +45,10 @@ const RESERVED: [char; 6] = [',', ':', '|', '+', '=', '@'];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lane {
     pub kind: &'static Fault,
-    pub options: Options,
+    pub options: FaultOptions,
     pub target: Target,
     /// `None` if its faults are injected at their scheduled times.
-    pub trigger: Option<WaitsFor>,
+    pub trigger: Option<TriggerSpec>,
 }
 
 impl fmt::Display for Lane {
@@ -106,7 +106,7 @@ pub enum ParseError {
     #[error(transparent)]
     Trigger(#[from] TriggerError),
     #[error(transparent)]
-    Option(#[from] OptionError),
+    Option(#[from] FaultOptionError),
     /// The target `subject` without a trigger that supplies one.
     #[error(
         "{part:?} targets the subject of an operation, but waits for none; name the operation, as in {part}@join+300ms"
@@ -146,7 +146,7 @@ pub enum ParseError {
     #[error(
         "{part:?} names every node as one group, which leaves none for the other side; write groups as in n1+n2|n3"
     )]
-    NobodyLeft { part: String },
+    NoOtherSide { part: String },
 }
 
 /// Parses a value of `--nemesis`. `none` gives no lanes.
@@ -212,13 +212,13 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
         Some(text) => parse_target(kind, text)?,
         None => Target::Random,
     };
-    let told = trigger.as_ref().is_some_and(WaitsFor::has_subject);
-    if target.selector() == Some(&Selector::Subject) && !told {
+    let has_subject = trigger.as_ref().is_some_and(TriggerSpec::has_subject);
+    if target.selector() == Some(&Selector::Subject) && !has_subject {
         return Err(ParseError::NoSubject {
             part: part.to_owned(),
         });
     }
-    if matches!(trigger, Some(WaitsFor::Entry(_))) {
+    if matches!(trigger, Some(TriggerSpec::Entry(_))) {
         check_entry(kind, &target, whole)?;
     }
     Ok(Lane {
@@ -351,7 +351,7 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
                 nodes: nodes.len(),
             });
         }
-        if let Some(WaitsFor::Watch(watching)) = &lane.trigger
+        if let Some(TriggerSpec::Watch(watching)) = &lane.trigger
             && let Some(name) = watching.nodes().find(|name| !nodes.contains(name))
         {
             return Err(ParseError::WatchedNode {
@@ -374,7 +374,7 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
         }
         let one_group = lane.target.selector().is_some() && lane.kind.targets == Targets::Sides;
         if one_group && named.len() == nodes.len() {
-            return Err(ParseError::NobodyLeft {
+            return Err(ParseError::NoOtherSide {
                 part: lane.to_string(),
             });
         }

@@ -14,7 +14,7 @@ const MAX_TIME_HOURS: u64 = 24;
 
 /// A phase of an operation, and the range that its delay is drawn from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Phase {
+pub struct PhaseTrigger {
     /// The operation's kind.
     pub f: String,
     pub moment: Moment,
@@ -22,7 +22,7 @@ pub struct Phase {
     pub to_ms: u64,
 }
 
-impl Phase {
+impl PhaseTrigger {
     /// The planned form, with the drawn delay.
     pub(super) fn at(&self, delay_ms: u64) -> OperationPhase {
         OperationPhase {
@@ -33,7 +33,7 @@ impl Phase {
     }
 }
 
-pub(super) fn parse_phase(text: &str) -> Result<Phase, String> {
+pub(super) fn parse_phase(text: &str) -> Result<PhaseTrigger, String> {
     let (operation, delay) = match text.split_once('+') {
         Some((operation, delay)) => (operation, Some(delay)),
         None => (text, None),
@@ -53,7 +53,7 @@ pub(super) fn parse_phase(text: &str) -> Result<Phase, String> {
     if to_ms > MAX_DELAY_MS {
         return Err(format!("a delay is {MAX_DELAY_MS} ms at most"));
     }
-    Ok(Phase {
+    Ok(PhaseTrigger {
         f: f.to_owned(),
         moment,
         from_ms,
@@ -85,7 +85,7 @@ fn delay_ms(text: &str) -> Result<u64, String> {
     }
 }
 
-impl fmt::Display for Phase {
+impl fmt::Display for PhaseTrigger {
     /// As on the command line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.f)?;

@@ -7,7 +7,7 @@ use harness_core::{
 };
 
 use crate::{
-    fault::{Fault, options::Options},
+    fault::{Fault, options::FaultOptions},
     target::{Selector, Target},
 };
 
@@ -24,7 +24,7 @@ pub struct Planned {
     pub id: u32,
     pub lane: u32,
     pub kind: &'static Fault,
-    pub options: Options,
+    pub options: FaultOptions,
     pub target: Target,
     /// Whether the target was drawn at random instead of requested.
     pub is_drawn: bool,
@@ -62,7 +62,7 @@ impl Schedule {
             id: 1,
             lane: 0,
             kind,
-            options: Options::default(),
+            options: FaultOptions::default(),
             target: Target::Nodes(Selector::List(vec![node.to_owned()])),
             is_drawn: false,
             inject_ms: 0,

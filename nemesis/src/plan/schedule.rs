@@ -4,7 +4,7 @@
 //!    whole off period, so that lanes overlap differently for each seed.
 //! 2. A lane's random streams are labelled with its kind (`nemesis/partition`, and `nemesis/partition/2`
 //!    for the second such lane), so lanes of other kinds do not affect it.
-//! 3. A fault that the end of the load cuts short must last [`MIN_SEEN_MS`], or the whole on period if that
+//! 3. A fault that the end of the load cuts short must last [`MIN_OBSERVABLE_MS`], or the whole on period if that
 //!    is shorter. Otherwise it could not be observed, and is left out.
 //! 4. Every lane must have at least one fault.
 //! 5. A lane with a time (`@at=12s`) has one fault. It is refused if the load is over by then.
@@ -18,7 +18,7 @@ use thiserror::Error;
 use super::{
     parse::{Lane, ParseError, check_nodes},
     planned::{Planned, Schedule},
-    trigger::WaitsFor,
+    trigger::TriggerSpec,
 };
 use crate::target::Target;
 
@@ -27,7 +27,7 @@ pub const DEFAULT_OFF_MS: u64 = 10_000;
 /// A shorter fault cannot be observed.
 pub const MIN_ON_MS: u64 = 1_000;
 /// The minimum duration of a fault that the end of the load cuts short.
-pub const MIN_SEEN_MS: u64 = 5_000;
+pub const MIN_OBSERVABLE_MS: u64 = 5_000;
 /// The maximum number of faults in a plan.
 pub const MAX_FAULTS: u64 = 10_000;
 
@@ -37,7 +37,7 @@ const DRAW_START: u64 = 0;
 
 /// How long faults are on and off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
+pub struct FaultTiming {
     /// The duration of each fault.
     pub on_ms: u64,
     /// The pause between the faults of a lane.
@@ -46,7 +46,7 @@ pub struct Timing {
     pub load_ms: u64,
 }
 
-impl Timing {
+impl FaultTiming {
     /// The default periods, for a load of this duration.
     #[must_use]
     pub fn for_load(load_ms: u64) -> Self {
@@ -59,7 +59,7 @@ impl Timing {
 
     /// How long a fault must last to be worth injecting.
     fn least_ms(&self) -> u64 {
-        self.on_ms.min(MIN_SEEN_MS)
+        self.on_ms.min(MIN_OBSERVABLE_MS)
     }
 }
 
@@ -113,7 +113,7 @@ pub fn schedule(
     seed: Seed,
     lanes: &[Lane],
     nodes: &[&str],
-    timing: Timing,
+    timing: FaultTiming,
 ) -> Result<Schedule, ScheduleError> {
     check_nodes(lanes, nodes).map_err(|error| ScheduleError::Target(Box::new(error)))?;
     if timing.on_ms < MIN_ON_MS {
@@ -140,7 +140,7 @@ pub fn schedule(
         seen.push(lane.kind);
         let nth = seen.iter().filter(|kind| **kind == lane.kind).count();
         let of_lane = lane_faults(seed, at, lane, nth, nodes.len(), timing);
-        if let (Some(WaitsFor::At(time)), []) = (&lane.trigger, of_lane.as_slice()) {
+        if let (Some(TriggerSpec::At(time)), []) = (&lane.trigger, of_lane.as_slice()) {
             return Err(ScheduleError::TooLate {
                 part: lane.to_string(),
                 at_ms: time.to_ms,
@@ -159,7 +159,7 @@ fn lane_faults(
     lane: &Lane,
     nth: usize,
     nodes: usize,
-    timing: Timing,
+    timing: FaultTiming,
 ) -> Vec<Planned> {
     let name = match nth {
         1 => lane.kind.to_string(),
@@ -171,7 +171,7 @@ fn lane_faults(
     let delays = seed.stream(&format!("triggers/{name}"));
     let mut inject_ms = match lane.trigger {
         None => first_inject_ms(&times, timing),
-        Some(WaitsFor::At(at)) => delays.draw(0).random_range(at.from_ms..=at.to_ms),
+        Some(TriggerSpec::At(at)) => delays.draw(0).random_range(at.from_ms..=at.to_ms),
         Some(_) => 0,
     };
     while inject_ms.saturating_add(timing.least_ms()) <= timing.load_ms {
@@ -194,7 +194,7 @@ fn lane_faults(
             }),
             until: None,
         });
-        if matches!(lane.trigger, Some(WaitsFor::At(_))) {
+        if matches!(lane.trigger, Some(TriggerSpec::At(_))) {
             break;
         }
         inject_ms = inject_ms
@@ -206,7 +206,7 @@ fn lane_faults(
 
 /// Between half and a whole off period, but early enough for a whole fault if there is time for
 /// one, and in any case for one that can be observed.
-fn first_inject_ms(times: &Stream, timing: Timing) -> u64 {
+fn first_inject_ms(times: &Stream, timing: FaultTiming) -> u64 {
     let earliest = timing.off_ms / 2;
     let whole = timing.load_ms.saturating_sub(timing.on_ms);
     let seen = timing.load_ms.saturating_sub(timing.least_ms());
@@ -227,8 +227,8 @@ pub(super) fn drawn_target(times: &Stream, lane: &Lane, nodes: usize, number: u6
     let count = mix.len() as u64;
     mix.shuffle(&mut times.draw(DRAW_START + 1 + number / count));
     // The mix is never empty: every kind has `one`.
-    let place = usize::try_from(number % count).unwrap_or_default();
-    mix.swap_remove(place)
+    let index = usize::try_from(number % count).unwrap_or_default();
+    mix.swap_remove(index)
 }
 
 #[cfg(test)]
@@ -240,7 +240,7 @@ mod tests {
 
     const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 
-    fn plan(seed: u64, nemesis: &str, timing: Timing) -> Plan {
+    fn plan(seed: u64, nemesis: &str, timing: FaultTiming) -> Plan {
         schedule(Seed(seed), &parse(nemesis).unwrap(), &NODES, timing)
             .unwrap()
             .to_plan()
@@ -260,8 +260,8 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_gives_the_same_plan_and_another_another() {
-        let timing = Timing::for_load(60_000);
+    fn the_seed_determines_the_plan() {
+        let timing = FaultTiming::for_load(60_000);
         assert_eq!(
             plan(7, "partition,kill", timing),
             plan(7, "partition,kill", timing)
@@ -275,7 +275,7 @@ mod tests {
     /// The plan for a seed must not change between versions by accident.
     #[test]
     fn a_seed_means_this_plan() {
-        let drawn: Vec<_> = plan(7, "partition,kill:leader", Timing::for_load(60_000))
+        let drawn: Vec<_> = plan(7, "partition,kill:leader", FaultTiming::for_load(60_000))
             .faults
             .into_iter()
             .map(|f| {
@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_lane_is_not_shifted_by_others() {
-        let timing = Timing::for_load(300_000);
+        let timing = FaultTiming::for_load(300_000);
         let alone = of_kind(&plan(7, "partition", timing), "partition");
         for others in [
             "partition,kill",
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn sixty_seconds_have_three_faults_of_ten_seconds() {
         for seed in 0..50 {
-            let plan = plan(seed, "partition", Timing::for_load(60_000));
+            let plan = plan(seed, "partition", FaultTiming::for_load(60_000));
             assert_eq!(plan.faults.len(), 3, "{seed}");
             for pair in plan.faults.windows(2) {
                 assert_eq!(pair[1].inject_ms - pair[0].heal_ms, 10_000);
@@ -346,7 +346,7 @@ mod tests {
         let plan = plan(
             3,
             "partition,kill",
-            Timing {
+            FaultTiming {
                 on_ms: 1_000,
                 off_ms: 0,
                 load_ms: 60_000,
@@ -371,13 +371,13 @@ mod tests {
     #[test]
     fn too_little_time_is_refused_with_what_is_needed() {
         let lanes = parse("partition").unwrap();
-        let error = schedule(Seed(1), &lanes, &NODES, Timing::for_load(9_999)).unwrap_err();
+        let error = schedule(Seed(1), &lanes, &NODES, FaultTiming::for_load(9_999)).unwrap_err();
         assert!(
             error.to_string().ends_with("at least 10 s are needed"),
             "{error}"
         );
-        assert!(schedule(Seed(1), &lanes, &NODES, Timing::for_load(10_000)).is_ok());
-        let on = Timing {
+        assert!(schedule(Seed(1), &lanes, &NODES, FaultTiming::for_load(10_000)).is_ok());
+        let on = FaultTiming {
             on_ms: 999,
             off_ms: 0,
             load_ms: 60_000,
@@ -386,7 +386,7 @@ mod tests {
             schedule(Seed(1), &lanes, &NODES, on),
             Err(ScheduleError::OnTooShort { .. })
         ));
-        let many = Timing {
+        let many = FaultTiming {
             on_ms: 1_000,
             off_ms: 0,
             load_ms: u64::MAX,
@@ -400,7 +400,7 @@ mod tests {
                 Seed(1),
                 &parse("kill:n9").unwrap(),
                 &NODES,
-                Timing::for_load(60_000)
+                FaultTiming::for_load(60_000)
             ),
             Err(ScheduleError::Target(_))
         ));
@@ -410,7 +410,7 @@ mod tests {
     fn every_node_comes_first_about_as_often() {
         let mut first = [0_u32; 5];
         for seed in 0..500 {
-            for fault in plan(seed, "kill", Timing::for_load(60_000)).faults {
+            for fault in plan(seed, "kill", FaultTiming::for_load(60_000)).faults {
                 first[fault.order[0] as usize] += 1;
             }
         }
@@ -422,10 +422,10 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn every_plan_keeps_the_laws(
+        fn every_plan_keeps_the_invariants(
             seed: u64, on_ms in MIN_ON_MS..30_000, off_ms in 0_u64..30_000, load_ms in 0_u64..300_000,
         ) {
-            let timing = Timing { on_ms, off_ms, load_ms };
+            let timing = FaultTiming { on_ms, off_ms, load_ms };
             let lanes = parse("partition,kill:minority,pause").unwrap();
             let Ok(plan) = schedule(Seed(seed), &lanes, &NODES, timing) else {
                 proptest::prop_assert!(load_ms < off_ms / 2 + timing.least_ms());

@@ -29,8 +29,8 @@ use harness_core::{
 use thiserror::Error;
 
 use super::{
-    phase::{Phase, parse_phase, range_ms},
-    watch::{self, MAX_ENTRY, Watching},
+    phase::{PhaseTrigger, parse_phase, range_ms},
+    watch::{self, MAX_ENTRY, WatchTrigger},
 };
 use crate::symbols::MAX_NAME_BYTES;
 
@@ -39,31 +39,31 @@ const AT: &str = "at=";
 
 /// A trigger as written on the command line. Each planned fault draws its own delay from it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum WaitsFor {
+pub enum TriggerSpec {
     /// A phase of an operation.
-    Phase(Phase),
+    Phase(PhaseTrigger),
     /// An entry of a function.
-    Entry(Entry),
+    Entry(EntryTrigger),
     /// A log line, file event, query or view.
-    Watch(Watching),
-    At(At),
+    Watch(WatchTrigger),
+    At(TimeTrigger),
 }
 
 /// The range that an injection time is drawn from, counted from the start of the load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct At {
+pub struct TimeTrigger {
     pub from_ms: u64,
     pub to_ms: u64,
 }
 
 /// An entry of a function.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Entry {
+pub struct EntryTrigger {
     pub name: String,
     /// Which entry, from 1.
     pub nth: u64,
     /// The phase that arms the probe; `None` arms it at the fault's scheduled time.
-    pub after: Option<Phase>,
+    pub after: Option<PhaseTrigger>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -75,10 +75,10 @@ pub struct TriggerError {
     pub reason: String,
 }
 
-impl WaitsFor {
+impl TriggerSpec {
     /// The phase of an operation that it waits for first, if any. That operation supplies the subject.
     #[must_use]
-    pub fn phase(&self) -> Option<&Phase> {
+    pub fn phase(&self) -> Option<&PhaseTrigger> {
         match self {
             Self::Phase(phase) => Some(phase),
             Self::Entry(entry) => entry.after.as_ref(),
@@ -120,17 +120,17 @@ impl WaitsFor {
 ///
 /// # Errors
 /// If the text is not a trigger. The message has the reason and examples.
-pub fn parse_trigger(text: &str) -> Result<WaitsFor, TriggerError> {
+pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
     let wrong = |reason: String| TriggerError {
         text: text.to_owned(),
         reason,
     };
     if let Some(times) = text.strip_prefix(AT) {
         let (from_ms, to_ms) = range_ms(times).map_err(wrong)?;
-        return Ok(WaitsFor::At(At { from_ms, to_ms }));
+        return Ok(TriggerSpec::At(TimeTrigger { from_ms, to_ms }));
     }
     // A function's name, a pattern and a path may have slashes of their own.
-    let begins = |text: &str| text.starts_with(FUNCTION) || watch::begins(text);
+    let begins = |text: &str| text.starts_with(FUNCTION) || watch::starts_with_keyword(text);
     let slash = text
         .match_indices('/')
         .find(|(at, _)| begins(&text[at + 1..]));
@@ -142,15 +142,15 @@ pub fn parse_trigger(text: &str) -> Result<WaitsFor, TriggerError> {
         ),
         None => {
             let phase = parse_phase(text).map_err(|reason| wrong(unknown(text).unwrap_or(reason)));
-            return Ok(WaitsFor::Phase(phase?));
+            return Ok(TriggerSpec::Phase(phase?));
         }
     };
     match what.strip_prefix(FUNCTION) {
         Some(function) => parse_entry(function, after)
-            .map(WaitsFor::Entry)
+            .map(TriggerSpec::Entry)
             .map_err(wrong),
         None => watch::parse(what, after)
-            .map(WaitsFor::Watch)
+            .map(TriggerSpec::Watch)
             .map_err(wrong),
     }
 }
@@ -167,7 +167,7 @@ fn unknown(text: &str) -> Option<String> {
     Some(format!("no trigger is called {word:?}{hint}"))
 }
 
-fn parse_entry(text: &str, after: Option<Phase>) -> Result<Entry, String> {
+fn parse_entry(text: &str, after: Option<PhaseTrigger>) -> Result<EntryTrigger, String> {
     let (name, nth) = match text.split_once('#') {
         None => (text, 1),
         Some((name, number)) => {
@@ -189,14 +189,14 @@ fn parse_entry(text: &str, after: Option<Phase>) -> Result<Entry, String> {
             "a function's name has {MAX_NAME_BYTES} bytes at most"
         ));
     }
-    Ok(Entry {
+    Ok(EntryTrigger {
         name: name.to_owned(),
         nth,
         after,
     })
 }
 
-impl fmt::Display for WaitsFor {
+impl fmt::Display for TriggerSpec {
     /// As on the command line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entry = match self {
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_written_is_read_and_written_back() {
+    fn phases_round_trip() {
         for (text, from_ms, to_ms, moment, shown) in [
             ("join", 0, 0, Moment::Invoked, "join"),
             ("join.done", 0, 0, Moment::Completed, "join.done"),
@@ -290,7 +290,7 @@ mod tests {
             ),
         ] {
             let read = parse_trigger(&text).unwrap();
-            let WaitsFor::Entry(entry) = &read else {
+            let TriggerSpec::Entry(entry) = &read else {
                 panic!("{text}: {read:?}")
             };
             assert_eq!((entry.name.as_str(), entry.nth), (name, nth), "{text}");
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_give_the_reason() {
         for (text, fragment) in [
             ("", "not a kind of operation"),
             ("Join", "\"Join\""),

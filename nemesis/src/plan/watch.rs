@@ -16,12 +16,12 @@ use std::fmt;
 
 use harness_core::{
     suggest::nearest,
-    trigger::{FileEvent, Predicate, Shown, Watch, Watched},
+    trigger::{FileEvent, MemberCondition, Predicate, Watch, WatchCondition},
     view::Source,
 };
 use regex_lite::Regex;
 
-use super::phase::Phase;
+use super::phase::PhaseTrigger;
 
 /// The highest entry of a function, or occurrence of an event, that can be waited for.
 pub const MAX_ENTRY: u64 = 1_000_000_000;
@@ -33,17 +33,17 @@ pub const MAX_TEXT_BYTES: usize = 1024;
 
 /// A watch as written on the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Watching {
-    pub what: Watched,
+pub struct WatchTrigger {
+    pub what: WatchCondition,
     /// `None` watches every node.
     pub node: Option<String>,
     /// The occurrence that fires, from 1.
     pub nth: u64,
     /// The phase that starts the watch; `None` starts it at the fault's scheduled time.
-    pub after: Option<Phase>,
+    pub after: Option<PhaseTrigger>,
 }
 
-impl Watching {
+impl WatchTrigger {
     /// The trigger of a plan.
     pub(super) fn planned(&self, delay_ms: u64) -> Watch {
         Watch {
@@ -57,7 +57,7 @@ impl Watching {
     /// The nodes that it names.
     pub(super) fn nodes(&self) -> impl Iterator<Item = &str> {
         let member = match &self.what {
-            Watched::View { member, .. } => Some(member),
+            WatchCondition::View { member, .. } => Some(member),
             _ => None,
         };
         self.node.iter().chain(member).map(String::as_str)
@@ -65,7 +65,7 @@ impl Watching {
 }
 
 /// Whether the text starts with a watch keyword.
-pub(super) fn begins(text: &str) -> bool {
+pub(super) fn starts_with_keyword(text: &str) -> bool {
     WORDS.into_iter().any(|word| {
         let rest = text.strip_prefix(word);
         rest.is_some_and(|rest| rest.starts_with(['=', ':']))
@@ -73,7 +73,7 @@ pub(super) fn begins(text: &str) -> bool {
 }
 
 /// Parses a watch; `after` is the phase that precedes it.
-pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String> {
+pub(super) fn parse(text: &str, after: Option<PhaseTrigger>) -> Result<WatchTrigger, String> {
     let (head, value) = text
         .split_once('=')
         .ok_or_else(|| format!("{text:?} lacks ="))?;
@@ -83,7 +83,7 @@ pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String
     };
     let counted = matches!(word, "log" | "file");
     let (value, nth) = match value.rsplit_once('#') {
-        Some((value, number)) if counted && is_number(number) => (value, which(number)?),
+        Some((value, number)) if counted && is_number(number) => (value, parse_occurrence(number)?),
         _ => (value, 1),
     };
     let value = value
@@ -96,15 +96,15 @@ pub(super) fn parse(text: &str, after: Option<Phase>) -> Result<Watching, String
         ));
     }
     let what = match word {
-        "log" => Watched::Log {
+        "log" => WatchCondition::Log {
             pattern: pattern(value)?,
         },
         "file" => file(value)?,
-        "query" => Watched::Query(predicate(value)?),
+        "query" => WatchCondition::Query(predicate(value)?),
         "view" => view(value)?,
         word => return Err(format!("unknown kind of watch {word:?}")),
     };
-    Ok(Watching {
+    Ok(WatchTrigger {
         what,
         node,
         nth,
@@ -116,7 +116,7 @@ fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn which(number: &str) -> Result<u64, String> {
+fn parse_occurrence(number: &str) -> Result<u64, String> {
     let parsed = number.parse().ok();
     let parsed = parsed.filter(|nth| (1..=MAX_ENTRY).contains(nth));
     parsed.ok_or_else(|| format!("{number} is not a number between 1 and {MAX_ENTRY}"))
@@ -137,8 +137,8 @@ fn pattern(text: &str) -> Result<String, String> {
     match Regex::new(text) {
         Ok(_) => Ok(text.to_owned()),
         Err(error) => {
-            let said = error.to_string();
-            let last = said.lines().last().unwrap_or_default();
+            let message = error.to_string();
+            let last = message.lines().last().unwrap_or_default();
             let last = last.trim_start_matches("error: ");
             Err(format!("{text:?} is not a regular expression: {last}"))
         }
@@ -160,7 +160,7 @@ fn known<T: Copy>(what: &str, text: &str, all: &[(T, &'static str)]) -> Result<T
     ))
 }
 
-fn file(value: &str) -> Result<Watched, String> {
+fn file(value: &str) -> Result<WatchCondition, String> {
     let (event, glob) = value.split_once(':').unwrap_or((value, ""));
     let event = known("event of a file", event, &FileEvent::ALL)?;
     if glob.is_empty() || glob.ends_with('/') {
@@ -171,7 +171,7 @@ fn file(value: &str) -> Result<Watched, String> {
     if glob.split('/').any(|part| part == "..") {
         return Err(format!("{glob:?} goes up by .."));
     }
-    Ok(Watched::File {
+    Ok(WatchCondition::File {
         event,
         glob: glob.to_owned(),
     })
@@ -191,13 +191,13 @@ fn predicate(value: &str) -> Result<Predicate, String> {
         }
         return Ok(Predicate::Sql(statement.to_owned()));
     }
-    let Some(asked) = value.strip_prefix("http:") else {
+    let Some(request) = value.strip_prefix("http:") else {
         return Err(format!(
             "{value:?} is not a query; write query=sql:SELECT …, or query=http:/path and optionally ~ and a regular expression"
         ));
     };
-    let (path, text) = match asked.split_once('~') {
-        None => (asked, None),
+    let (path, text) = match request.split_once('~') {
+        None => (request, None),
         Some((path, text)) => (path, Some(pattern(text)?)),
     };
     if !path.starts_with('/') || path.contains(char::is_whitespace) {
@@ -211,7 +211,7 @@ fn predicate(value: &str) -> Result<Predicate, String> {
     })
 }
 
-fn view(value: &str) -> Result<Watched, String> {
+fn view(value: &str) -> Result<WatchCondition, String> {
     let mut parts = value.split(':');
     let (Some(source), Some(member), Some(state), None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
@@ -221,29 +221,31 @@ fn view(value: &str) -> Result<Watched, String> {
         ));
     };
     let sources = Source::ALL.map(|source| (source, source.as_str()));
-    Ok(Watched::View {
+    Ok(WatchCondition::View {
         source: known("source", source, &sources)?,
         member: node_name(member)?,
-        state: known("state", state, &Shown::ALL)?,
+        state: known("state", state, &MemberCondition::ALL)?,
     })
 }
 
-impl fmt::Display for Watching {
+impl fmt::Display for WatchTrigger {
     /// As on the command line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(after) = &self.after {
             write!(f, "{after}/")?;
         }
         let (word, value) = match &self.what {
-            Watched::Log { pattern } => ("log", pattern.clone()),
-            Watched::File { event, glob } => ("file", format!("{}:{glob}", event.as_str())),
-            Watched::Query(Predicate::Sql(statement)) => ("query", format!("sql:{statement}")),
-            Watched::Query(Predicate::Http { path, pattern }) => {
+            WatchCondition::Log { pattern } => ("log", pattern.clone()),
+            WatchCondition::File { event, glob } => ("file", format!("{}:{glob}", event.as_str())),
+            WatchCondition::Query(Predicate::Sql(statement)) => {
+                ("query", format!("sql:{statement}"))
+            }
+            WatchCondition::Query(Predicate::Http { path, pattern }) => {
                 let pattern = pattern.as_ref();
                 let pattern = pattern.map_or_else(String::new, |pattern| format!("~{pattern}"));
                 ("query", format!("http:{path}{pattern}"))
             }
-            Watched::View {
+            WatchCondition::View {
                 source,
                 member,
                 state,
@@ -270,10 +272,10 @@ impl fmt::Display for Watching {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::{WaitsFor, parse_trigger};
+    use crate::plan::{TriggerSpec, parse_trigger};
 
     #[test]
-    fn what_can_be_written_is_read_and_written_back() {
+    fn watches_round_trip() {
         for (text, shown) in [
             ("log=became leader", None),
             ("log:n2=term [0-9]+#3", None),
@@ -293,7 +295,7 @@ mod tests {
             ("join+1s..2s/log=x", Some("join+1000ms..2000ms/log=x")),
         ] {
             let read = parse_trigger(text).unwrap_or_else(|error| panic!("{text}: {error}"));
-            assert!(matches!(read, WaitsFor::Watch(_)), "{text}");
+            assert!(matches!(read, TriggerSpec::Watch(_)), "{text}");
             let shown = shown.unwrap_or(text);
             assert_eq!(read.to_string(), shown);
             assert_eq!(parse_trigger(shown).unwrap(), read, "{text}");
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_what_is_meant() {
+    fn errors_suggest_corrections() {
         for (text, fragments) in [
             ("log=", &["regular expression is missing"][..]),
             ("log=a(b", &["not a regular expression", "without closing"]),

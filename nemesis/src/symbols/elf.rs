@@ -10,7 +10,9 @@ use object::{
     read::elf::{ElfFile64, FileHeader as _, ProgramHeader as _, Sym as _},
 };
 
-use super::{Claim, ENTRY_BYTES, Function, MAX_NAME_BYTES, Origin, PADDING, SymbolError, xz};
+use super::{
+    ENTRY_BYTES, Function, MAX_NAME_BYTES, PADDING, SymbolCandidate, SymbolError, SymbolOrigin, xz,
+};
 
 /// Bytes of one entry of `.rela.dyn`: offset, info, addend.
 const RELA_BYTES: usize = 24;
@@ -18,7 +20,7 @@ const RELA_BYTES: usize = 24;
 const MACHINE_AT: usize = 18;
 
 /// A range of the file that is mapped at an address.
-struct Segment<'a> {
+struct LoadSegment<'a> {
     address: u64,
     file_offset: u64,
     bytes: &'a [u8],
@@ -28,7 +30,7 @@ struct Segment<'a> {
 /// An ELF file for x86-64.
 pub(super) struct Elf<'a> {
     file: ElfFile64<'a, LittleEndian>,
-    segments: Vec<Segment<'a>>,
+    segments: Vec<LoadSegment<'a>>,
     /// Address ranges of sections that hold code; empty if the file has no sections.
     code: Vec<(u64, u64)>,
     /// The values that the loader writes, by address. The file itself may hold zeros there.
@@ -162,8 +164,8 @@ impl<'a> Elf<'a> {
     }
 
     /// The functions of `.symtab`, labelled with another origin.
-    pub(super) fn claims_as(&self, origin: Origin) -> Vec<Claim> {
-        let mut claims = self.claims(Origin::Symtab);
+    pub(super) fn claims_as(&self, origin: SymbolOrigin) -> Vec<SymbolCandidate> {
+        let mut claims = self.claims(SymbolOrigin::Symtab);
         for claim in &mut claims {
             claim.origin = origin;
         }
@@ -171,12 +173,12 @@ impl<'a> Elf<'a> {
     }
 
     /// The functions of one of its symbol tables.
-    pub(super) fn claims(&self, origin: Origin) -> Vec<Claim> {
+    pub(super) fn claims(&self, origin: SymbolOrigin) -> Vec<SymbolCandidate> {
         let symbols: Vec<_> = match origin {
-            Origin::Dynsym => self.file.dynamic_symbols().collect(),
+            SymbolOrigin::Dynsym => self.file.dynamic_symbols().collect(),
             _ => self.file.symbols().collect(),
         };
-        let mut claims: Vec<Claim> = symbols
+        let mut claims: Vec<SymbolCandidate> = symbols
             .iter()
             .filter(|symbol| {
                 let raw = symbol.elf_symbol();
@@ -184,22 +186,22 @@ impl<'a> Elf<'a> {
             })
             .filter_map(|symbol| {
                 let name = symbol.name().ok()?;
-                (!name.is_empty() && name.len() <= MAX_NAME_BYTES).then(|| Claim {
+                (!name.is_empty() && name.len() <= MAX_NAME_BYTES).then(|| SymbolCandidate {
                     name: name.to_owned(),
                     address: symbol.address(),
                     size_bytes: symbol.size(),
                     origin,
                     file: None,
-                    against: None,
+                    rejection: None,
                 })
             })
             .collect();
-        speak_against_nested(&mut claims);
+        reject_nested(&mut claims);
         claims
     }
 
     /// Verifies a claim. The error has the function's name and the reason.
-    pub(super) fn prove(&self, claim: Claim) -> Result<Function, (String, &'static str)> {
+    pub(super) fn prove(&self, claim: SymbolCandidate) -> Result<Function, (String, &'static str)> {
         match self.proof(&claim) {
             Ok((file_offset, entry)) => Ok(Function {
                 name: claim.name,
@@ -214,8 +216,8 @@ impl<'a> Elf<'a> {
         }
     }
 
-    fn proof(&self, claim: &Claim) -> Result<(u64, [u8; ENTRY_BYTES]), &'static str> {
-        if let Some(reason) = claim.against {
+    fn proof(&self, claim: &SymbolCandidate) -> Result<(u64, [u8; ENTRY_BYTES]), &'static str> {
+        if let Some(reason) = claim.rejection {
             return Err(reason);
         }
         if claim.size_bytes == 0 {
@@ -241,7 +243,7 @@ impl<'a> Elf<'a> {
         Ok((segment.file_offset + skip, entry))
     }
 
-    fn segment(&self, address: u64) -> Option<&Segment<'a>> {
+    fn segment(&self, address: u64) -> Option<&LoadSegment<'a>> {
         self.segments.iter().find(|segment| {
             address >= segment.address && address - segment.address < segment.bytes.len() as u64
         })
@@ -249,12 +251,12 @@ impl<'a> Elf<'a> {
 }
 
 /// A function that begins inside another one is a label, or one of the two sizes is wrong.
-fn speak_against_nested(claims: &mut [Claim]) {
+fn reject_nested(claims: &mut [SymbolCandidate]) {
     claims.sort_by_key(|claim| (claim.address, std::cmp::Reverse(claim.size_bytes)));
     let (mut begin, mut end) = (0, 0);
     for claim in claims {
         if claim.address > begin && claim.address < end {
-            claim.against = Some("it begins inside another function");
+            claim.rejection = Some("it begins inside another function");
         } else {
             begin = claim.address;
             end = end.max(claim.address.saturating_add(claim.size_bytes));
@@ -269,12 +271,12 @@ fn is_code<'a>(section: &impl object::ObjectSection<'a>) -> bool {
     }
 }
 
-fn segments<'a>(file: &ElfFile64<'a, LittleEndian>, bytes: &'a [u8]) -> Vec<Segment<'a>> {
+fn segments<'a>(file: &ElfFile64<'a, LittleEndian>, bytes: &'a [u8]) -> Vec<LoadSegment<'a>> {
     file.elf_program_headers()
         .iter()
         .filter(|header| header.p_type(LittleEndian) == PT_LOAD)
         .filter_map(|header| {
-            Some(Segment {
+            Some(LoadSegment {
                 address: header.p_vaddr(LittleEndian),
                 file_offset: header.p_offset(LittleEndian),
                 bytes: header.data(LittleEndian, bytes).ok()?,

@@ -41,7 +41,7 @@ const PADDING: u8 = 0xcc;
 /// Where a function's name and address came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Origin {
+pub enum SymbolOrigin {
     /// Go's function table, which survives stripping.
     Pclntab,
     /// The symbol table.
@@ -54,7 +54,7 @@ pub enum Origin {
     DebugFile,
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SymbolOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Pclntab => ".gopclntab",
@@ -78,7 +78,7 @@ pub struct Function {
     pub file_offset: u64,
     /// The first bytes of its code.
     pub entry: [u8; ENTRY_BYTES],
-    pub origin: Origin,
+    pub origin: SymbolOrigin,
     /// The source file, such as `github.com/lxc/lxd/lxd/api_cluster.go`. Known only for Go functions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<Box<str>>,
@@ -132,14 +132,14 @@ pub struct Symbols {
 }
 
 /// A function as a table lists it, not yet verified.
-pub(crate) struct Claim {
+pub(crate) struct SymbolCandidate {
     name: String,
     address: u64,
     size_bytes: u64,
-    origin: Origin,
+    origin: SymbolOrigin,
     file: Option<Box<str>>,
     /// A reason to reject it that was found while reading the table.
-    against: Option<&'static str>,
+    rejection: Option<&'static str>,
 }
 
 impl Symbols {
@@ -156,12 +156,12 @@ impl Symbols {
             Ok(found) => claims.extend(found),
             Err(problem) => problems.extend(problem),
         }
-        claims.extend(elf.claims(Origin::Symtab));
-        claims.extend(elf.claims(Origin::Dynsym));
+        claims.extend(elf.claims(SymbolOrigin::Symtab));
+        claims.extend(elf.claims(SymbolOrigin::Dynsym));
         match elf.mini_debug_info() {
             None => {}
             Some(Ok(bytes)) => match Elf::parse(&bytes) {
-                Ok(mini) => claims.extend(mini.claims_as(Origin::MiniDebugInfo)),
+                Ok(mini) => claims.extend(mini.claims_as(SymbolOrigin::MiniDebugInfo)),
                 Err(error) => problems.push(format!(".gnu_debugdata: {error}")),
             },
             Some(Err(problem)) => problems.push(format!(".gnu_debugdata: {problem}")),
@@ -169,12 +169,12 @@ impl Symbols {
         if let Some(bytes) = debug_file {
             let debug = Elf::parse(bytes)?;
             same_build(&elf, &debug)?;
-            claims.extend(debug.claims_as(Origin::DebugFile));
+            claims.extend(debug.claims_as(SymbolOrigin::DebugFile));
         }
         Ok(Self::prove(&elf, claims, problems))
     }
 
-    fn prove(elf: &Elf<'_>, claims: Vec<Claim>, problems: Vec<String>) -> Self {
+    fn prove(elf: &Elf<'_>, claims: Vec<SymbolCandidate>, problems: Vec<String>) -> Self {
         let mut functions = Vec::with_capacity(claims.len());
         let mut unproven = HashMap::new();
         for claim in claims {

@@ -20,7 +20,7 @@
 //!
 //! Source: `runtime/symtab.go`, `runtime/runtime2.go`, `cmd/link/internal/ld/pcln.go` of Go 1.18 to 1.26.
 
-use super::{Claim, MAX_NAME_BYTES, Origin, PADDING, elf::Elf};
+use super::{MAX_NAME_BYTES, PADDING, SymbolCandidate, SymbolOrigin, elf::Elf};
 
 /// In a position-independent program the table needs relocations, and is in the second section.
 const SECTIONS: [&str; 2] = [".gopclntab", ".data.rel.ro.gopclntab"];
@@ -50,11 +50,12 @@ const WORD_TEXT: u64 = 22;
 ///
 /// # Errors
 /// `None` if there is no table, otherwise why it is unusable.
-pub(super) fn claims(elf: &Elf<'_>) -> Result<Vec<Claim>, Option<String>> {
+pub(super) fn claims(elf: &Elf<'_>) -> Result<Vec<SymbolCandidate>, Option<String>> {
     let Some((address, bytes)) = locate(elf) else {
         return Err(None);
     };
-    let table = Table::parse(address, bytes).map_err(|why| Some(format!(".gopclntab: {why}")))?;
+    let table =
+        GoFunctionTable::parse(address, bytes).map_err(|why| Some(format!(".gopclntab: {why}")))?;
     let text = table
         .text_start(elf)
         .map_err(|why| Some(format!(".gopclntab: {why}")))?;
@@ -67,14 +68,14 @@ fn locate<'a>(elf: &Elf<'a>) -> Option<(u64, &'a [u8])> {
         return Some(found);
     }
     elf.data_segments().find_map(|(address, bytes)| {
-        let at = (0..bytes.len())
-            .step_by(PAIR_BYTES)
-            .find(|at| Table::parse(0, &bytes[*at..]).is_ok_and(|table| table.is_sound()))?;
+        let at = (0..bytes.len()).step_by(PAIR_BYTES).find(|at| {
+            GoFunctionTable::parse(0, &bytes[*at..]).is_ok_and(|table| table.is_sound())
+        })?;
         Some((address.checked_add(at as u64)?, &bytes[at..]))
     })
 }
 
-struct Table<'a> {
+struct GoFunctionTable<'a> {
     address: u64,
     count: usize,
     header_text: u64,
@@ -90,7 +91,7 @@ struct Table<'a> {
 }
 
 /// One function of the table.
-struct Entry<'a> {
+struct GoFunction<'a> {
     offset: u32,
     next: u32,
     /// The first byte after its code, if it has a stack table.
@@ -99,7 +100,7 @@ struct Entry<'a> {
     file: Option<&'a str>,
 }
 
-impl<'a> Table<'a> {
+impl<'a> GoFunctionTable<'a> {
     fn parse(address: u64, bytes: &'a [u8]) -> Result<Self, String> {
         let head = bytes
             .first_chunk::<HEAD_BYTES>()
@@ -144,7 +145,7 @@ impl<'a> Table<'a> {
         (0..self.count).all(|index| self.entry(index).is_some())
     }
 
-    fn entry(&self, index: usize) -> Option<Entry<'a>> {
+    fn entry(&self, index: usize) -> Option<GoFunction<'a>> {
         let pair = index.checked_mul(PAIR_BYTES)?;
         let offset = u32_at(self.functions, pair)?;
         let next = u32_at(self.functions, pair + PAIR_BYTES)?;
@@ -163,7 +164,7 @@ impl<'a> Table<'a> {
         } else {
             Some(u64::from(offset) + covered_bytes(self.pc_tables.get(stack..)?)?)
         };
-        Some(Entry {
+        Some(GoFunction {
             offset,
             next,
             code_end,
@@ -190,7 +191,7 @@ impl<'a> Table<'a> {
             .filter(|name| !name.is_empty())
     }
 
-    fn entries(&self) -> impl Iterator<Item = Entry<'a>> {
+    fn entries(&self) -> impl Iterator<Item = GoFunction<'a>> {
         (0..self.count).map_while(|index| self.entry(index))
     }
 
@@ -212,7 +213,7 @@ impl<'a> Table<'a> {
         let mut tried = Vec::new();
         for (from, text) in candidates {
             let Some(text) = text else { continue };
-            match self.speaks_against(elf, text) {
+            match self.rejection(elf, text) {
                 None => return Ok(text),
                 Some(why) => tried.push(format!("{text:#x} of {from} is not proven: {why}")),
             }
@@ -224,7 +225,7 @@ impl<'a> Table<'a> {
     }
 
     /// The reason to reject this text start; `None` if the gaps confirm it.
-    fn speaks_against(&self, elf: &Elf<'_>, text: u64) -> Option<String> {
+    fn rejection(&self, elf: &Elf<'_>, text: u64) -> Option<String> {
         let (mut gaps, mut odd) = (0, 0);
         for entry in self.entries() {
             let Some(filled) = self.gap_is_filled(elf, text, &entry) else {
@@ -241,7 +242,7 @@ impl<'a> Table<'a> {
     }
 
     /// Whether padding fills the gap after a function; `None` without a gap or a known end of the code.
-    fn gap_is_filled(&self, elf: &Elf<'_>, text: u64, entry: &Entry<'_>) -> Option<bool> {
+    fn gap_is_filled(&self, elf: &Elf<'_>, text: u64, entry: &GoFunction<'_>) -> Option<bool> {
         let (end, next) = (entry.code_end?, u64::from(entry.next));
         if end == next || next - end.min(next) >= MAX_GAP_BYTES {
             return None;
@@ -256,7 +257,7 @@ impl<'a> Table<'a> {
         Some(gap.is_some_and(|gap| gap.iter().all(|byte| *byte == PADDING)))
     }
 
-    fn claims(&self, elf: &Elf<'_>, text: u64) -> Vec<Claim> {
+    fn claims(&self, elf: &Elf<'_>, text: u64) -> Vec<SymbolCandidate> {
         let mut before = true;
         self.entries()
             .map(|entry| {
@@ -265,13 +266,13 @@ impl<'a> Table<'a> {
                     .then_some("the gap before or after it is not linker padding");
                 before = behind;
                 let end = entry.code_end.unwrap_or(u64::from(entry.next));
-                Claim {
+                SymbolCandidate {
                     name: entry.name.to_owned(),
                     address: text.saturating_add(u64::from(entry.offset)),
                     size_bytes: end.saturating_sub(u64::from(entry.offset)),
-                    origin: Origin::Pclntab,
+                    origin: SymbolOrigin::Pclntab,
                     file: entry.file.map(Box::from),
-                    against,
+                    rejection: against,
                 }
             })
             .collect()

@@ -12,7 +12,7 @@ const TEXT_BYTES: usize = 0x1000;
 const HEAD_BYTES: usize = 64 + 2 * 56;
 /// The text start to write into the header.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Header {
+enum HeaderTextStart {
     Right,
     /// As if Go's text began where `.text` does.
     StartOfSection,
@@ -20,7 +20,7 @@ enum Header {
     Zero,
 }
 
-struct Made {
+struct SyntheticElf {
     names: Vec<String>,
     bytes: Vec<u8>,
 }
@@ -36,7 +36,7 @@ fn code_bytes(index: usize) -> usize {
 
 /// A program without sections: a code segment, and a data segment with the optional module data and
 /// the table.
-fn go_program(names: &[&str], header: Header, module: bool) -> Made {
+fn go_program(names: &[&str], header: HeaderTextStart, module: bool) -> SyntheticElf {
     let names: Vec<String> = (0..40)
         .map(|index| {
             names
@@ -70,10 +70,10 @@ fn go_program(names: &[&str], header: Header, module: bool) -> Made {
     bytes.extend_from_slice(&text);
     bytes.extend_from_slice(&data);
     write_head(&mut bytes, text.len(), data.len());
-    Made { names, bytes }
+    SyntheticElf { names, bytes }
 }
 
-fn table(names: &[String], header: Header) -> (Vec<u8>, u64, u64) {
+fn table(names: &[String], header: HeaderTextStart) -> (Vec<u8>, u64, u64) {
     let (mut name_bytes, mut pc_tables) = (vec![0], vec![0]);
     let pairs_bytes = names.len() * 8 + 4;
     let (mut pairs, mut descriptors) = (Vec::new(), Vec::new());
@@ -103,9 +103,9 @@ fn table(names: &[String], header: Header) -> (Vec<u8>, u64, u64) {
     let files = b"a.go\0example.org/app/run.go\0";
     let functions_at = files_at + files.len() as u64;
     let text = match header {
-        Header::Right => TEXT_ADDRESS + GO_TEXT_SKIP,
-        Header::StartOfSection => TEXT_ADDRESS,
-        Header::Zero => 0,
+        HeaderTextStart::Right => TEXT_ADDRESS + GO_TEXT_SKIP,
+        HeaderTextStart::StartOfSection => TEXT_ADDRESS,
+        HeaderTextStart::Zero => 0,
     };
     let mut out = 0xffff_fff1_u32.to_le_bytes().to_vec();
     out.extend([0, 0, 1, 8]);
@@ -158,12 +158,12 @@ fn write_head(bytes: &mut [u8], text_bytes: usize, data_bytes: usize) {
 }
 
 #[test]
-fn go_functions_are_found_wherever_the_start_of_the_text_is_told() {
+fn go_functions_are_found_with_each_source_of_the_text_start() {
     for (header, module) in [
-        (Header::Right, false),
-        (Header::Zero, true),
+        (HeaderTextStart::Right, false),
+        (HeaderTextStart::Zero, true),
         // The header is wrong by the distance that cgo makes: the gaps disprove it, the module data is right.
-        (Header::StartOfSection, true),
+        (HeaderTextStart::StartOfSection, true),
     ] {
         let made = go_program(&["main.main", "main.(*App).run.func3.5"], header, module);
         let symbols = Symbols::read(&made.bytes, None).unwrap();
@@ -176,7 +176,7 @@ fn go_functions_are_found_wherever_the_start_of_the_text_is_told() {
             size_bytes: 21,
             file_offset: 0x1000 + GO_TEXT_SKIP + 64,
             entry: [0x50; 8],
-            origin: Origin::Pclntab,
+            origin: SymbolOrigin::Pclntab,
             file: Some("example.org/app/run.go".into()),
         };
         assert_eq!(*function, expected, "{header:?}");
@@ -185,7 +185,7 @@ fn go_functions_are_found_wherever_the_start_of_the_text_is_told() {
 
 #[test]
 fn a_start_of_the_text_that_is_not_proven_gives_no_function() {
-    let made = go_program(&[], Header::StartOfSection, false);
+    let made = go_program(&[], HeaderTextStart::StartOfSection, false);
     let symbols = Symbols::read(&made.bytes, None).unwrap();
     assert_eq!(symbols.functions(), []);
     let problem = &symbols.problems()[0];
@@ -195,15 +195,15 @@ fn a_start_of_the_text_that_is_not_proven_gives_no_function() {
     );
     let error = symbols.find("main.f1").unwrap_err().to_string();
     assert!(error.contains("not proven"), "{error}");
-    let made = go_program(&[], Header::Zero, false);
+    let made = go_program(&[], HeaderTextStart::Zero, false);
     let symbols = Symbols::read(&made.bytes, None).unwrap();
     assert!(symbols.problems()[0].contains("nowhere to be found"));
 }
 
 #[test]
-fn one_function_with_something_else_around_it_is_not_handed_out() {
+fn a_function_with_bad_padding_is_rejected() {
     let names: Vec<String> = (0..40).map(|index| format!("main.f{index}")).collect();
-    let mut made = go_program(&[], Header::Right, false);
+    let mut made = go_program(&[], HeaderTextStart::Right, false);
     // With so few gaps, a single bad one invalidates the whole table.
     let gap = 0x1000 + usize::try_from(GO_TEXT_SKIP).unwrap() + 64 + code_bytes(1);
     made.bytes[gap] = 0x90;
@@ -220,7 +220,7 @@ fn one_function_with_something_else_around_it_is_not_handed_out() {
 fn names_are_exact_and_several_of_one_name_need_an_address() {
     let made = go_program(
         &["main.g[...]", "main.h", "main.g[...]"],
-        Header::Right,
+        HeaderTextStart::Right,
         false,
     );
     let symbols = Symbols::read(&made.bytes, None).unwrap();
@@ -258,8 +258,8 @@ fn names_are_exact_and_several_of_one_name_need_an_address() {
 }
 
 #[test]
-fn what_is_no_program_for_this_machine_is_refused() {
-    let made = go_program(&[], Header::Right, false).bytes;
+fn other_formats_and_architectures_are_refused() {
+    let made = go_program(&[], HeaderTextStart::Right, false).bytes;
     let with = |at: usize, byte: u8| {
         let mut bytes = made.clone();
         bytes[at] = byte;
@@ -299,7 +299,7 @@ fn our_own_program_is_read_by_its_symbol_table_and_is_its_own_debug_file() {
     let symbols = Symbols::read(&own, Some(&own)).unwrap_or_else(|error| panic!("{error}"));
     let subject = symbols.find("harness_symbols_test_subject").unwrap();
     let main = symbols.find("main").unwrap();
-    assert_eq!(subject.origin, Origin::Symtab);
+    assert_eq!(subject.origin, SymbolOrigin::Symtab);
     // The load bias is a multiple of the page size.
     let loaded = harness_symbols_test_subject as extern "C" fn(u64) -> u64 as usize as u64;
     assert_eq!(loaded & 0xfff, subject.address & 0xfff);
@@ -307,7 +307,7 @@ fn our_own_program_is_read_by_its_symbol_table_and_is_its_own_debug_file() {
     assert_eq!(harness_symbols_test_subject(0), 0x5a5a_1234);
     let from = usize::try_from(subject.file_offset).unwrap();
     assert_eq!(own[from..from + ENTRY_BYTES], subject.entry);
-    let made = go_program(&[], Header::Right, false);
+    let made = go_program(&[], HeaderTextStart::Right, false);
     assert!(matches!(
         Symbols::read(&made.bytes, Some(&own)),
         Err(SymbolError::OtherBuild { .. })
@@ -336,7 +336,7 @@ proptest! {
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..24),
         in_tables in any::<bool>(),
     ) {
-        let header = if zero { Header::Zero } else { Header::Right };
+        let header = if zero { HeaderTextStart::Zero } else { HeaderTextStart::Right };
         let mut bytes = go_program(&[], header, true).bytes;
         let from = if in_tables { 0x1000 + TEXT_BYTES } else { 0 };
         for (index, byte) in changes {

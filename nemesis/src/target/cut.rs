@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_cut_from_himself() {
+    fn a_node_is_not_cut_from_itself() {
         let mut cut = Cut::default();
         cut.add(3, 3);
         assert!(cut.is_empty());

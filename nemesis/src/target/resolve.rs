@@ -11,7 +11,7 @@ use super::{Count, Selector, Target, Targets, cut::Cut};
 
 /// The known state of the cluster at the injection. Nodes are indices into `nodes`.
 #[derive(Clone, Copy, Debug)]
-pub struct Facts<'a> {
+pub struct TargetFacts<'a> {
     pub nodes: &'a [String],
     /// `None` if no leader is known.
     pub leader: Option<usize>,
@@ -40,7 +40,7 @@ pub struct Resolved {
 pub enum ResolveError {
     /// For example, the minority of two voters.
     #[error("{target} selects no node ({detail})")]
-    Nobody { target: String, detail: String },
+    NoNode { target: String, detail: String },
     /// The plan's permutation does not match the nodes.
     #[error("the plan was made for {planned} nodes, and there are {nodes}")]
     OtherNodes { planned: usize, nodes: usize },
@@ -60,7 +60,7 @@ pub(crate) fn resolve(
     targets: Targets,
     target: &Target,
     order: &[u32],
-    facts: &Facts<'_>,
+    facts: &TargetFacts<'_>,
 ) -> Result<Resolved, ResolveError> {
     if !targets.accepts(target) {
         return Err(ResolveError::NotOffered {
@@ -68,7 +68,7 @@ pub(crate) fn resolve(
             target: target.to_string(),
         });
     }
-    let situation = Situation::new(kind, target, order, facts)?;
+    let situation = TargetResolver::new(kind, target, order, facts)?;
     match (targets, target) {
         (_, Target::Random) => Err(ResolveError::NotDrawn),
         (Targets::Sides, target) => situation.partition(target),
@@ -82,7 +82,7 @@ pub(crate) fn resolve(
 }
 
 /// The facts, with the order checked and the fallbacks applied.
-struct Situation<'a> {
+struct TargetResolver<'a> {
     kind: &'a str,
     names: &'a [String],
     /// All nodes, members first.
@@ -97,12 +97,12 @@ struct Situation<'a> {
     notes: Vec<String>,
 }
 
-impl<'a> Situation<'a> {
+impl<'a> TargetResolver<'a> {
     fn new(
         kind: &'a str,
         target: &Target,
         order: &[u32],
-        facts: &Facts<'a>,
+        facts: &TargetFacts<'a>,
     ) -> Result<Self, ResolveError> {
         let count = facts.nodes.len();
         let order: Vec<usize> = order.iter().map(|at| *at as usize).collect();
@@ -188,7 +188,7 @@ impl<'a> Situation<'a> {
             Selector::List(names) => self.named(names)?,
         };
         if chosen.is_empty() {
-            return Err(ResolveError::Nobody {
+            return Err(ResolveError::NoNode {
                 target: selector.to_string(),
                 detail: match selector {
                     Selector::Subject => "the operation is about no node of the lab".to_owned(),
@@ -200,11 +200,11 @@ impl<'a> Situation<'a> {
     }
 
     fn named(&self, names: &[String]) -> Result<Vec<usize>, ResolveError> {
-        let place = |name: &String| {
+        let index = |name: &String| {
             let found = self.names.iter().position(|node| node == name);
             found.ok_or_else(|| ResolveError::NoSuchNode(name.clone()))
         };
-        names.iter().map(place).collect()
+        names.iter().map(index).collect()
     }
 
     /// A voter that is not the leader.
@@ -215,7 +215,7 @@ impl<'a> Situation<'a> {
         };
         let can_lead = |at: &usize| Some(*at) != self.leader && self.voters.contains(at);
         let Some(successor) = candidates.into_iter().find(can_lead) else {
-            return Err(ResolveError::Nobody {
+            return Err(ResolveError::NoNode {
                 target: selector.to_string(),
                 detail: "none of them is a voter other than the leader".to_owned(),
             });
@@ -278,7 +278,7 @@ impl<'a> Situation<'a> {
             Target::Random => return Err(ResolveError::NotDrawn),
         };
         if cut.is_empty() {
-            return Err(ResolveError::Nobody {
+            return Err(ResolveError::NoNode {
                 target: target.to_string(),
                 detail: format!("no pair to separate among {} nodes", self.order.len()),
             });
@@ -371,11 +371,11 @@ impl<'a> Situation<'a> {
     }
 
     /// The remaining nodes, in the plan's order.
-    fn others(&self, but: &[usize]) -> Vec<usize> {
+    fn others(&self, except: &[usize]) -> Vec<usize> {
         self.order
             .iter()
             .copied()
-            .filter(|at| !but.contains(at))
+            .filter(|at| !except.contains(at))
             .collect()
     }
 

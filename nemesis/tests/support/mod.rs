@@ -16,10 +16,10 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::{
-    fault::{LedgerLine, Step},
+    fault::{LedgerLine, LedgerStep},
     frame::{
         guard::{GuardEnd, GuardHealed, GuardRequest},
-        message::Clock as Clock2,
+        message::ClockReading as Clock2,
         signal::{SignalEnd, SignalName, SignalRequest},
     },
 };
@@ -32,21 +32,21 @@ use harness_lab::{
         Fire, Keep, Probe, ProbeArmed, ProbeDriver, ProbeEnd, ProbeError, ProbeHit, ProbeMethod,
         ProbeSignal,
     },
-    watch::{WatchHit, WatchRequest, Watches, Watching},
+    watch::{NodeWatch, WatchHit, WatchRequest, Watches},
 };
 use harness_nemesis::{
-    exec::{Clock, GuardSetting, Ledger, Members, NemesisEvent, NemesisLog, Setup},
+    exec::{GuardSetting, JournalClock, Ledger, Members, NemesisEvent, NemesisLog, Setup},
     fault::script::{NOTES, is_heal},
     faults,
     plan::{Planned, Schedule, parse::parse_target},
-    points::{Functions, Point, PointError},
-    symbols::{Function, Origin, SymbolError},
+    points::{ArmedPoint, Functions, PointError},
+    symbols::{Function, SymbolError, SymbolOrigin},
 };
 
 /// How a simulated node behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mood {
-    Well,
+pub enum NodeBehaviour {
+    Healthy,
     /// Every call fails at once.
     Unreachable,
     /// Every call waits for ever, as no real transport does.
@@ -58,13 +58,13 @@ pub enum Mood {
     /// SIGTERM is answered too late.
     SlowToStop,
     /// A service undoes scripted faults at once.
-    Resists,
+    UndoesFaults,
     /// Its kernel supports no scripted fault.
-    Lacks,
+    LacksSupport,
 }
 
 pub struct SimNode {
-    pub mood: Mood,
+    pub behaviour: NodeBehaviour,
     pub marker: Option<String>,
     /// Packets dropped, by peer; none: no table.
     pub table: Option<BTreeMap<IpAddr, u64>>,
@@ -104,7 +104,7 @@ pub struct World {
     /// Whether the transports offer an agent, besides running commands.
     pub has_agents: bool,
     /// The output of the reboot check: capabilities, boot id and pid namespace.
-    pub looks: String,
+    pub reboot_check_output: String,
     pub members: Vec<String>,
     /// Logs and files that are watched, by node.
     pub watches: Vec<SimWatch>,
@@ -156,7 +156,7 @@ impl Members for SimMembers {
         self.names.clone()
     }
 
-    fn wipings(&self, _node: &str) -> u64 {
+    fn wipe_count(&self, _node: &str) -> u64 {
         self.sim.world().wipings
     }
 }
@@ -165,7 +165,7 @@ fn address(at: usize) -> IpAddr {
     IpAddr::from([10, 77, 0, u8::try_from(at + 11).expect("few nodes")])
 }
 
-fn place(address: IpAddr) -> usize {
+fn node_index(address: IpAddr) -> usize {
     let IpAddr::V4(address) = address else {
         panic!("the simulation has IPv4 only")
     };
@@ -175,7 +175,7 @@ fn place(address: IpAddr) -> usize {
 impl Sim {
     pub fn new(count: usize) -> Self {
         let node = |at: usize| SimNode {
-            mood: Mood::Well,
+            behaviour: NodeBehaviour::Healthy,
             marker: Some(format!(
                 r#"{{"format_version":1,"lab":"x","node":"n{}","provider":"lxc"}}"#,
                 at + 1
@@ -202,7 +202,8 @@ impl Sim {
             wipings: 0,
             armed: Vec::new(),
             has_agents: false,
-            looks: "CapEff:\t000001fffcfeffff\nboot-of-a-node\npid:[4026531836]\n".to_owned(),
+            reboot_check_output: "CapEff:\t000001fffcfeffff\nboot-of-a-node\npid:[4026531836]\n"
+                .to_owned(),
             members: (1..=count).map(|at| format!("n{at}")).collect(),
             watches: Vec::new(),
             closed_ports: Vec::new(),
@@ -221,8 +222,8 @@ impl Sim {
             .expect("no test panics while it holds the world")
     }
 
-    pub fn mood(&self, at: usize, mood: Mood) {
-        self.world().nodes[at].mood = mood;
+    pub fn set_behaviour(&self, at: usize, behaviour: NodeBehaviour) {
+        self.world().nodes[at].behaviour = behaviour;
     }
 
     pub fn nodes(&self) -> Vec<Node> {
@@ -245,7 +246,7 @@ impl Sim {
         Setup {
             nodes: self.nodes(),
             members: None,
-            can: Capabilities {
+            capabilities: Capabilities {
                 start: Some(system.clone()),
                 stop: Some(system.clone()),
                 kill: Some(system.clone()),
@@ -303,7 +304,7 @@ impl Sim {
     }
 
     /// Fires the watches of this node.
-    pub fn sees(&self, at: usize, path: &str, text: &str) {
+    pub fn fire_watches(&self, at: usize, path: &str, text: &str) {
         let mut world = self.world();
         let (here, elsewhere) = std::mem::take(&mut world.watches)
             .into_iter()
@@ -403,7 +404,7 @@ impl Sim {
             .iter()
             .filter(|line| line.fault == fault)
             .find_map(|line| match &line.step {
-                Step::NotObserved { reason } | Step::HealFailed { reason, .. } => {
+                LedgerStep::NotObserved { reason } | LedgerStep::HealFailed { reason, .. } => {
                     Some(reason.clone())
                 }
                 _ => None,
@@ -418,7 +419,7 @@ impl Sim {
             .iter()
             .filter(|line| line.fault == fault)
             .find_map(|line| match &line.step {
-                Step::Intend(intent) => Some(intent.label.clone()),
+                LedgerStep::Intend(intent) => Some(intent.label.clone()),
                 _ => None,
             });
         label.expect("an intent in the ledger")
@@ -430,7 +431,7 @@ impl Sim {
             .table
             .iter()
             .flat_map(|table| table.keys())
-            .map(|ip| place(*ip))
+            .map(|ip| node_index(*ip))
             .collect()
     }
 
@@ -446,17 +447,17 @@ impl Sim {
     }
 }
 
-fn word(step: &Step) -> &'static str {
+fn word(step: &LedgerStep) -> &'static str {
     match step {
-        Step::Intend(_) => "intend",
-        Step::Triggered(_) => "triggered",
-        Step::Asked => "asked",
-        Step::Observed { .. } => "observed",
-        Step::NotObserved { .. } => "not-observed",
-        Step::HealAsked => "heal-asked",
-        Step::Healed { .. } => "healed",
-        Step::HealFailed { .. } => "heal-failed",
-        Step::SelfHealed { .. } => "self-healed",
+        LedgerStep::Intend(_) => "intend",
+        LedgerStep::Triggered(_) => "triggered",
+        LedgerStep::Asked => "asked",
+        LedgerStep::Observed { .. } => "observed",
+        LedgerStep::NotObserved { .. } => "not-observed",
+        LedgerStep::HealAsked => "heal-asked",
+        LedgerStep::Healed { .. } => "healed",
+        LedgerStep::HealFailed { .. } => "heal-failed",
+        LedgerStep::SelfHealed { .. } => "self-healed",
     }
 }
 
@@ -484,7 +485,7 @@ impl NemesisLog for Sim {
 #[derive(Default)]
 pub struct SimClock(AtomicU64);
 
-impl Clock for SimClock {
+impl JournalClock for SimClock {
     fn run_ns(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed)
     }
@@ -522,8 +523,13 @@ pub fn plan(faults: Vec<Planned>) -> Schedule {
 }
 
 /// Simulates the scripts of a scripted fault, recognised by the protocol of `fault::script`.
-fn condition(world: &mut World, at: usize, name: &str, script: &str) -> Result<String, String> {
-    let mood = world.nodes[at].mood;
+fn run_fault_script(
+    world: &mut World,
+    at: usize,
+    name: &str,
+    script: &str,
+) -> Result<String, String> {
+    let behaviour = world.nodes[at].behaviour;
     let fault = script.split("notes=/var/lib/harness/faults/").nth(1);
     let fault: Option<u32> = fault.and_then(|rest| rest.lines().next()?.parse().ok());
     let mut trace = |what: String| world.trace.push(format!("{name} {what}"));
@@ -539,7 +545,7 @@ fn condition(world: &mut World, at: usize, name: &str, script: &str) -> Result<S
                 .map(|fault| format!("fault {fault}: undone\n"))
                 .collect())
         }
-        None if mood == Mood::Lacks => {
+        None if behaviour == NodeBehaviour::LacksSupport => {
             Ok("lacks it is not in this kernel\nmend take another\n".to_owned())
         }
         None => Ok(String::new()),
@@ -558,8 +564,13 @@ fn condition(world: &mut World, at: usize, name: &str, script: &str) -> Result<S
             }
             .to_owned())
         }
-        Some(_) if mood == Mood::Resists => Ok("unseen it is as it was\n".to_owned()),
-        Some(fault) if mood == Mood::IgnoresRules || !world.nodes[at].notes.contains(&fault) => {
+        Some(_) if behaviour == NodeBehaviour::UndoesFaults => {
+            Ok("unseen it is as it was\n".to_owned())
+        }
+        Some(fault)
+            if behaviour == NodeBehaviour::IgnoresRules
+                || !world.nodes[at].notes.contains(&fault) =>
+        {
             Ok("unseen it does not hold\n".to_owned())
         }
         Some(_) => Ok("seen it holds\n".to_owned()),
@@ -575,14 +586,14 @@ struct SimTransport {
 impl SimTransport {
     /// Fails or hangs if the node is set to. Called at the start of a request.
     async fn answer(&self) -> Result<(), TransportError> {
-        let mood = self.sim.world().nodes[self.at].mood;
-        match mood {
-            Mood::Unreachable => Err(TransportError::Unreachable {
+        let behaviour = self.sim.world().nodes[self.at].behaviour;
+        match behaviour {
+            NodeBehaviour::Unreachable => Err(TransportError::Unreachable {
                 node: self.name.clone(),
                 address: address(self.at).to_string(),
                 source: io::ErrorKind::HostUnreachable.into(),
             }),
-            Mood::Hangs => std::future::pending().await,
+            NodeBehaviour::Hangs => std::future::pending().await,
             _ => Ok(()),
         }
     }
@@ -592,7 +603,7 @@ impl SimTransport {
         let name = &self.name;
         world.scripts.push((name.clone(), script.to_owned()));
         if script.contains(NOTES) || script.contains("lacks()") {
-            return condition(&mut world, self.at, name, script);
+            return run_fault_script(&mut world, self.at, name, script);
         }
         if script.ends_with("nft -f -") {
             let text = String::from_utf8_lossy(stdin);
@@ -607,7 +618,7 @@ impl SimTransport {
                 .collect();
             world.trace.push(format!("{name} drops {}", peers.len()));
             let node = &mut world.nodes[self.at];
-            if node.mood != Mood::IgnoresRules {
+            if node.behaviour != NodeBehaviour::IgnoresRules {
                 node.table = (!peers.is_empty()).then_some(peers);
             }
             return Ok(String::new());
@@ -624,7 +635,7 @@ impl SimTransport {
             return Ok(format!(r#"{{"nftables": [{{"metainfo": {{}}}}{ours}]}}"#));
         }
         if script.ends_with("list table inet harness") {
-            let ignores = world.nodes[self.at].mood == Mood::IgnoresRules;
+            let ignores = world.nodes[self.at].behaviour == NodeBehaviour::IgnoresRules;
             let rule = |(ip, packets): (&IpAddr, &u64)| {
                 format!(
                     r#", {{"rule": {{"expr": [{{"match": {{"right": "{ip}"}}}}, {{"counter": {{"packets": {packets}}}}}, {{"drop": null}}]}}}}"#
@@ -640,7 +651,7 @@ impl SimTransport {
             };
         }
         if script.starts_with("grep CapEff") {
-            return Ok(world.looks.clone());
+            return Ok(world.reboot_check_output.clone());
         }
         match script {
             "start-it" | "resume-it" => {
@@ -773,7 +784,7 @@ impl Transport for SimTransport {
         let dropped = {
             let mut world = self.sim.world();
             let own = address(self.at);
-            let peer = place(to.ip());
+            let peer = node_index(to.ip());
             let count = |node: &mut SimNode, of: IpAddr| {
                 node.table
                     .as_mut()
@@ -872,11 +883,11 @@ impl Agent for SimTransport {
         node.boots += 1;
         (node.pid, node.frozen, node.table) = (None, false, None);
         if !node.boot_time.is_zero() {
-            node.mood = Mood::Unreachable;
+            node.behaviour = NodeBehaviour::Unreachable;
             let (sim, at, boot_time) = (self.sim.clone(), self.at, node.boot_time);
             tokio::spawn(async move {
                 tokio::time::sleep(boot_time).await;
-                sim.mood(at, Mood::Well);
+                sim.set_behaviour(at, NodeBehaviour::Healthy);
             });
         }
         Ok(())
@@ -885,7 +896,7 @@ impl Agent for SimTransport {
 
 #[async_trait]
 impl Watches for SimTransport {
-    async fn watch(&self, request: WatchRequest) -> Result<Watching, TransportError> {
+    async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError> {
         let mut world = self.sim.world();
         if let Some(why) = &world.no_watches {
             return Err(TransportError::Refused {
@@ -894,7 +905,7 @@ impl Watches for SimTransport {
                 source: io::Error::other(why.clone()),
             });
         }
-        let (watching, ended) = Watching::new(&self.name);
+        let (watching, ended) = NodeWatch::new(&self.name);
         world.watches.push(SimWatch {
             at: self.at,
             request,
@@ -913,7 +924,7 @@ impl Functions for Sim {
         function: &str,
         fire: Fire,
         _keep: Option<Keep>,
-    ) -> Result<Point, PointError> {
+    ) -> Result<ArmedPoint, PointError> {
         assert_eq!(program, Path::new("/usr/bin/sim"));
         if function != RUN {
             return Err(PointError::Symbol {
@@ -957,11 +968,11 @@ impl Functions for Sim {
             }
             let mut world = sim.world();
             world.trace.push(format!("n{} disarmed", at + 1));
-            let place = world
+            let index = world
                 .armed
                 .iter()
                 .position(|probe| probe.progress.same_channel(&progress));
-            let hits = place.map_or(0, |place| world.armed.remove(place).hits);
+            let hits = index.map_or(0, |index| world.armed.remove(index).hits);
             let end = ProbeEnd {
                 hits: vec![hits],
                 elsewhere: 0,
@@ -969,7 +980,7 @@ impl Functions for Sim {
             };
             progress.send_modify(|progress| progress.end = Some(Ok(end)));
         });
-        Ok(Point {
+        Ok(ArmedPoint {
             function: Function {
                 file: None,
                 name: function.to_owned(),
@@ -977,7 +988,7 @@ impl Functions for Sim {
                 size_bytes: 64,
                 file_offset: 0x1000,
                 entry: [0; 8],
-                origin: Origin::Symtab,
+                origin: SymbolOrigin::Symtab,
             },
             probe,
         })

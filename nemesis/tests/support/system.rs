@@ -6,12 +6,12 @@ use async_trait::async_trait;
 use harness_lab::{
     Kill, Leader, Node, Pause, Start, Stop,
     capability::{
-        CapabilityError, ChangeError, DataFolder, Invitation, Membership, Program, Seen, Transfer,
-        Wipe,
+        CapabilityError, ChangeError, DataFolder, Invitation, Membership, ProcessEvidence, Program,
+        Transfer, Wipe,
     },
 };
 
-use super::{Mood, Sim, SimNode, SimTransport};
+use super::{NodeBehaviour, Sim, SimNode, SimTransport};
 
 #[async_trait]
 impl Program for SimSystem {
@@ -33,7 +33,7 @@ impl SimSystem {
         node: &Node,
         what: &str,
         change: impl FnOnce(&mut SimNode, u32) -> Result<Option<u32>, &'static str> + Send,
-    ) -> Result<Seen, CapabilityError> {
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let sim = &self.0;
         let transport = SimTransport {
             sim: sim.clone(),
@@ -46,7 +46,7 @@ impl SimSystem {
         let fresh = world.next_pid;
         world.trace.push(format!("{} {what}", node.name));
         match change(&mut world.nodes[node.ordinal], fresh) {
-            Ok(pid) => Ok(Seen {
+            Ok(pid) => Ok(ProcessEvidence {
                 pid,
                 detail: format!("process {} {what}", pid.unwrap_or_default()),
             }),
@@ -61,9 +61,9 @@ impl SimSystem {
 
 #[async_trait]
 impl Start for SimSystem {
-    async fn start(&self, node: &Node) -> Result<Seen, CapabilityError> {
-        self.act(node, "started", |node, fresh| match node.mood {
-            Mood::WontStart => Err("exit code 1"),
+    async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        self.act(node, "started", |node, fresh| match node.behaviour {
+            NodeBehaviour::WontStart => Err("exit code 1"),
             _ => {
                 node.pid = node.pid.or(Some(fresh));
                 Ok(node.pid)
@@ -83,9 +83,13 @@ impl Start for SimSystem {
 
 #[async_trait]
 impl Stop for SimSystem {
-    async fn stop(&self, node: &Node, _at_ns: Option<i64>) -> Result<Seen, CapabilityError> {
-        self.act(node, "stopped", |node, _| match node.mood {
-            Mood::SlowToStop => Err("still there"),
+    async fn stop(
+        &self,
+        node: &Node,
+        _at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
+        self.act(node, "stopped", |node, _| match node.behaviour {
+            NodeBehaviour::SlowToStop => Err("still there"),
             _ => Ok(node.pid.take()),
         })
         .await
@@ -94,7 +98,7 @@ impl Stop for SimSystem {
 
 #[async_trait]
 impl Kill for SimSystem {
-    async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.act(node, "killed", |node, _| Ok(node.pid.take()))
             .await
     }
@@ -102,7 +106,7 @@ impl Kill for SimSystem {
 
 #[async_trait]
 impl Pause for SimSystem {
-    async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.act(node, "paused", |node, _| {
             node.frozen = node.pid.is_some();
             Ok(node.pid)
@@ -110,7 +114,7 @@ impl Pause for SimSystem {
         .await
     }
 
-    async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.act(node, "resumed", |node, _| {
             node.frozen = false;
             Ok(node.pid)
@@ -137,7 +141,7 @@ impl Leader for SimSystem {
 
 #[async_trait]
 impl Wipe for SimSystem {
-    async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.act(node, "wiped", |node, _| {
             node.wiped = true;
             Ok(node.pid.take())
@@ -152,7 +156,11 @@ impl Wipe for SimSystem {
 
 #[async_trait]
 impl Transfer for SimSystem {
-    async fn transfer(&self, _nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError> {
+    async fn transfer(
+        &self,
+        _nodes: &[Node],
+        to: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         self.0.world().leader = Some(to.ordinal);
         self.act(to, "leads", |node, _| Ok(node.pid)).await
     }
@@ -161,7 +169,7 @@ impl Transfer for SimSystem {
 /// As in a real cluster, a member cannot join again, and a node that is down cannot admit another.
 #[async_trait]
 impl Membership for SimSystem {
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.act(node, "stands by", |node, _| Ok(node.pid)).await
     }
 
@@ -216,7 +224,7 @@ impl Membership for SimSystem {
         Ok(self.0.world().members.clone())
     }
 
-    async fn takes_part(&self, node: &Node, _deadline: Duration) -> Result<bool, ChangeError> {
+    async fn can_access_data(&self, node: &Node, _deadline: Duration) -> Result<bool, ChangeError> {
         Ok(self.member(node).is_ok())
     }
 }
@@ -225,7 +233,7 @@ impl SimSystem {
     fn member(&self, node: &Node) -> Result<(), ChangeError> {
         let world = self.0.world();
         let there = &world.nodes[node.ordinal];
-        match there.pid.is_some() && !there.wiped && there.mood == Mood::Well {
+        match there.pid.is_some() && !there.wiped && there.behaviour == NodeBehaviour::Healthy {
             true => Ok(()),
             false => Err(no("not listening")),
         }

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use dqlite_wire::Value;
 use dqlite_wire::client::{
-    BeginMode, ClientError, Connection, DiscoverOptions, Limits, Step, TcpConnector, connect,
-    connect_leader,
+    BeginMode, ClientError, Connection, DiscoverOptions, Limits, TcpConnector, TransactionStep,
+    connect, connect_leader,
 };
 use dqlite_wire::outcome::Sent;
 use tokio::net::TcpStream;
@@ -155,9 +155,9 @@ async fn statements(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
 
 async fn transactions(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
     let steps = [
-        Step::exec("DELETE FROM kinds", []),
-        Step::exec("INSERT INTO kinds (i) VALUES (?)", [Value::Integer(1)]),
-        Step::query("SELECT count(*) FROM kinds", []),
+        TransactionStep::exec("DELETE FROM kinds", []),
+        TransactionStep::exec("INSERT INTO kinds (i) VALUES (?)", [Value::Integer(1)]),
+        TransactionStep::query("SELECT count(*) FROM kinds", []),
     ];
     println!(
         "run: {:?}",
@@ -166,8 +166,8 @@ async fn transactions(leader: &mut Connection<TcpStream>) -> Result<(), Failure>
             .await?
     );
     let steps = [
-        Step::exec("DELETE FROM kinds", []),
-        Step::exec("INSERT INTO nowhere VALUES (1)", []),
+        TransactionStep::exec("DELETE FROM kinds", []),
+        TransactionStep::exec("INSERT INTO nowhere VALUES (1)", []),
     ];
     let failed = leader
         .run_transaction(BeginMode::Deferred, &steps, DEADLINE)

@@ -86,7 +86,7 @@ pub mod outcome;
 pub mod raft;
 pub mod wire;
 
-pub use wire::error::{DecodeError, EncodeError, Fault};
+pub use wire::error::{DecodeError, DecodeFault, EncodeError};
 pub use wire::frame::{DEFAULT_MAX_MESSAGE_BYTES, Frame, FrameDecoder};
 pub use wire::header::{Header, Version};
 pub use wire::request::Request;

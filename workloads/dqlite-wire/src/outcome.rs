@@ -100,7 +100,7 @@ impl Rule {
         }
     }
 
-    const fn saying(self, message: &'static str) -> Self {
+    const fn with_message(self, message: &'static str) -> Self {
         Self {
             message: Some(message),
             ..self
@@ -167,13 +167,13 @@ pub const RULES: &[Rule] = &[
         "SQLite undid the statement; at COMMIT (deferred foreign keys) the transaction stays open: roll it back (observed)"),
     Rule::new(Data, Exact(1), "SQLITE_ERROR", Indeterminate,
         "a writing statement with RETURNING stepped to its first row, and SQLite may commit it as it is reset (read in 1.18)")
-        .saying("rows yielded"),
+        .with_message("rows yielded"),
     Rule::new(Data, Family(1), "SQLITE_ERROR", Failed,
         "not compiled, or refused as it ran (no such table, no transaction is active), or the barrier before it failed (observed)"),
     Rule::new(Data, Exact(100), "SQLITE_ROW", Indeterminate,
         "a statement that yields rows was sent as EXEC; one that writes (RETURNING) may be committed as it is reset (1.11; observed; the next write then aborts the node)"),
     Rule::new(Data, Exact(0), "SQLITE_OK", Failed,
-        "the text held no statement").saying("empty statement"),
+        "the text held no statement").with_message("empty statement"),
     Rule::new(Data, Exact(516), "SQLITE_ABORT_ROLLBACK", Failed,
         "SQLite rolled the transaction back"),
     Rule::new(Data, Exact(4), "SQLITE_ABORT", Indeterminate,
@@ -201,15 +201,15 @@ pub const RULES: &[Rule] = &[
     Rule::new(Cluster, Exact(BUSY), "SQLITE_BUSY", Failed,
         "another change is in progress; raft refused this one"),
     Rule::new(Cluster, Exact(1), "RAFT_BADID", Failed, "no such server: raft refused the change")
-        .saying("ID is not valid"),
+        .with_message("ID is not valid"),
     Rule::new(Cluster, Exact(1), "RAFT_DUPLICATEID", Failed,
-        "a server with this id is already there: raft refused the change").saying("ID already in use"),
+        "a server with this id is already there: raft refused the change").with_message("ID already in use"),
     Rule::new(Cluster, Exact(1), "RAFT_DUPLICATEADDRESS", Failed,
-        "a server with this address is already there: raft refused the change").saying("address already in use"),
+        "a server with this address is already there: raft refused the change").with_message("address already in use"),
     Rule::new(Cluster, Exact(1), "RAFT_BADROLE", Failed,
-        "the server has this role already, or there is no such role: raft refused the change").saying("role is not valid"),
+        "the server has this role already, or there is no such role: raft refused the change").with_message("role is not valid"),
     Rule::new(Cluster, Exact(1), "RAFT_NOCONNECTION", Failed,
-        "the server did not catch up, so its promotion was dropped before it was appended").saying("no connection"),
+        "the server did not catch up, so its promotion was dropped before it was appended").with_message("no connection"),
 ];
 
 /// Classifies an error response to this kind of request.
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn codes_prove_what_they_prove() {
+    fn codes_map_to_outcomes() {
         let table = [
             (Sent::Write, NOT_LEADER, "not leader", Failed),
             (Sent::Commit, NOT_LEADER, "not leader", Failed),

@@ -12,8 +12,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dqlite_wire::client::{
-    BeginMode, ClientError, Connection, Connector, Deadline, DiscoverOptions, Limits, LostCause,
-    Missed, NotSentCause, Phase, Step, StepResult, connect_leader,
+    AttemptError, BeginMode, ClientError, Connection, Connector, Deadline, DiscoverOptions, Limits,
+    LostCause, NotSentCause, StepResult, TransactionPhase, TransactionStep, connect_leader,
 };
 use dqlite_wire::outcome::{LEADERSHIP_LOST, NOT_LEADER, Outcome, Sent};
 use dqlite_wire::{FrameDecoder, Request, Response, Role, RowsPart, Server, Value, Version};
@@ -324,7 +324,7 @@ async fn a_rejection_leaves_the_connection_usable() {
 type MakeReply = fn(Vec<u8>) -> Reply;
 
 #[tokio::test]
-async fn what_loses_an_answer_poisons_and_is_in_doubt() {
+async fn lost_response_poisons_and_is_indeterminate() {
     let unreadable = vec![1, 0, 0, 0, 99, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     let too_long = vec![255, 255, 255, 255, 6, 0, 0, 0];
     let replies: [(&str, MakeReply, Vec<u8>); 5] = [
@@ -359,7 +359,7 @@ async fn what_loses_an_answer_poisons_and_is_in_doubt() {
 }
 
 #[tokio::test]
-async fn what_is_not_sent_has_no_effect() {
+async fn unsent_request_has_no_effect() {
     let (mut node, server) = opened(|_| done()).await;
     let over = Deadline::after(Duration::ZERO);
     let error = node.exec_sql("late", &[], over).await.unwrap_err();
@@ -389,7 +389,7 @@ async fn what_is_not_sent_has_no_effect() {
 
 /// One written byte turns `NotSent` into `Lost`.
 #[tokio::test]
-async fn a_byte_that_was_written_makes_the_difference() {
+async fn partial_write_counts_as_sent() {
     let (ours, _theirs) = duplex(8);
     let mut node = Connection::handshake(ours, DEADLINE).await.unwrap();
     let error = node.leader(SHORT).await.unwrap_err();
@@ -424,7 +424,7 @@ async fn a_call_that_is_dropped_poisons() {
 }
 
 #[tokio::test]
-async fn an_answer_that_nobody_asked_for_poisons() {
+async fn unsolicited_response_poisons() {
     let (mut node, _server) = opened(|_| {
         Reply::Send(vec![
             Response::Result {
@@ -444,7 +444,7 @@ async fn an_answer_that_nobody_asked_for_poisons() {
 }
 
 #[tokio::test]
-async fn a_request_of_its_own_making() {
+async fn raw_requests_can_be_sent() {
     let (mut node, _server) = connected(Limits::default(), |request| match request {
         Request::QuerySql { .. } => part(0, 1, true).into(),
         _ => Response::Empty.into(),
@@ -466,13 +466,16 @@ async fn a_request_of_its_own_making() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_goes_well() {
+async fn successful_transaction_commits() {
     let (mut node, server) = opened(|sql| match sql {
         "read" => part(3, 4, false).into(),
         _ => done(),
     })
     .await;
-    let steps = [Step::exec("write", []), Step::query("read", [])];
+    let steps = [
+        TransactionStep::exec("write", []),
+        TransactionStep::query("read", []),
+    ];
     let results = node
         .run_transaction(BeginMode::Immediate, &steps, DEADLINE)
         .await
@@ -490,7 +493,7 @@ async fn a_transaction_that_goes_well() {
 type FailedTransaction = (
     &'static str,
     fn() -> Reply,
-    Phase,
+    TransactionPhase,
     Outcome,
     bool,
     &'static [&'static str],
@@ -503,7 +506,7 @@ async fn how_a_transaction_fails() {
         (
             "BEGIN",
             || failure(5, "locked"),
-            Phase::Begin,
+            TransactionPhase::Begin,
             Outcome::Failed,
             true,
             &["BEGIN"],
@@ -511,7 +514,7 @@ async fn how_a_transaction_fails() {
         (
             "BEGIN",
             || Reply::Silence,
-            Phase::Begin,
+            TransactionPhase::Begin,
             Outcome::Failed,
             false,
             &["BEGIN"],
@@ -519,7 +522,7 @@ async fn how_a_transaction_fails() {
         (
             "w",
             || failure(19, "unique"),
-            Phase::Step(0),
+            TransactionPhase::Step(0),
             Outcome::Failed,
             true,
             &["BEGIN", "w", "ROLLBACK"],
@@ -527,7 +530,7 @@ async fn how_a_transaction_fails() {
         (
             "w",
             || Reply::Close,
-            Phase::Step(0),
+            TransactionPhase::Step(0),
             Outcome::Failed,
             false,
             &["BEGIN", "w"],
@@ -535,7 +538,7 @@ async fn how_a_transaction_fails() {
         (
             "COMMIT",
             || failure(5, "checkpoint"),
-            Phase::Commit,
+            TransactionPhase::Commit,
             Outcome::Failed,
             true,
             &["BEGIN", "w", "COMMIT", "ROLLBACK"],
@@ -543,7 +546,7 @@ async fn how_a_transaction_fails() {
         (
             "COMMIT",
             lost,
-            Phase::Commit,
+            TransactionPhase::Commit,
             Outcome::Indeterminate,
             true,
             &["BEGIN", "w", "COMMIT", "ROLLBACK"],
@@ -551,7 +554,7 @@ async fn how_a_transaction_fails() {
         (
             "COMMIT",
             || Reply::Close,
-            Phase::Commit,
+            TransactionPhase::Commit,
             Outcome::Indeterminate,
             false,
             &["BEGIN", "w", "COMMIT"],
@@ -559,7 +562,7 @@ async fn how_a_transaction_fails() {
     ];
     for (at, reply, phase, outcome, usable, sent) in table {
         let (mut node, server) = opened(move |sql| if sql == at { reply() } else { done() }).await;
-        let steps = [Step::exec("w", [])];
+        let steps = [TransactionStep::exec("w", [])];
         let deadline = Duration::from_millis(100);
         let error = node
             .run_transaction(BeginMode::Deferred, &steps, deadline)
@@ -705,16 +708,20 @@ async fn the_leader_is_found_behind_others() {
 }
 
 #[tokio::test]
-async fn no_leader_says_what_was_met() {
+async fn discovery_error_lists_every_attempt() {
     let cluster = Cluster::new(&[("none", None), ("a", Some("b")), ("b", Some("a"))]);
     let seeds = ["dead", "none", "a"];
     let error = connect_leader(&cluster, &seeds, options(), DEADLINE)
         .await
         .unwrap_err();
-    let met: Vec<_> = error.attempts.iter().map(|attempt| &attempt.met).collect();
+    let causes: Vec<_> = error
+        .attempts
+        .iter()
+        .map(|attempt| &attempt.cause)
+        .collect();
     assert!(
-        matches!(met[..], [Missed::Unreachable(_), Missed::NoLeader, Missed::NotItself(other)] if other == "a"),
-        "{met:?}"
+        matches!(causes[..], [AttemptError::Unreachable(_), AttemptError::NoLeader, AttemptError::NotItself(other)] if other == "a"),
+        "{causes:?}"
     );
     let text = error.to_string();
     assert!(
@@ -729,6 +736,6 @@ async fn no_leader_says_what_was_met() {
         error
             .attempts
             .iter()
-            .all(|attempt| matches!(attempt.met, Missed::DeadlineOver))
+            .all(|attempt| matches!(attempt.cause, AttemptError::DeadlineOver))
     );
 }

@@ -10,8 +10,8 @@
 
 use dqlite_wire::wire::header::HEADER_BYTES;
 use dqlite_wire::{
-    ClusterFormat, DecodeError, Dialect, DumpedFile, EncodeError, Fault, FrameDecoder, Request,
-    Response, Role, RowsPart, Server, Value, Version,
+    ClusterFormat, DecodeError, DecodeFault, Dialect, DumpedFile, EncodeError, FrameDecoder,
+    Request, Response, Role, RowsPart, Server, Value, Version,
 };
 
 /// Bytes from hexadecimal digits; blanks and line ends do not count.
@@ -466,49 +466,49 @@ fn failure_behind_rows() {
 }
 
 #[test]
-fn what_is_wrong_and_where() {
+fn decode_errors_have_fault_and_offset() {
     let request = |text: &str| decode_request(&hex(text)).unwrap_err();
     let response = |text: &str| decode_response(&hex(text), Dialect::default()).unwrap_err();
     let table = [
         (
             request("01000000 02 00 0000 0000000000000000"),
             4,
-            Fault::UnknownType { code: 2 },
+            DecodeFault::UnknownType { code: 2 },
         ),
         (
             request("01000000 00 01 0000 0000000000000000"),
             5,
-            Fault::UnknownSchema { schema: 1 },
+            DecodeFault::UnknownSchema { schema: 1 },
         ),
         (
             request("01000000 03 00 0000 6161616161616161"),
             HEADER_BYTES,
-            Fault::Unterminated,
+            DecodeFault::Unterminated,
         ),
         (
             request("01000000 0f 00 0000 61ff000000000000"),
             9,
-            Fault::NotUtf8,
+            DecodeFault::NotUtf8,
         ),
         (
             request("02000000 0d 00 0000 0100000000000000 0300000000000000"),
             16,
-            Fault::UnknownRole { code: 3 },
+            DecodeFault::UnknownRole { code: 3 },
         ),
         (
             request("01000000 10 00 0000 0200000000000000"),
             8,
-            Fault::UnknownFormat { code: 2 },
+            DecodeFault::UnknownFormat { code: 2 },
         ),
         (
             request("02000000 00 00 0000 0000000000000000 0000000000000000"),
             16,
-            Fault::Trailing { bytes: 8 },
+            DecodeFault::Trailing { bytes: 8 },
         ),
         (
             request("00000000 00 00 0000"),
             8,
-            Fault::Truncated {
+            DecodeFault::Truncated {
                 wanted_bytes: 8,
                 left_bytes: 0,
             },
@@ -516,12 +516,12 @@ fn what_is_wrong_and_where() {
         (
             request("03000000 05 00 0000 0000000000000000 0107000000000000 0000000000000000"),
             17,
-            Fault::UnknownValueType { code: 7 },
+            DecodeFault::UnknownValueType { code: 7 },
         ),
         (
             request("02000000 05 00 0000 0000000000000000 ff01010101010101"),
             16,
-            Fault::CountTooLarge {
+            DecodeFault::CountTooLarge {
                 count: 255,
                 most: 0,
             },
@@ -529,7 +529,7 @@ fn what_is_wrong_and_where() {
         (
             response("01000000 03 00 0000 ffffffffffffff7f"),
             8,
-            Fault::CountTooLarge {
+            DecodeFault::CountTooLarge {
                 count: 0x7fff_ffff_ffff_ffff,
                 most: 0,
             },
@@ -539,7 +539,7 @@ fn what_is_wrong_and_where() {
                 "04000000 07 00 0000 0100000000000000 6e00000000000000 0400000000000000 ffffffffffffffff",
             ),
             40,
-            Fault::Truncated {
+            DecodeFault::Truncated {
                 wanted_bytes: u64::MAX,
                 left_bytes: 0,
             },
@@ -547,12 +547,12 @@ fn what_is_wrong_and_where() {
         (
             response("02000000 07 00 0000 0000000000000000 0100000000000000"),
             16,
-            Fault::RowWithoutColumns,
+            DecodeFault::RowWithoutColumns,
         ),
         (
             response("01000000 0b 00 0000 0000000000000000"),
             4,
-            Fault::UnknownType { code: 11 },
+            DecodeFault::UnknownType { code: 11 },
         ),
     ];
     for (error, offset, fault) in table {
@@ -570,7 +570,7 @@ fn an_error_reads_as_a_fragment() {
 }
 
 #[test]
-fn what_cannot_be_encoded() {
+fn invalid_messages_are_not_encoded() {
     let text = Request::Dump {
         name: "a\0b".into(),
     }
@@ -633,7 +633,7 @@ fn a_message_over_the_limit_is_refused_at_its_header_and_for_ever() {
     let error = decoder.next_frame().unwrap_err();
     assert_eq!(
         error.fault,
-        Fault::TooLong {
+        DecodeFault::TooLong {
             bytes: 24,
             limit_bytes: 16
         }

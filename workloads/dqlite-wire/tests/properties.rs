@@ -201,13 +201,13 @@ proptest! {
 
     #[test]
     fn random_bodies_do_no_harm(kind in 0_u8..24, schema in 0_u8..3, body in vec(any::<u8>(), 0..400)) {
-        harmless(kind, schema, &body);
+        check_decoding(kind, schema, &body);
     }
 
     /// Words as they occur in real messages get further than random bytes.
     #[test]
     fn likely_bodies_do_no_harm(kind in 0_u8..24, schema in 0_u8..2, words in vec(likely_word(), 0..60)) {
-        harmless(kind, schema, &words.concat());
+        check_decoding(kind, schema, &words.concat());
     }
 
     #[test]
@@ -268,15 +268,15 @@ fn mutate(mut bytes: Vec<u8>, at: prop::sample::Index, byte: u8) {
     let at = at.index(bytes.len());
     bytes[at] = byte;
     let header = Header::decode(*bytes.first_chunk().unwrap());
-    harmless(header.kind, header.schema, &bytes[8..]);
+    check_decoding(header.kind, header.schema, &bytes[8..]);
 }
 
 /// Bytes on the heap that a decoded message may hold for each byte of its body: a value is 32 bytes
 /// in memory and 8 on the wire, a row has a vector of its own, and a vector that grows doubles.
-const HEAP_BYTES_A_BYTE: usize = 16;
+const HEAP_BYTES_PER_BYTE: usize = 16;
 
 /// A fixed allowance for the minimum capacities of vectors.
-const HEAP_BYTES_BESIDES: usize = 1_024;
+const HEAP_OVERHEAD_BYTES: usize = 1_024;
 
 fn values_heap_bytes(values: &Vec<Value>) -> usize {
     let inner = values.iter().map(|value| match value {
@@ -323,13 +323,13 @@ fn request_heap_bytes(request: &Request) -> usize {
 }
 
 /// Decodes a body in every dialect, and checks memory use and the round trip.
-fn harmless(kind: u8, schema: u8, body: &[u8]) {
+fn check_decoding(kind: u8, schema: u8, body: &[u8]) {
     let header = Header {
         words: (body.len() / 8) as u32,
         kind,
         schema,
     };
-    let allowed = body.len() * HEAP_BYTES_A_BYTE + HEAP_BYTES_BESIDES;
+    let allowed = body.len() * HEAP_BYTES_PER_BYTE + HEAP_OVERHEAD_BYTES;
     if let Ok(request) = Request::decode(header, body) {
         let held = request_heap_bytes(&request);
         assert!(

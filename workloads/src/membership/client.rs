@@ -27,14 +27,14 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use super::{
+    barrier::JoinBarriers,
     digest,
-    group::{Chosen, Group, Standing},
+    group::{ChosenMember, MemberTracker, TrackedStatus},
     refusal,
-    together::Together,
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    workload::membership::{Change, Parameters},
+    workload::membership::{AllowedChange, MembershipParameters},
 };
 
 /// Timeout for preparing a node to join.
@@ -51,7 +51,7 @@ const ANSWER_TRIES: usize = 3;
 const SYSTEM_SHARE: f64 = 0.9;
 
 /// The capabilities that membership clients use.
-pub struct Needs {
+pub struct ClientCapabilities {
     pub membership: Arc<dyn Membership>,
     /// For loads that must not remove the leader.
     pub leader: Option<Arc<dyn Leader>>,
@@ -61,28 +61,33 @@ pub struct Needs {
     pub data: Arc<dyn Clients>,
 }
 
-struct Shared {
-    needs: Needs,
-    group: Arc<Group>,
-    together: Together,
-    parameters: Parameters,
+struct SharedClientState {
+    needs: ClientCapabilities,
+    group: Arc<MemberTracker>,
+    together: JoinBarriers,
+    parameters: MembershipParameters,
     ordinals: Vec<String>,
 }
 
 /// Makes clients of the workload `membership`. Cheap to clone; clones share the group.
 #[derive(Clone)]
 pub struct MembershipClients {
-    shared: Arc<Shared>,
+    shared: Arc<SharedClientState>,
 }
 
 impl MembershipClients {
     #[must_use]
-    pub fn new(nodes: &[Node], group: Arc<Group>, parameters: &Parameters, needs: Needs) -> Self {
+    pub fn new(
+        nodes: &[Node],
+        group: Arc<MemberTracker>,
+        parameters: &MembershipParameters,
+        needs: ClientCapabilities,
+    ) -> Self {
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(SharedClientState {
                 needs,
                 group,
-                together: Together::default(),
+                together: JoinBarriers::default(),
                 parameters: parameters.clone(),
                 ordinals: nodes.iter().map(|node| node.name.to_string()).collect(),
             }),
@@ -91,7 +96,7 @@ impl MembershipClients {
 
     /// The deadline for operations named `f`; `None` if the default applies.
     #[must_use]
-    pub fn deadline(parameters: &Parameters, f: &str) -> Option<Duration> {
+    pub fn deadline(parameters: &MembershipParameters, f: &str) -> Option<Duration> {
         match f {
             LIST => Some(parameters.change_timeout.min(LIST_LIMIT)),
             f => change(f).map(|_| parameters.change_timeout + STAND_BY_LIMIT + END_MARGIN),
@@ -116,10 +121,10 @@ impl Clients for MembershipClients {
 }
 
 struct MembershipClient {
-    shared: Arc<Shared>,
+    shared: Arc<SharedClientState>,
     process: u64,
     /// The data client of a member.
-    data: Option<(Chosen, Box<dyn Client>)>,
+    data: Option<(ChosenMember, Box<dyn Client>)>,
 }
 
 fn error(kind: &str, message: impl Into<String>) -> OpError {
@@ -136,7 +141,7 @@ fn refused(kind: &str, message: impl Into<String>) -> Completion {
 fn failed(problem: ChangeError) -> Completion {
     match problem {
         ChangeError::Refused(error) => Completion::Fail(error),
-        ChangeError::Unclear(error) => Completion::Info(error),
+        ChangeError::Indeterminate(error) => Completion::Info(error),
     }
 }
 
@@ -145,7 +150,7 @@ fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
         .map_err(|problem| refused(refusal::NONSENSE, problem.to_string()))
 }
 
-fn share(deadline: Duration) -> Duration {
+fn system_timeout(deadline: Duration) -> Duration {
     deadline.mul_f64(SYSTEM_SHARE)
 }
 
@@ -160,10 +165,10 @@ impl Client for MembershipClient {
             (_, Some((ChangeKind::Remove, purpose))) => {
                 self.shared.remove(invocation.value, purpose).await
             }
-            (LIST, _) => self.shared.list(share(invocation.deadline)).await,
+            (LIST, _) => self.shared.list(system_timeout(invocation.deadline)).await,
             (REMOVED_PROBE, _) => {
                 self.shared
-                    .removed_probe(invocation.value, share(invocation.deadline))
+                    .removed_probe(invocation.value, system_timeout(invocation.deadline))
                     .await
             }
             _ => Ok(self.data(invocation).await),
@@ -173,9 +178,9 @@ impl Client for MembershipClient {
 }
 
 /// `Err` is a completion that ended the operation early.
-type Done = Result<Completion, Completion>;
+type OperationResult = Result<Completion, Completion>;
 
-impl Shared {
+impl SharedClientState {
     fn node(&self, name: &str) -> Result<Node, Completion> {
         self.group
             .node(name)
@@ -184,9 +189,12 @@ impl Shared {
     }
 
     /// Finds a certain member that responds. Called before any request that has an effect.
-    async fn member(&self, eligible: impl Fn(&str) -> bool) -> Result<Chosen, Completion> {
+    async fn responsive_member(
+        &self,
+        eligible: impl Fn(&str) -> bool,
+    ) -> Result<ChosenMember, Completion> {
         let mut last = String::from("no node is known to be a member");
-        let certain = self.group.certain(None).into_iter();
+        let certain = self.group.certain_members(None).into_iter();
         let asked = certain.filter(|chosen| eligible(chosen.node.name.as_str()));
         for chosen in asked.take(ANSWER_TRIES) {
             let asked = self.needs.membership.list(&chosen.node, ANSWER_TIMEOUT);
@@ -199,19 +207,19 @@ impl Shared {
         Err(refused(refusal::NO_MEMBER, last))
     }
 
-    async fn join(&self, value: &Value, purpose: Purpose, wiped: bool) -> Done {
+    async fn join(&self, value: &Value, purpose: Purpose, wiped: bool) -> OperationResult {
         let join: JoinValue = parsed(value)?;
         let node = self.node(&join.member)?;
         let party = join
             .batch
             .zip(join.together)
-            .map(|(batch, size)| self.together.party(batch, size));
-        if self.group.standing(&join.member) == Standing::In {
+            .map(|(batch, size)| self.together.participant(batch, size));
+        if self.group.status(&join.member) == TrackedStatus::In {
             let why = format!("{} is a member, and joining would wipe it", join.member);
             return Err(refused(refusal::NONSENSE, why));
         }
-        if purpose == Purpose::Load && !self.parameters.allows(Change::JoinWhileDown) {
-            self.all_run().await?;
+        if purpose == Purpose::Load && !self.parameters.allows(AllowedChange::JoinWhileDown) {
+            self.require_all_running().await?;
         }
         if wiped && !self.group.is_ready(&join.member) {
             self.stand_by(&node).await?;
@@ -220,7 +228,7 @@ impl Shared {
         let away = [Some(join.member.as_str()), join.cut_from.as_deref()];
         let issues = |name: &str| join.issuer.as_deref().is_none_or(|issuer| issuer == name);
         let via = self
-            .member(|name| issues(name) && !away.contains(&Some(name)))
+            .responsive_member(|name| issues(name) && !away.contains(&Some(name)))
             .await?;
         let left = || until.saturating_duration_since(Instant::now());
         if let Some((obstacle, other)) = join.obstacle() {
@@ -236,7 +244,7 @@ impl Shared {
             .await
             // An invitation only creates a token, and this one is unused.
             .map_err(
-                |(ChangeError::Refused(error) | ChangeError::Unclear(error))| {
+                |(ChangeError::Refused(error) | ChangeError::Indeterminate(error))| {
                     Completion::Fail(error)
                 },
             )?;
@@ -251,13 +259,13 @@ impl Shared {
             .await;
         match joined {
             Ok(()) => {
-                self.group.end(&join.member, Standing::In);
+                self.group.end_change(&join.member, TrackedStatus::In);
                 let token = invitation.token.as_deref().map(digest);
                 Ok(Completion::Ok(json!(JoinValue { token, ..join })))
             }
             Err(problem) => {
                 if matches!(problem, ChangeError::Refused(_)) {
-                    self.group.end(&join.member, before);
+                    self.group.end_change(&join.member, before);
                 }
                 Err(failed(problem))
             }
@@ -272,7 +280,7 @@ impl Shared {
         join: &JoinValue,
         (obstacle, other): (FailBy, &Node),
         left: Duration,
-    ) -> Done {
+    ) -> OperationResult {
         let (member, node) = (join.member.as_str(), self.node(&join.member)?);
         let before = self.group.begin_joining(member);
         let membership = &self.needs.membership;
@@ -281,13 +289,13 @@ impl Shared {
             Ok(()) => {
                 // After a name clash the node is not a member under its own name.
                 if obstacle != FailBy::NameClash {
-                    self.group.end(member, Standing::In);
+                    self.group.end_change(member, TrackedStatus::In);
                 }
                 Ok(Completion::Ok(json!(join)))
             }
             Err(problem) => {
                 if matches!(problem, ChangeError::Refused(_)) {
-                    self.group.end(member, before);
+                    self.group.end_change(member, before);
                 }
                 Err(failed(problem))
             }
@@ -313,11 +321,11 @@ impl Shared {
         ))
     }
 
-    async fn all_run(&self) -> Result<(), Completion> {
+    async fn require_all_running(&self) -> Result<(), Completion> {
         let Some(start) = &self.needs.start else {
             return Ok(());
         };
-        for chosen in self.group.certain(None) {
+        for chosen in self.group.certain_members(None) {
             let name = &chosen.node.name;
             match timeout(ANSWER_TIMEOUT, start.is_running(&chosen.node)).await {
                 Ok(Ok(true)) => {}
@@ -336,17 +344,17 @@ impl Shared {
         Ok(())
     }
 
-    async fn remove(&self, value: &Value, purpose: Purpose) -> Done {
+    async fn remove(&self, value: &Value, purpose: Purpose) -> OperationResult {
         let remove: RemoveValue = parsed(value)?;
         let name = remove.member.as_str();
         let node = self.node(name)?;
         if purpose == Purpose::Load
-            && !self.parameters.allows(Change::RemoveLeader)
+            && !self.parameters.allows(AllowedChange::RemoveLeader)
             && let Some(leader) = &self.needs.leader
         {
             let members: Vec<Node> = self
                 .group
-                .certain(None)
+                .certain_members(None)
                 .into_iter()
                 .map(|chosen| chosen.node)
                 .collect();
@@ -362,8 +370,8 @@ impl Shared {
             }
         }
         let until = Instant::now() + self.parameters.change_timeout;
-        let via = self.member(|other| other != name).await?;
-        let before = self.group.begin(name);
+        let via = self.responsive_member(|other| other != name).await?;
+        let before = self.group.begin_change(name);
         let left = until.saturating_duration_since(Instant::now());
         let removed = self
             .needs
@@ -372,20 +380,20 @@ impl Shared {
             .await;
         match removed {
             Ok(()) => {
-                self.group.end(name, Standing::Out);
+                self.group.end_change(name, TrackedStatus::Out);
                 Ok(Completion::Ok(value.clone()))
             }
             Err(problem) => {
                 if matches!(problem, ChangeError::Refused(_)) {
-                    self.group.end(name, before);
+                    self.group.end_change(name, before);
                 }
                 Err(failed(problem))
             }
         }
     }
 
-    async fn list(&self, deadline: Duration) -> Done {
-        let certain = self.group.certain(None);
+    async fn list(&self, deadline: Duration) -> OperationResult {
+        let certain = self.group.certain_members(None);
         let Some(chosen) = certain.first() else {
             return Err(refused(
                 refusal::NO_MEMBER,
@@ -402,17 +410,17 @@ impl Shared {
         }
     }
 
-    async fn removed_probe(&self, value: &Value, deadline: Duration) -> Done {
+    async fn removed_probe(&self, value: &Value, deadline: Duration) -> OperationResult {
         let member = value["member"].as_str().unwrap_or_default().to_owned();
         let node = self.node(&member)?;
-        match self.needs.membership.takes_part(&node, deadline).await {
+        match self.needs.membership.can_access_data(&node, deadline).await {
             Ok(inside) => Ok(Completion::Ok(json!(RemovedProbeValue { member, inside }))),
             Err(problem) => Err(failed(problem)),
         }
     }
 }
 
-fn left_meanwhile(chosen: &Chosen) -> Completion {
+fn left_meanwhile(chosen: &ChosenMember) -> Completion {
     Completion::Info(error(
         "member-left",
         format!(
@@ -424,7 +432,7 @@ fn left_meanwhile(chosen: &Chosen) -> Completion {
 
 impl MembershipClient {
     /// A data client on a certain member. Reuses the last one if its node is still a member.
-    async fn on_a_member(&mut self) -> Result<(Chosen, Box<dyn Client>), Completion> {
+    async fn data_client(&mut self) -> Result<(ChosenMember, Box<dyn Client>), Completion> {
         if let Some((chosen, client)) = self.data.take()
             && self.shared.group.stayed(&chosen)
         {
@@ -434,14 +442,14 @@ impl MembershipClient {
         for chosen in self
             .shared
             .group
-            .certain(None)
+            .certain_members(None)
             .into_iter()
             .take(ANSWER_TRIES)
         {
             let name = chosen.node.name.as_str();
-            let place = self.shared.ordinals.iter().position(|other| other == name);
-            let Some(place) = place else { continue };
-            match self.shared.needs.data.open(place, self.process).await {
+            let index = self.shared.ordinals.iter().position(|other| other == name);
+            let Some(index) = index else { continue };
+            match self.shared.needs.data.open(index, self.process).await {
                 Ok(client) => return Ok((chosen, client)),
                 Err(problem) => last = format!("{name}: {problem}"),
             }
@@ -451,7 +459,7 @@ impl MembershipClient {
 
     async fn data(&mut self, invocation: Invocation<'_>) -> Completion {
         let until = Instant::now() + invocation.deadline;
-        let (chosen, mut client) = match self.on_a_member().await {
+        let (chosen, mut client) = match self.data_client().await {
             Ok(found) => found,
             Err(refused) => return refused,
         };

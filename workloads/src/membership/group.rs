@@ -11,7 +11,7 @@ use std::{
 use harness_lab::Node;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum TrackedStatus {
     /// Certainly a member.
     In,
     /// Certainly not a member.
@@ -21,39 +21,43 @@ pub enum Standing {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Entry {
-    standing: Standing,
+struct TrackedNode {
+    status: TrackedStatus,
     /// Prepared to join, and no join has started since.
     ready: bool,
-    wipings: u64,
+    wipe_count: u64,
     /// Incremented on every update of the entry.
     generation: u64,
 }
 
 #[derive(Debug)]
-pub struct Group {
+pub struct MemberTracker {
     nodes: Vec<Node>,
-    entries: Mutex<BTreeMap<String, Entry>>,
+    entries: Mutex<BTreeMap<String, TrackedNode>>,
     turn: AtomicUsize,
 }
 
 /// A certain member, with its generation at the time it was chosen.
 #[derive(Clone, Debug)]
-pub struct Chosen {
+pub struct ChosenMember {
     pub node: Node,
     generation: u64,
 }
 
-impl Group {
+impl MemberTracker {
     /// The first `initial` nodes are members, all others stand by.
     #[must_use]
     pub fn new(nodes: &[Node], initial: usize) -> Self {
-        let entry = |(place, node): (usize, &Node)| {
-            let inside = place < initial;
-            let entry = Entry {
-                standing: if inside { Standing::In } else { Standing::Out },
+        let entry = |(index, node): (usize, &Node)| {
+            let inside = index < initial;
+            let entry = TrackedNode {
+                status: if inside {
+                    TrackedStatus::In
+                } else {
+                    TrackedStatus::Out
+                },
                 ready: !inside,
-                wipings: 0,
+                wipe_count: 0,
                 generation: 0,
             };
             (node.name.to_string(), entry)
@@ -65,11 +69,11 @@ impl Group {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, TrackedNode>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, name: &str, change: impl FnOnce(&mut Entry)) {
+    fn change(&self, name: &str, change: impl FnOnce(&mut TrackedNode)) {
         if let Some(entry) = self.lock().get_mut(name) {
             change(entry);
             entry.generation += 1;
@@ -83,10 +87,10 @@ impl Group {
 
     /// A node that is not in the lab counts as out.
     #[must_use]
-    pub fn standing(&self, name: &str) -> Standing {
+    pub fn status(&self, name: &str) -> TrackedStatus {
         self.lock()
             .get(name)
-            .map_or(Standing::Out, |entry| entry.standing)
+            .map_or(TrackedStatus::Out, |entry| entry.status)
     }
 
     /// Whether the node was prepared to join and is untouched since.
@@ -97,14 +101,14 @@ impl Group {
 
     /// The number of wipes of the node, including incomplete ones.
     #[must_use]
-    pub fn wipings(&self, name: &str) -> u64 {
-        self.lock().get(name).map_or(0, |entry| entry.wipings)
+    pub fn wipe_count(&self, name: &str) -> u64 {
+        self.lock().get(name).map_or(0, |entry| entry.wipe_count)
     }
 
     pub fn begin_wiping(&self, name: &str) {
         self.change(name, |entry| {
             entry.ready = false;
-            entry.wipings += 1;
+            entry.wipe_count += 1;
         });
     }
 
@@ -113,34 +117,34 @@ impl Group {
     }
 
     /// Marks the node as in doubt for a join or remove, and returns its previous status.
-    pub fn begin(&self, name: &str) -> Standing {
-        let before = self.standing(name);
-        self.change(name, |entry| entry.standing = Standing::InDoubt);
+    pub fn begin_change(&self, name: &str) -> TrackedStatus {
+        let before = self.status(name);
+        self.change(name, |entry| entry.status = TrackedStatus::InDoubt);
         before
     }
 
-    /// Like `begin`, and also marks the node as no longer ready.
-    pub fn begin_joining(&self, name: &str) -> Standing {
+    /// Like `begin_change`, and also marks the node as no longer ready.
+    pub fn begin_joining(&self, name: &str) -> TrackedStatus {
         self.change(name, |entry| entry.ready = false);
-        self.begin(name)
+        self.begin_change(name)
     }
 
     /// Records the node's status after a change.
-    pub fn end(&self, name: &str, standing: Standing) {
-        self.change(name, |entry| entry.standing = standing);
+    pub fn end_change(&self, name: &str, status: TrackedStatus) {
+        self.change(name, |entry| entry.status = status);
     }
 
-    /// The certain members except `but`, rotated on every call.
+    /// The certain members except `except`, rotated on every call.
     #[must_use]
-    pub fn certain(&self, but: Option<&str>) -> Vec<Chosen> {
+    pub fn certain_members(&self, except: Option<&str>) -> Vec<ChosenMember> {
         let entries = self.lock();
-        let mut certain: Vec<Chosen> = self
+        let mut certain: Vec<ChosenMember> = self
             .nodes
             .iter()
-            .filter(|node| but != Some(node.name.as_str()))
+            .filter(|node| except != Some(node.name.as_str()))
             .filter_map(|node| {
                 let entry = entries.get(node.name.as_str())?;
-                (entry.standing == Standing::In).then(|| Chosen {
+                (entry.status == TrackedStatus::In).then(|| ChosenMember {
                     node: node.clone(),
                     generation: entry.generation,
                 })
@@ -156,11 +160,11 @@ impl Group {
 
     /// Whether the node has been a member continuously since it was chosen.
     #[must_use]
-    pub fn stayed(&self, chosen: &Chosen) -> bool {
+    pub fn stayed(&self, chosen: &ChosenMember) -> bool {
         self.lock()
             .get(chosen.node.name.as_str())
             .is_some_and(|entry| {
-                entry.standing == Standing::In && entry.generation == chosen.generation
+                entry.status == TrackedStatus::In && entry.generation == chosen.generation
             })
     }
 
@@ -169,7 +173,7 @@ impl Group {
     pub fn members(&self) -> Vec<String> {
         self.lock()
             .iter()
-            .filter(|(_, entry)| entry.standing != Standing::Out)
+            .filter(|(_, entry)| entry.status != TrackedStatus::Out)
             .map(|(name, _)| name.clone())
             .collect()
     }
@@ -181,34 +185,34 @@ mod tests {
     use crate::systems::sim;
 
     #[test]
-    fn a_member_that_left_meanwhile_is_told_apart() {
-        let group = Group::new(&sim::nodes(4), 2);
-        let chosen = group.certain(Some("sim1"));
+    fn concurrent_removal_is_detected() {
+        let group = MemberTracker::new(&sim::nodes(4), 2);
+        let chosen = group.certain_members(Some("sim1"));
         assert_eq!(chosen.len(), 1);
         assert!(group.stayed(&chosen[0]));
-        assert_eq!(group.begin("sim2"), Standing::In);
+        assert_eq!(group.begin_change("sim2"), TrackedStatus::In);
         assert!(!group.stayed(&chosen[0]));
         assert_eq!(group.members(), ["sim1", "sim2"]);
         // The remove was refused, so sim2 is a member again, but its responses in between are not trusted.
-        group.end("sim2", Standing::In);
+        group.end_change("sim2", TrackedStatus::In);
         assert!(!group.stayed(&chosen[0]));
-        assert!(group.stayed(&group.certain(Some("sim1"))[0]));
+        assert!(group.stayed(&group.certain_members(Some("sim1"))[0]));
     }
 
     #[test]
-    fn everybody_gets_a_turn_and_standing_by_ends_with_a_join() {
-        let group = Group::new(&sim::nodes(4), 2);
-        let first = |group: &Group| group.certain(None)[0].node.name.to_string();
+    fn members_rotate_and_a_join_clears_readiness() {
+        let group = MemberTracker::new(&sim::nodes(4), 2);
+        let first = |group: &MemberTracker| group.certain_members(None)[0].node.name.to_string();
         assert_ne!(first(&group), first(&group));
         assert!(group.is_ready("sim3") && !group.is_ready("sim1"));
         group.begin_joining("sim3");
         assert!(!group.is_ready("sim3"));
-        group.end("sim3", Standing::Out);
+        group.end_change("sim3", TrackedStatus::Out);
         assert!(!group.is_ready("sim3"));
         // A partly wiped node is not ready.
         group.begin_wiping("sim3");
         assert!(!group.is_ready("sim3"));
-        assert_eq!(group.wipings("sim3"), 1);
+        assert_eq!(group.wipe_count("sim3"), 1);
         group.set_ready("sim3");
         assert!(group.is_ready("sim3"));
         assert_eq!(group.members(), ["sim1", "sim2"]);

@@ -2,23 +2,23 @@
 //! probes, and the system's own clients for data.
 //!
 //! Contract:
-//! - clients consult the [`Group`] first: they never wipe a certain member, and send requests for the cluster
+//! - clients consult the [`MemberTracker`] first: they never wipe a certain member, and send requests for the cluster
 //!   only to certain members;
 //! - a node stops being a certain member before its remove is sent, and becomes one only after an `ok` join.
 //!   A response from a node that was concurrently being removed is `info` with kind `member-left`, because
 //!   the node may have become a cluster of its own;
 //! - an operation that the harness refuses before sending anything is `fail`, with a kind from [`refusal`].
 //!
-//! [`group`] tracks the members, [`together`] synchronizes parallel joins, [`client`] runs the operations.
+//! [`group`] tracks the members, [`barrier`] synchronizes parallel joins, [`client`] runs the operations.
 
 use sha2::{Digest, Sha256};
 
+pub mod barrier;
 pub mod client;
 pub mod group;
-pub mod together;
 
 pub use client::MembershipClients;
-pub use group::Group;
+pub use group::MemberTracker;
 
 #[cfg(doc)]
 use harness_lab::capability::Membership;
@@ -49,7 +49,7 @@ pub fn digest(token: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_token_is_told_by_its_digest() {
+    fn digest_is_a_sha256_prefix() {
         // printf abc | sha256sum
         assert_eq!(super::digest("abc"), "ba7816bf8f01cfea");
     }

@@ -22,7 +22,7 @@ use dqlite_wire::{
 use harness_core::event::OpError;
 use harness_lab::Node;
 
-use super::session::{Session, SqlError, Stream};
+use super::session::{SqlError, SqlSession, Stream};
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
     workload::Workload,
@@ -38,7 +38,7 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Connects a client on a node to the dqlite leader.
 #[async_trait]
-pub trait Way: Send + Sync {
+pub trait LeaderConnector: Send + Sync {
     /// Connects to the leader for a client that belongs to `node`, within `timeout`.
     async fn to_leader(
         &self,
@@ -50,7 +50,7 @@ pub trait Way: Send + Sync {
 
 /// Creates the workload's tables and initial rows.
 pub async fn prepare(
-    way: &dyn Way,
+    way: &dyn LeaderConnector,
     nodes: &[Node],
     workload: &Arc<dyn Workload>,
 ) -> Result<(), String> {
@@ -61,27 +61,30 @@ pub async fn prepare(
         .map_err(|error| error.to_string())?;
     let deadline = Deadline::after(PREPARE_TIMEOUT);
     let connection = &mut leader.connection;
-    let said = |error: ClientError| error.to_string();
-    connection.open(DATABASE, deadline).await.map_err(said)?;
+    let describe = |error: ClientError| error.to_string();
+    connection
+        .open(DATABASE, deadline)
+        .await
+        .map_err(describe)?;
     for statement in workload.schema() {
         connection
             .exec_sql(&statement, &[], deadline)
             .await
-            .map_err(said)?;
+            .map_err(describe)?;
     }
     Ok(())
 }
 
 /// Makes SQL clients: thread `t` works on node `t % nodes`.
 pub struct SqlClients {
-    way: Arc<dyn Way>,
+    way: Arc<dyn LeaderConnector>,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
 }
 
 impl SqlClients {
     #[must_use]
-    pub fn new(way: Arc<dyn Way>, nodes: &[Node], workload: Arc<dyn Workload>) -> Self {
+    pub fn new(way: Arc<dyn LeaderConnector>, nodes: &[Node], workload: Arc<dyn Workload>) -> Self {
         Self {
             way,
             nodes: nodes.into(),
@@ -125,7 +128,7 @@ impl Clients for SqlClients {
 }
 
 struct SqlClient {
-    way: Arc<dyn Way>,
+    way: Arc<dyn LeaderConnector>,
     node: Node,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
@@ -134,7 +137,7 @@ struct SqlClient {
 }
 
 /// The error's kind in the history.
-fn word(error: &ClientError) -> &'static str {
+fn error_kind(error: &ClientError) -> &'static str {
     match error {
         ClientError::NotSent(_) => "not-sent",
         ClientError::Lost(dqlite_wire::client::LostCause::Timeout) => "timeout",
@@ -157,20 +160,20 @@ fn op_error(error: &ClientError) -> OpError {
         source = cause.source();
     }
     OpError {
-        kind: word(error).to_owned(),
+        kind: error_kind(error).to_owned(),
         message,
     }
 }
 
 /// `fail` needs proof; see the module's table.
 fn completion(error: &ClientError, sent: Sent) -> Completion {
-    let told = op_error(error);
+    let recorded = op_error(error);
     match error {
-        ClientError::Lost(_) => Completion::Info(told),
-        ClientError::NotSent(_) => Completion::Fail(told),
+        ClientError::Lost(_) => Completion::Info(recorded),
+        ClientError::NotSent(_) => Completion::Fail(recorded),
         ClientError::Rejected { .. } => match error.outcome(sent) {
-            Outcome::Failed => Completion::Fail(told),
-            Outcome::Indeterminate => Completion::Info(told),
+            Outcome::Failed => Completion::Fail(recorded),
+            Outcome::Indeterminate => Completion::Info(recorded),
         },
     }
 }
@@ -213,7 +216,7 @@ impl SqlClient {
                 "there is no connection".to_owned(),
             ));
         };
-        let session = Session {
+        let session = SqlSession {
             connection,
             deadline,
         };
@@ -240,7 +243,7 @@ impl Client for SqlClient {
                 }
                 Err(SqlError::Wire(error, sent)) => (error, sent),
             };
-            let busy = word(&error) == "busy";
+            let busy = error_kind(&error) == "busy";
             let completion = completion(&error, sent);
             // The connection is reused only after a busy error.
             if !busy || self.connection.as_ref().is_none_or(Connection::is_poisoned) {

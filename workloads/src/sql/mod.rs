@@ -1,10 +1,10 @@
 //! SQL over dqlite's wire protocol, forevery system that embeds dqlite.
 //!
-//! A system supplies a [`Way`] to its leader, a workload its statements, and [`SqlClients`] turns errors into
+//! A system supplies a [`LeaderConnector`] to its leader, a workload its statements, and [`SqlClients`] turns errors into
 //! outcomes.
 
 mod client;
 pub mod session;
 
-pub use client::{DATABASE, SqlClients, Way, prepare};
+pub use client::{DATABASE, LeaderConnector, SqlClients, prepare};
 pub use session::Stream;

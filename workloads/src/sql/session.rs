@@ -49,12 +49,12 @@ pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
 }
 
 /// An open database on the leader, with the operation's deadline.
-pub struct Session<'a> {
+pub struct SqlSession<'a> {
     pub(super) connection: &'a mut Connection<Stream>,
     pub(super) deadline: Deadline,
 }
 
-impl Session<'_> {
+impl SqlSession<'_> {
     pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
         let answer = self.connection.query_sql(sql, arguments, self.deadline);
         Ok(answer.await.map_err(after(Sent::ReadOnly))?.rows)
@@ -66,10 +66,10 @@ impl Session<'_> {
         Ok(answer.await.map_err(after(Sent::Write))?.rows_affected != 0)
     }
 
-    pub async fn begin(&mut self, mode: BeginMode) -> Result<Transaction<'_>, SqlError> {
+    pub async fn begin(&mut self, mode: BeginMode) -> Result<SqlTransaction<'_>, SqlError> {
         let deadline = self.deadline;
         let open = self.connection.begin(mode, deadline).await;
-        Ok(Transaction {
+        Ok(SqlTransaction {
             open: open.map_err(after(Sent::ReadOnly))?,
             deadline,
         })
@@ -77,12 +77,12 @@ impl Session<'_> {
 }
 
 #[must_use = "end it with `finish`"]
-pub struct Transaction<'a> {
+pub struct SqlTransaction<'a> {
     open: client::Transaction<'a, Stream>,
     deadline: Deadline,
 }
 
-impl Transaction<'_> {
+impl SqlTransaction<'_> {
     pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
         let answer = self.open.query_sql(sql, arguments, self.deadline);
         Ok(answer.await.map_err(after(Sent::InTransaction))?.rows)

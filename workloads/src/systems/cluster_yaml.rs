@@ -18,7 +18,7 @@ const YAML_LIMIT_BYTES: usize = 256 * 1024;
 
 /// One server in `cluster.yaml`. Unknown fields are allowed, since go-dqlite owns the format.
 #[derive(Debug, Deserialize)]
-struct Known {
+struct CachedServer {
     #[serde(rename = "Address")]
     address: String,
     /// 0 for a join address whose id go-dqlite does not know yet.
@@ -31,10 +31,10 @@ struct Known {
 
 /// The members in a `cluster.yaml`.
 fn parse(text: &str) -> Result<Vec<Member>, String> {
-    let known: Result<Option<Vec<Known>>, YamlError> =
+    let known: Result<Option<Vec<CachedServer>>, YamlError> =
         Document::from_text(LABEL, text).and_then(|document| document.parse());
     let known = known.map_err(|error| error.to_string())?;
-    let member = |known: Known| {
+    let member = |known: CachedServer| {
         let role = match known.role {
             None => None,
             Some(code) => Some(
@@ -110,8 +110,11 @@ mod tests {
             [member("10.0.0.1:9001", Some(7), None)]
         );
         // A join address has neither id nor role.
-        let told = "- Address: 10.0.0.1:9001\n  ID: 0\n  Role: 0\n";
-        assert_eq!(parse(told).unwrap(), [member("10.0.0.1:9001", None, None)]);
+        let join_address = "- Address: 10.0.0.1:9001\n  ID: 0\n  Role: 0\n";
+        assert_eq!(
+            parse(join_address).unwrap(),
+            [member("10.0.0.1:9001", None, None)]
+        );
         for empty in ["", "[]\n"] {
             assert!(parse(empty).unwrap().is_empty(), "{empty:?}");
         }

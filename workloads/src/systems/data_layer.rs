@@ -27,7 +27,7 @@ pub(super) fn unmount(base: &str) -> String {
 }
 
 /// Installs and mounts the layer. The system must be stopped.
-pub(super) async fn put(node: &Node, base: &str) -> Result<(), CapabilityError> {
+pub(super) async fn install(node: &Node, base: &str) -> Result<(), CapabilityError> {
     let program = PathBuf::from(format!("{base}/data.layer/agent"));
     node.transport
         .write_file(&program, 0o700, agent_image())

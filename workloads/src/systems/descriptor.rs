@@ -18,7 +18,7 @@ use crate::{
 
 /// A system under test. Everything that depends on options or nodes is in [`System`]: capabilities, timing,
 /// the crash-point filter, and the requirements that `doctor` checks.
-pub struct Descriptor {
+pub struct SystemDescriptor {
     /// As in `--system`, and the name of its folder.
     pub name: &'static str,
     /// A few words for `--help`.
@@ -29,7 +29,7 @@ pub struct Descriptor {
     /// The installable software: one entry for each version, the default first.
     pub software: &'static [Software],
     /// The workloads that it offers; the first is the default.
-    pub workloads: &'static [&'static workload::Descriptor],
+    pub workloads: &'static [&'static workload::WorkloadDescriptor],
     /// The values of `--fail-by` that it offers; the first is the default.
     pub join_failures: &'static [FailBy],
     /// The share of each node in the default `--sample-interval`; zero if its sources are cheap to read.
@@ -76,7 +76,7 @@ impl Configured {
     }
 }
 
-impl Descriptor {
+impl SystemDescriptor {
     /// The values of `--system` that mean it: its name, then `NAME@VERSION` for each version.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         let versions = self.software.iter().map(|software| software.name);

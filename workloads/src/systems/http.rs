@@ -24,7 +24,7 @@ pub enum HttpError {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Ask<'a> {
+pub struct HttpRequest<'a> {
     pub method: &'a Method,
     /// Path and query, with its leading slash.
     pub path: &'a str,
@@ -41,10 +41,10 @@ pub struct Ask<'a> {
 pub async fn send(
     node: &Node,
     address: &Address,
-    ask: Ask<'_>,
+    spec: HttpRequest<'_>,
     timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
-    match tokio::time::timeout(timeout, exchange(node, address, ask, timeout)).await {
+    match tokio::time::timeout(timeout, exchange(node, address, spec, timeout)).await {
         Err(_) => Err(HttpError::TimedOut(timeout)),
         Ok(ended) => ended,
     }
@@ -62,7 +62,7 @@ impl Drop for Driver {
 async fn exchange(
     node: &Node,
     address: &Address,
-    ask: Ask<'_>,
+    spec: HttpRequest<'_>,
     timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
     let stream = node
@@ -76,18 +76,18 @@ async fn exchange(
         .map_err(|error| cut(&error))?;
     let _driver = Driver(tokio::spawn(connection));
     let request = Request::builder()
-        .method(ask.method)
-        .uri(ask.path)
-        .header(hyper::header::HOST, ask.host)
+        .method(spec.method)
+        .uri(spec.path)
+        .header(hyper::header::HOST, spec.host)
         .header(hyper::header::CONNECTION, "close")
-        .body(Full::new(Bytes::copy_from_slice(ask.body)))
+        .body(Full::new(Bytes::copy_from_slice(spec.body)))
         .map_err(|error| cut(&error))?;
     let response = sender
         .send_request(request)
         .await
         .map_err(|error| cut(&error))?;
     let status = response.status();
-    let body = Limited::new(response.into_body(), ask.answer_limit_bytes)
+    let body = Limited::new(response.into_body(), spec.answer_limit_bytes)
         .collect()
         .await
         .map_err(|error| cut(&error))?

@@ -1,6 +1,6 @@
 //! The systems under test: how each is installed, formed, observed and torn down.
 //!
-//! Each is a folder with a [`Descriptor`], listed in [`ALL`]. The other modules here are shared by them.
+//! Each is a folder with a [`SystemDescriptor`], listed in [`ALL`]. The other modules here are shared by them.
 //!
 //! Contract:
 //! - a system only performs actions and reports observations; it never chooses faults or verdicts;
@@ -26,21 +26,21 @@ use thiserror::Error;
 
 use crate::{client::Clients, options::OptionError, workload::Workload};
 
-mod asking;
 mod cluster_yaml;
 pub(crate) mod data_layer;
 pub mod data_mount;
 mod descriptor;
-pub mod fresh;
 pub mod http;
+mod node_queries;
 pub mod raft_disk;
 pub mod rest_daemon;
 pub mod sampling;
+pub mod save_restore;
 pub mod scripts;
 mod storage;
 pub mod supervised;
 
-pub use descriptor::{Configured, Descriptor, Symptom};
+pub use descriptor::{Configured, Symptom, SystemDescriptor};
 
 pub mod dqlite;
 pub mod lxd;
@@ -48,7 +48,7 @@ pub mod microcluster;
 pub mod sim;
 
 /// Every system. The default of a command is the first that can do what the command needs.
-pub static ALL: &[&Descriptor] = &[
+pub static ALL: &[&SystemDescriptor] = &[
     &dqlite::DESCRIPTOR,
     &lxd::DESCRIPTOR,
     &microcluster::DESCRIPTOR,
@@ -56,7 +56,7 @@ pub static ALL: &[&Descriptor] = &[
 ];
 
 /// The system that `NAME` or `NAME@VERSION` means.
-pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {
+pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
     let found = ALL
         .iter()
         .find(|system| system.names().any(|known| known == name));
@@ -92,11 +92,11 @@ pub fn complete(meta: &mut Meta) {
 pub enum SystemError {
     #[error(transparent)]
     Capability(#[from] CapabilityError),
-    #[error("{node} has no {program}: {mend}")]
+    #[error("{node} has no {program}: {remedy}")]
     NotInstalled {
         node: String,
         program: String,
-        mend: String,
+        remedy: String,
     },
     #[error("the cluster did not form within {} s: {detail}", .waited.as_secs())]
     NotFormed {
@@ -119,7 +119,7 @@ fn packages(text: &str) -> BTreeMap<String, String> {
 
 /// A cluster's timing and target number of voters, derived from its options. Used by checkers and waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
+pub struct SystemTiming {
     /// How long after a disturbance its sources of membership may still differ.
     pub settle: Duration,
     /// The target number of voters, given enough members; `None` if the system has no target.
@@ -150,12 +150,12 @@ pub trait System: Send + Sync {
     }
 
     /// Saving and restoring a cluster, if supported.
-    fn fresh(&self) -> Option<Arc<dyn fresh::Fresh>> {
+    fn save_restore(&self) -> Option<Arc<dyn save_restore::SaveRestore>> {
         None
     }
 
     /// `None` if the system's membership is not checked.
-    fn timing(&self) -> Option<Timing> {
+    fn timing(&self) -> Option<SystemTiming> {
         None
     }
 

@@ -76,12 +76,12 @@ pub fn probe(base: &str) -> String {
 
 /// If the process runs, runs `before` and then the terminating command, and waits for the exit. Prints
 /// `gone PID`, `absent` or `alive PID`, then the exit record if there is one.
-fn end(base: &str, ask: &str, before: &str, wait_s: u32) -> String {
+fn end(base: &str, command: &str, before: &str, wait_s: u32) -> String {
     format!(
         r#"{find}
 alive || {{ echo absent; exit 0; }}
 {before}
-{ask}
+{command}
 n=0
 while alive; do
   n=$((n+1))
@@ -101,21 +101,23 @@ cat "$base/exit.json" 2>/dev/null || true
 /// Stops the process with a command that can use `$pid`. Leaves a marker file, so that a concurrent start
 /// waits for the stop.
 #[must_use]
-pub fn stop(base: &str, ask: &str, wait_s: u32) -> String {
-    end(base, ask, ": >\"$base/stopping\"", wait_s)
+pub fn stop(base: &str, command: &str, wait_s: u32) -> String {
+    end(base, command, ": >\"$base/stopping\"", wait_s)
 }
 
 /// Delays a command until an instant of the node's monotonic clock, and prints the lateness. The shell's
 /// parent must be the agent.
 #[must_use]
-pub fn at_instant(at_ns: i64, ask: &str) -> String {
-    format!("\"/proc/$PPID/exe\" wait-until {at_ns} || exit 1\n{ask}")
+pub fn at_instant(at_ns: i64, command: &str) -> String {
+    format!("\"/proc/$PPID/exe\" wait-until {at_ns} || exit 1\n{command}")
 }
 
 /// How late [`at_instant`] was, microseconds.
 #[must_use]
-pub fn lateness_us(said: &str) -> Option<u64> {
-    let late = said.lines().find_map(|line| line.strip_prefix("late-us "));
+pub fn lateness_us(stdout: &str) -> Option<u64> {
+    let late = stdout
+        .lines()
+        .find_map(|line| line.strip_prefix("late-us "));
     late.and_then(|late| late.trim().parse().ok())
 }
 

@@ -67,7 +67,7 @@ impl Storage {
             data_mount::limit(node, base, size_bytes).await?;
         }
         if self.layer {
-            data_layer::put(node, base).await?;
+            data_layer::install(node, base).await?;
         }
         Ok(())
     }

@@ -13,13 +13,13 @@ use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{Checkers, DATA_RATE, Descriptor, Load, Workload};
+use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::session::{BeginMode, Session, Sql, SqlError, Transaction},
+    sql::session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction},
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "append",
     description: "transactions that append to lists and read them",
     options: &[],
@@ -51,7 +51,7 @@ pub struct Append;
 
 #[async_trait]
 impl Workload for Append {
-    fn descriptor(&self) -> &'static Descriptor {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
     }
 
@@ -84,7 +84,7 @@ impl Workload for Append {
 
     async fn execute(
         &self,
-        mut session: Session<'_>,
+        mut session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError> {
         let Some(steps) = invocation.value.as_array() else {
@@ -97,7 +97,7 @@ impl Workload for Append {
 }
 
 async fn execute_steps(
-    transaction: &mut Transaction<'_>,
+    transaction: &mut SqlTransaction<'_>,
     steps: &[Value],
 ) -> Result<Value, SqlError> {
     const APPEND: &str = "INSERT INTO lists (k, v) VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET v = v || ',' || excluded.v";

@@ -16,14 +16,14 @@ use rand::Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{DATA_RATE, Descriptor, Load, Workload};
+use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::session::{BeginMode, Session, Sql, SqlError, Transaction, integer},
+    sql::session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer},
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "bank",
     description: "transfers between accounts whose total must not change",
     options: &[OptionSpec::new(
@@ -35,9 +35,9 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     operations: &["transfer", "read"],
     rate: DATA_RATE,
     configure: |values| {
-        Ok(Arc::new(Parameters {
+        Ok(Arc::new(BankParameters {
             allow_negative: values.switch("allow-negative"),
-            ..Parameters::default()
+            ..BankParameters::default()
         }))
     },
     checkers: |_, _| vec![("bank", Value::Null)],
@@ -47,7 +47,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
 const READ_ONE_IN: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Parameters {
+pub struct BankParameters {
     /// How many accounts, numbered from 0.
     pub accounts: i64,
     /// The initial balance of each account.
@@ -58,7 +58,7 @@ pub struct Parameters {
     pub allow_negative: bool,
 }
 
-impl Default for Parameters {
+impl Default for BankParameters {
     fn default() -> Self {
         Self {
             accounts: 8,
@@ -69,7 +69,7 @@ impl Default for Parameters {
     }
 }
 
-impl Parameters {
+impl BankParameters {
     /// Each account with its initial balance.
     pub fn initial(&self) -> impl Iterator<Item = (i64, i64)> + use<> {
         let balance = self.balance;
@@ -78,7 +78,7 @@ impl Parameters {
 
     async fn transfer(
         &self,
-        transaction: &mut Transaction<'_>,
+        transaction: &mut SqlTransaction<'_>,
         from: i64,
         to: i64,
         amount: i64,
@@ -97,7 +97,7 @@ impl Parameters {
     }
 }
 
-async fn read_balance(transaction: &mut Transaction<'_>, account: i64) -> Result<i64, SqlError> {
+async fn read_balance(transaction: &mut SqlTransaction<'_>, account: i64) -> Result<i64, SqlError> {
     let select = "SELECT balance FROM accounts WHERE id = ?";
     let rows = transaction.query(select, &[Sql::Integer(account)]).await?;
     let balance = rows.first().and_then(|row| integer(row, 0));
@@ -107,8 +107,8 @@ async fn read_balance(transaction: &mut Transaction<'_>, account: i64) -> Result
 }
 
 #[async_trait]
-impl Workload for Parameters {
-    fn descriptor(&self) -> &'static Descriptor {
+impl Workload for BankParameters {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
     }
 
@@ -162,7 +162,7 @@ impl Workload for Parameters {
 
     async fn execute(
         &self,
-        mut session: Session<'_>,
+        mut session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError> {
         if invocation.f == "read" {

@@ -1,4 +1,4 @@
-//! Workloads. Each is one file with a [`Descriptor`] (name, options, checkers) and a [`Workload`] (generator,
+//! Workloads. Each is one file with a [`WorkloadDescriptor`] (name, options, checkers) and a [`Workload`] (generator,
 //! SQL), and one name in the list below.
 
 use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::{
     client::Invocation,
     options::{OptionError, OptionSpec, Values},
-    sql::session::{Session, SqlError},
+    sql::session::{SqlError, SqlSession},
 };
 
 pub mod append;
@@ -24,7 +24,7 @@ pub mod register;
 pub mod set;
 
 /// Every workload; the first is the default.
-pub static ALL: &[&Descriptor] = &[
+pub static ALL: &[&WorkloadDescriptor] = &[
     &membership::DESCRIPTOR,
     &register::DESCRIPTOR,
     &set::DESCRIPTOR,
@@ -42,7 +42,7 @@ type Configure = fn(&mut Values) -> Result<Arc<dyn Workload>, OptionError>;
 
 /// The static description of a workload, independent of its options.
 #[derive(Debug)]
-pub struct Descriptor {
+pub struct WorkloadDescriptor {
     /// As in `--workload`.
     pub name: &'static str,
     /// A few words for `--help`.
@@ -59,7 +59,7 @@ pub struct Descriptor {
 }
 
 /// The workload of that name.
-pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {
+pub fn named(name: &str) -> Result<&'static WorkloadDescriptor, OptionError> {
     let found = ALL.iter().find(|workload| workload.name == name);
     found.copied().ok_or_else(|| {
         OptionError::new(
@@ -71,7 +71,7 @@ pub fn named(name: &str) -> Result<&'static Descriptor, OptionError> {
 
 /// A comma list for messages.
 #[must_use]
-pub fn names(workloads: &[&Descriptor]) -> String {
+pub fn names(workloads: &[&WorkloadDescriptor]) -> String {
     let names: Vec<&str> = workloads.iter().map(|workload| workload.name).collect();
     names.join(", ")
 }
@@ -79,7 +79,7 @@ pub fn names(workloads: &[&Descriptor]) -> String {
 /// A workload with its parameters. A system without SQL downcasts it to read them.
 #[async_trait]
 pub trait Workload: Any + Debug + Send + Sync {
-    fn descriptor(&self) -> &'static Descriptor;
+    fn descriptor(&self) -> &'static WorkloadDescriptor;
 
     fn name(&self) -> &'static str {
         self.descriptor().name
@@ -104,7 +104,7 @@ pub trait Workload: Any + Debug + Send + Sync {
     }
 
     /// Its parameters, if it changes the membership.
-    fn membership(&self) -> Option<&membership::Parameters> {
+    fn membership(&self) -> Option<&membership::MembershipParameters> {
         None
     }
 
@@ -114,7 +114,7 @@ pub trait Workload: Any + Debug + Send + Sync {
     /// One attempt at an operation as SQL; returns the value of its `ok`.
     async fn execute(
         &self,
-        session: Session<'_>,
+        session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError>;
 }

@@ -23,14 +23,14 @@ use rand::Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Checkers, DATA_RATE, Descriptor, Load, Workload};
+use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::session::{BeginMode, Row, Session, Sql, SqlError, integer},
+    sql::session::{BeginMode, Row, Sql, SqlError, SqlSession, integer},
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "register",
     description: "reads, writes and compare-and-sets of several keys",
     options: &[OptionSpec::new(
@@ -42,7 +42,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     operations: &["read", "write", "cas"],
     rate: DATA_RATE,
     configure: |values| {
-        Ok(Arc::new(Parameters {
+        Ok(Arc::new(RegisterParameters {
             reads: values.parse("reads")?.unwrap_or_default(),
             operations_per_key: OPERATIONS_PER_KEY,
         }))
@@ -66,7 +66,7 @@ fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Parameters {
+pub struct RegisterParameters {
     pub reads: Reads,
     pub operations_per_key: u64,
 }
@@ -95,17 +95,17 @@ impl FromStr for Reads {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Verb {
+enum RegisterFunction {
     Read,
     Write,
     Cas,
 }
 
-fn verb(rng: &mut impl Rng) -> Verb {
+fn verb(rng: &mut impl Rng) -> RegisterFunction {
     match rng.random_range(0..10) {
-        0..5 => Verb::Read,
-        5..8 => Verb::Write,
-        _ => Verb::Cas,
+        0..5 => RegisterFunction::Read,
+        5..8 => RegisterFunction::Write,
+        _ => RegisterFunction::Cas,
     }
 }
 
@@ -114,13 +114,13 @@ fn verb(rng: &mut impl Rng) -> Verb {
 fn last_written(stream: &Stream, number: u64) -> u64 {
     (number.saturating_sub(LOOK_BACK)..number)
         .rev()
-        .find(|earlier| verb(&mut stream.draw(*earlier)) == Verb::Write)
+        .find(|earlier| verb(&mut stream.draw(*earlier)) == RegisterFunction::Write)
         .map_or(0, |earlier| earlier + 1)
 }
 
 #[async_trait]
-impl Workload for Parameters {
-    fn descriptor(&self) -> &'static Descriptor {
+impl Workload for RegisterParameters {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
     }
 
@@ -140,9 +140,11 @@ impl Workload for Parameters {
             let stream = seed.stream(&format!("workload/register/{key}"));
             from_fn(stream, move |rng, number, _context| match verb(rng) {
                 // `per_key` puts the key in front: `[k, v]`.
-                Verb::Read => OpSpec::new("read", ()),
-                Verb::Write => OpSpec::new("write", number + 1),
-                Verb::Cas => OpSpec::new("cas", [last_written(&stream, number), number + 1]),
+                RegisterFunction::Read => OpSpec::new("read", ()),
+                RegisterFunction::Write => OpSpec::new("write", number + 1),
+                RegisterFunction::Cas => {
+                    OpSpec::new("cas", [last_written(&stream, number), number + 1])
+                }
             })
             .limit(per_key_count)
             .boxed()
@@ -160,7 +162,7 @@ impl Workload for Parameters {
 
     async fn execute(
         &self,
-        mut session: Session<'_>,
+        mut session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError> {
         let value = invocation.value;
@@ -194,7 +196,7 @@ impl Workload for Parameters {
     }
 }
 
-async fn read(mut session: Session<'_>, key: i64, reads: Reads) -> Result<Vec<Row>, SqlError> {
+async fn read(mut session: SqlSession<'_>, key: i64, reads: Reads) -> Result<Vec<Row>, SqlError> {
     let (select, key) = ("SELECT v FROM registers WHERE k = ?", [Sql::Integer(key)]);
     if reads == Reads::Leader {
         return session.query(select, &key).await;

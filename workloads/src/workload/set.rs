@@ -15,13 +15,13 @@ use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{DATA_RATE, Descriptor, Load, Workload};
+use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::session::{Session, Sql, SqlError, integer},
+    sql::session::{Sql, SqlError, SqlSession, integer},
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "set",
     description: "adds of distinct elements, and reads of all",
     options: &[],
@@ -44,7 +44,7 @@ pub fn workload() -> Arc<dyn Workload> {
 
 #[async_trait]
 impl Workload for Set {
-    fn descriptor(&self) -> &'static Descriptor {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
     }
 
@@ -70,7 +70,7 @@ impl Workload for Set {
 
     async fn execute(
         &self,
-        mut session: Session<'_>,
+        mut session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError> {
         match (invocation.f, invocation.value.as_i64()) {

@@ -16,7 +16,7 @@ use harness_workloads::systems::{
 };
 use serde_json::json;
 
-use crate::{CHANGE, READ, agree, join, names, shell, who};
+use crate::{CHANGE, READ, agree, join, member_name, names, shell};
 
 /// How long between two tries.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -24,13 +24,18 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// Returns the names of the members in one source of a node.
 async fn has(lxd: &Lxd, nodes: &[Node], node: &Node, source: Source) -> BTreeSet<String> {
     let found = listed(lxd, node, source).await;
-    found.iter().map(|member| who(lxd, nodes, member)).collect()
+    found
+        .iter()
+        .map(|member| member_name(lxd, nodes, member))
+        .collect()
 }
 
 async fn listed(lxd: &Lxd, node: &Node, source: Source) -> Vec<Member> {
-    let mut places = lxd.places().iter();
-    let place = places.find(|place| place.source == source).unwrap();
-    let read = lxd.read(node, place, READ).await;
+    let mut locations = lxd.stores().iter();
+    let location = locations
+        .find(|location| location.source == source)
+        .unwrap();
+    let read = lxd.read(node, location, READ).await;
     let Reading::Members(found) = &read[0].reading else {
         panic!("{source:?} of {}: {read:?}", node.name)
     };
@@ -50,8 +55,8 @@ pub async fn taken_out_of_raft(lxd: &Lxd, nodes: &[Node]) {
     let led = led.expect("a leader");
     let follower = members.iter().find(|node| node.name != led.name).unwrap();
     let refused = lxd.remove_raft_node(follower, &address).await;
-    let said = refused.expect_err("only the leader removes").to_string();
-    assert!(said.contains("Not leader"), "{said}");
+    let text = refused.expect_err("only the leader removes").to_string();
+    assert!(text.contains("Not leader"), "{text}");
     lxd.remove_raft_node(&led, &address).await.unwrap();
     assert_eq!(
         has(lxd, nodes, n1, Source::Raft).await,
@@ -91,13 +96,13 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
     let command =
         format!("LXD_DIR=/srv/harness/lxd/data timeout 10 lxd sql global \"{write}\" 2>&1 || true");
     loop {
-        let said = shell(n3, &command).await;
-        if said.contains("Rows affected: 1") {
+        let text = shell(n3, &command).await;
+        if text.contains("Rows affected: 1") {
             break;
         }
         assert!(
             begun.elapsed() < CHANGE,
-            "no service after recovery: {said}"
+            "no service after recovery: {text}"
         );
         tokio::time::sleep(AGAIN).await;
     }
@@ -109,7 +114,10 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
     // LXD soon adds the members of the database to raft again, as spares.
     let mut voters = listed(lxd, n3, Source::Raft).await;
     voters.retain(|member| member.role == Some(Role::Voter));
-    let voters: BTreeSet<String> = voters.iter().map(|one| who(lxd, nodes, one)).collect();
+    let voters: BTreeSet<String> = voters
+        .iter()
+        .map(|one| member_name(lxd, nodes, one))
+        .collect();
     assert_eq!(voters, names(&[n3]));
 
     for gone in [n1, n2] {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use harness_lab::{
     Exec, Node,
-    capability::{Cost, Sources},
+    capability::{ReadCost, Sources},
 };
 use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN};
 
@@ -40,9 +40,9 @@ async fn round_s(sources: &dyn Sources, nodes: &[&Node], costly: bool, idle: f64
     let (before, begun) = (used_s(nodes).await, Instant::now());
     for _ in 0..ROUNDS {
         for node in nodes {
-            for place in sources.places() {
-                if costly || place.cost == Cost::Low {
-                    sources.read(node, place, READ).await;
+            for location in sources.stores() {
+                if costly || location.cost == ReadCost::Low {
+                    sources.read(node, location, READ).await;
                 }
             }
         }

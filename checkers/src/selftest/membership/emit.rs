@@ -7,13 +7,13 @@ use harness_core::view::{
 };
 use rand::Rng;
 
-use super::{Config, MS, World, name};
+use super::{MS, ModelCluster, ModelConfiguration, name};
 
 pub fn address(node: usize) -> String {
     format!("10.0.0.{node}:8443")
 }
 
-fn in_raft(config: &Config, named: bool) -> Vec<Member> {
+fn in_raft(config: &ModelConfiguration, named: bool) -> Vec<Member> {
     config
         .members
         .iter()
@@ -27,7 +27,7 @@ fn in_raft(config: &Config, named: bool) -> Vec<Member> {
         .collect()
 }
 
-impl World {
+impl ModelCluster {
     /// Samples every source of every member. During a change (`moving`), followers may lag behind in raft.
     pub fn take_sample(&mut self, moving: bool) {
         self.sample += 1;
@@ -66,7 +66,7 @@ impl World {
         node: usize,
         source: Source,
         label: Option<&str>,
-        config: &Config,
+        config: &ModelConfiguration,
     ) -> Vec<Member> {
         match (source, label) {
             (Source::Database, _) => self
@@ -110,7 +110,7 @@ impl World {
         }
     }
 
-    fn position(&self, config: &Config) -> RaftPosition {
+    fn position(&self, config: &ModelConfiguration) -> RaftPosition {
         let at = self
             .log
             .iter()

@@ -3,7 +3,7 @@
 
 use super::{
     super::family::{Bug, Family, Judge, SimulatedRun},
-    LOCAL_TRUST, Layout, Profile, RAFT_ONLY, REPLICATED_TRUST, Run, TABLE, run,
+    LOCAL_TRUST, Layout, ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, TABLE, run,
 };
 use crate::membership::{INVARIANTS, judge_membership};
 
@@ -11,7 +11,7 @@ const LAYOUTS: [Layout; 3] = [REPLICATED_TRUST, LOCAL_TRUST, RAFT_ONLY];
 
 /// A consistent run; layouts and profiles take turns.
 #[must_use]
-pub fn consistent(seed: u64) -> Run {
+pub fn consistent(seed: u64) -> ModelRun {
     let layout = LAYOUTS[(seed % LAYOUTS.len() as u64) as usize];
     let profile = match seed % 10 {
         0 => Profile::Rich,
@@ -21,7 +21,7 @@ pub fn consistent(seed: u64) -> Run {
     run(seed, layout, profile)
 }
 
-fn broken(seed: u64, bug: usize) -> Option<Run> {
+fn broken(seed: u64, bug: usize) -> Option<ModelRun> {
     let mutation = &TABLE[bug];
     let mut run = run(seed, mutation.layout, mutation.profile);
     (mutation.breaks)(&mut run).then_some(run)

@@ -32,8 +32,8 @@ use serde_json::{Value, json};
 pub use family::consistent;
 pub(crate) use family::family;
 pub use mutations::{Mutation, TABLE, gain};
-use world::{Config, End, World, name};
 pub use world::{LOCAL_TRUST, Layout, RAFT_ONLY, REPLICATED_TRUST};
+use world::{ModelCluster, ModelConfiguration, ModelOutcome, name};
 
 /// A millisecond in nanoseconds.
 const MS: u64 = 1_000_000;
@@ -55,7 +55,7 @@ pub enum Profile {
 
 /// A finished run.
 #[derive(Clone)]
-pub struct Run {
+pub struct ModelRun {
     pub events: Vec<Event>,
     pub views: Vec<View>,
     pub faults: Vec<FaultRecord>,
@@ -66,7 +66,7 @@ pub struct Run {
     pub began: BTreeMap<String, u64>,
 }
 
-impl Run {
+impl ModelRun {
     #[must_use]
     pub fn history(&self) -> History {
         pair(self.events.clone()).unwrap()
@@ -89,15 +89,15 @@ impl Run {
     }
 }
 
-impl World {
+impl ModelCluster {
     /// Samples the sources, as a real run does between two probes.
-    fn look(&mut self) {
+    fn sample_between_probes(&mut self) {
         self.now += MS;
         self.take_sample(false);
     }
 
     /// Emits an operation that has no effect, with the given outcome.
-    fn in_vain(&mut self, f: &str, node: usize, event_type: EventType, kind: &str) {
+    fn emit_without_effect(&mut self, f: &str, node: usize, event_type: EventType, kind: &str) {
         let value = json!({"member": name(node), "force": true});
         let process = self.process();
         self.emit(process, EventType::Invoke, f, None, value.clone());
@@ -115,7 +115,7 @@ impl World {
     }
 
     /// Simulates the recovery phase and takes the final samples.
-    fn finish(mut self, canary: Option<usize>, mut options: Value) -> Run {
+    fn finish(mut self, canary: Option<usize>, mut options: Value) -> ModelRun {
         self.quiet();
         let recover_ns = self.now;
         for _ in 0..2 {
@@ -125,34 +125,49 @@ impl World {
         }
         let began = std::mem::take(&mut self.began);
         if let Some(canary) = canary {
-            self.join("canary-join", canary, End::Ok);
-            self.remove("canary-remove", canary, End::Ok);
+            self.join("canary-join", canary, ModelOutcome::Ok);
+            self.remove("canary-remove", canary, ModelOutcome::Ok);
         }
         for node in std::mem::take(&mut self.doubtful) {
             if self.truth.contains_key(&node) {
                 // Refusing the join of an existing member is correct.
                 if self.rng.random_bool(0.3) {
-                    self.in_vain("retry-unwiped", node, EventType::Fail, "already-clustered");
+                    self.emit_without_effect(
+                        "retry-unwiped",
+                        node,
+                        EventType::Fail,
+                        "already-clustered",
+                    );
                 }
-                self.remove("retry-remove", node, End::Ok);
-                self.join("retry-join", node, End::Ok);
+                self.remove("retry-remove", node, ModelOutcome::Ok);
+                self.join("retry-join", node, ModelOutcome::Ok);
             } else {
                 match self.rng.random_range(0..4) {
                     0 => {
-                        self.join("retry-unwiped", node, End::Ok);
-                        self.remove("retry-remove", node, End::Ok);
+                        self.join("retry-unwiped", node, ModelOutcome::Ok);
+                        self.remove("retry-remove", node, ModelOutcome::Ok);
                     }
-                    1 => self.in_vain("retry-unwiped", node, EventType::Fail, "no-member"),
-                    2 => self.in_vain("retry-unwiped", node, EventType::Info, "connection-lost"),
+                    1 => self.emit_without_effect(
+                        "retry-unwiped",
+                        node,
+                        EventType::Fail,
+                        "no-member",
+                    ),
+                    2 => self.emit_without_effect(
+                        "retry-unwiped",
+                        node,
+                        EventType::Info,
+                        "connection-lost",
+                    ),
                     _ => {}
                 }
                 // "Not found" is correct for a node that is in no source.
                 if self.rng.random_bool(0.5) {
-                    self.look();
-                    self.in_vain("retry-remove", node, EventType::Fail, "not-found");
+                    self.sample_between_probes();
+                    self.emit_without_effect("retry-remove", node, EventType::Fail, "not-found");
                 }
-                self.join("retry-join", node, End::Ok);
-                self.remove("retry-remove", node, End::Ok);
+                self.join("retry-join", node, ModelOutcome::Ok);
+                self.remove("retry-remove", node, ModelOutcome::Ok);
             }
         }
         let removed: BTreeSet<String> = self
@@ -201,7 +216,7 @@ impl World {
             workload_options: options,
             ..Meta::default()
         };
-        Run {
+        ModelRun {
             final_ns: self.last_end + SETTLE,
             events: self.events,
             views: self.views,
@@ -225,10 +240,10 @@ fn options(initial: usize) -> Value {
 /// effect; n6 a refused remove; n7 is removed; n8 joins while a voter is down; n9 has a refused join; n10 an
 /// indeterminate join without effect; n11 is the canary.
 #[must_use]
-pub fn run(seed: u64, layout: Layout, profile: Profile) -> Run {
+pub fn run(seed: u64, layout: Layout, profile: Profile) -> ModelRun {
     match profile {
         Profile::Rich => {
-            let mut world = World::new(seed, layout, 7);
+            let mut world = ModelCluster::new(seed, layout, 7);
             world.quiet();
             let mut steps: Vec<usize> = (0..8).collect();
             for at in (1..steps.len()).rev() {
@@ -237,40 +252,40 @@ pub fn run(seed: u64, layout: Layout, profile: Profile) -> Run {
             }
             for step in steps {
                 match step {
-                    0 => world.remove("remove", 5, End::Info(false)),
-                    1 => world.remove("remove", 6, End::Fail),
-                    2 => world.remove("remove", 7, End::Ok),
+                    0 => world.remove("remove", 5, ModelOutcome::Info(false)),
+                    1 => world.remove("remove", 6, ModelOutcome::Fail),
+                    2 => world.remove("remove", 7, ModelOutcome::Ok),
                     3 => world.kill_during_join(8),
-                    4 => world.join("join", 9, End::Fail),
-                    5 => world.join("join", 10, End::Info(false)),
+                    4 => world.join("join", 9, ModelOutcome::Fail),
+                    5 => world.join("join", 10, ModelOutcome::Info(false)),
                     _ => world.list(),
                 }
             }
             world.finish(Some(11), options(7))
         }
         Profile::Double => {
-            let mut world = World::new(seed, layout, 4);
+            let mut world = ModelCluster::new(seed, layout, 4);
             world.quiet();
             world.kill_two();
-            world.join("join", 5, End::Ok);
+            world.join("join", 5, ModelOutcome::Ok);
             world.finish(Some(11), options(4))
         }
         Profile::Random => random(seed, layout),
     }
 }
 
-fn random(seed: u64, layout: Layout) -> Run {
+fn random(seed: u64, layout: Layout) -> ModelRun {
     let initial = 3 + (seed % 3) as usize;
-    let mut world = World::new(seed, layout, initial);
+    let mut world = ModelCluster::new(seed, layout, initial);
     let mut fresh: Vec<usize> = (initial + 1..=10).collect();
     if world.rng.random_bool(0.3) {
         world.quiet();
     }
     for _ in 0..world.rng.random_range(1..6) {
         let end = match world.rng.random_range(0..6) {
-            0 => End::Fail,
-            1 => End::Info(world.rng.random_bool(0.5)),
-            _ => End::Ok,
+            0 => ModelOutcome::Fail,
+            1 => ModelOutcome::Info(world.rng.random_bool(0.5)),
+            _ => ModelOutcome::Ok,
         };
         let sure: Vec<usize> = world
             .truth
@@ -282,14 +297,14 @@ fn random(seed: u64, layout: Layout) -> Run {
             0..3 if !fresh.is_empty() => {
                 let node = fresh.remove(0);
                 world.join("join", node, end);
-                if end == End::Fail {
+                if end == ModelOutcome::Fail {
                     fresh.push(node);
                 }
             }
             3 | 4 if sure.len() > 3 => {
                 let node = sure[world.rng.random_range(0..sure.len())];
                 world.remove("remove", node, end);
-                if end == End::Ok {
+                if end == ModelOutcome::Ok {
                     fresh.push(node);
                 }
             }
@@ -312,18 +327,18 @@ fn random(seed: u64, layout: Layout) -> Run {
 /// certificate stays in the global truststore and in the leader's local one; raft and `cluster list` do not
 /// know it; joining and removing it again are refused.
 #[must_use]
-pub fn killed_joiner(seed: u64) -> Run {
-    let mut world = World::new(seed, REPLICATED_TRUST, 3);
+pub fn killed_joiner(seed: u64) -> ModelRun {
+    let mut world = ModelCluster::new(seed, REPLICATED_TRUST, 3);
     world.quiet();
-    let fault = world.strike(4);
+    let fault = world.inject_kill(4);
     world.now -= 3 * MS;
-    world.join("join", 4, End::Info(false));
+    world.join("join", 4, ModelOutcome::Info(false));
     world.faults[fault].kind = "kill@function".to_owned();
     world.faults[fault].label = "kill n4 at cluster.Join".to_owned();
     world.heal(fault, 4);
     let mut run = world.finish(Some(11), options(3));
     mutations::erase(&mut run, 4);
-    mutations::end_otherwise(&mut run, EventType::Fail, "refused", |event| {
+    mutations::change_outcome(&mut run, EventType::Fail, "refused", |event| {
         event.f.starts_with("retry-") && event.value["member"] == "n4"
     });
     let from = run.began["n4"];

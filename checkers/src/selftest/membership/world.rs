@@ -44,7 +44,7 @@ pub const RAFT_ONLY: Layout = &[
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum ModelOutcome {
     Ok,
     Fail,
     /// Indeterminate. The flag is whether it took effect.
@@ -53,14 +53,14 @@ pub enum End {
 
 /// A configuration of raft's log.
 #[derive(Clone, Debug)]
-pub struct Config {
+pub struct ModelConfiguration {
     pub index: u64,
     pub term: u64,
     /// Node, raft id, role.
     pub members: Vec<(usize, u64, Role)>,
 }
 
-pub struct World {
+pub struct ModelCluster {
     pub rng: rand_chacha::ChaCha8Rng,
     pub layout: Layout,
     pub now: u64,
@@ -80,8 +80,8 @@ pub struct World {
     pub database: BTreeMap<usize, bool>,
     /// Certificates, by the node that holds them.
     pub trust: BTreeMap<usize, BTreeMap<usize, String>>,
-    pub cache: BTreeMap<usize, Config>,
-    pub log: Vec<Config>,
+    pub cache: BTreeMap<usize, ModelConfiguration>,
+    pub log: Vec<ModelConfiguration>,
     pub log_read: BTreeMap<usize, usize>,
     /// Each node's current configuration, as an index into `log`.
     pub applied: BTreeMap<usize, usize>,
@@ -94,7 +94,7 @@ pub fn name(node: usize) -> String {
     format!("n{node}")
 }
 
-impl World {
+impl ModelCluster {
     pub fn new(seed: u64, layout: Layout, initial: usize) -> Self {
         let mut world = Self {
             rng: Seed(seed).stream("membership-model").draw(0),
@@ -132,7 +132,7 @@ impl World {
             world.next_id += 1;
             world.truth.insert(node, format!("f{node}x0"));
         }
-        world.log.push(Config {
+        world.log.push(ModelConfiguration {
             index: 1,
             term: 1,
             members,
@@ -141,7 +141,7 @@ impl World {
         world
     }
 
-    pub fn config(&self) -> &Config {
+    pub fn config(&self) -> &ModelConfiguration {
         self.log.last().unwrap()
     }
 
@@ -237,7 +237,13 @@ impl World {
     }
 
     /// Emits an invocation, runs `doing`, and emits the completion.
-    fn operation(&mut self, f: &str, value: &Value, end: End, doing: impl FnOnce(&mut Self)) {
+    fn operation(
+        &mut self,
+        f: &str,
+        value: &Value,
+        end: ModelOutcome,
+        doing: impl FnOnce(&mut Self),
+    ) {
         let process = self.process();
         if let Some(member) = value["member"].as_str() {
             self.began.insert(member.to_owned(), self.now);
@@ -247,9 +253,9 @@ impl World {
         doing(self);
         self.now += 5 * MS;
         let event_type = match end {
-            End::Ok => EventType::Ok,
-            End::Fail => EventType::Fail,
-            End::Info(_) => EventType::Info,
+            ModelOutcome::Ok => EventType::Ok,
+            ModelOutcome::Fail => EventType::Fail,
+            ModelOutcome::Info(_) => EventType::Info,
         };
         self.last_end = self.now;
         self.emit(process, event_type, f, None, value.clone());
@@ -265,14 +271,14 @@ impl World {
         }
     }
 
-    pub fn join(&mut self, f: &str, node: usize, end: End) {
+    pub fn join(&mut self, f: &str, node: usize, end: ModelOutcome) {
         self.tokens += 1;
         let value = json!({"member": name(node), "token": format!("t{}", self.tokens)});
-        let effect = matches!(end, End::Ok | End::Info(true));
-        if matches!(end, End::Info(_)) {
+        let effect = matches!(end, ModelOutcome::Ok | ModelOutcome::Info(true));
+        if matches!(end, ModelOutcome::Info(_)) {
             self.doubtful.insert(node);
         }
-        let begun = effect || (end == End::Info(false) && self.rng.random_bool(0.5));
+        let begun = effect || (end == ModelOutcome::Info(false) && self.rng.random_bool(0.5));
         self.operation(f, &value, end, |world| {
             if !begun {
                 world.maybe_sample();
@@ -305,10 +311,10 @@ impl World {
         });
     }
 
-    pub fn remove(&mut self, f: &str, node: usize, end: End) {
+    pub fn remove(&mut self, f: &str, node: usize, end: ModelOutcome) {
         let value = json!({"member": name(node), "force": self.rng.random_bool(0.2)});
-        let effect = matches!(end, End::Ok | End::Info(true));
-        if matches!(end, End::Info(_)) {
+        let effect = matches!(end, ModelOutcome::Ok | ModelOutcome::Info(true));
+        if matches!(end, ModelOutcome::Info(_)) {
             self.doubtful.insert(node);
         }
         self.operation(f, &value, end, |world| {
@@ -349,7 +355,7 @@ impl World {
         self.emit(process, EventType::Ok, "availability", Some(node), json!(1));
     }
 
-    pub fn strike(&mut self, node: usize) -> usize {
+    pub fn inject_kill(&mut self, node: usize) -> usize {
         self.faults.push(FaultRecord {
             id: self.faults.len() as u32 + 1,
             kind: "kill".to_owned(),
@@ -389,10 +395,10 @@ impl World {
             .map(|member| member.0)
             .collect();
         let node = voters[self.rng.random_range(0..voters.len())];
-        let fault = self.strike(node);
+        let fault = self.inject_kill(node);
         self.elect();
         self.maybe_sample();
-        self.join("join", joiner, End::Ok);
+        self.join("join", joiner, ModelOutcome::Ok);
         // `quorum-safety` needs this sample.
         self.take_sample(true);
         self.heal(fault, node);
@@ -403,9 +409,9 @@ impl World {
 
     pub fn kill_two(&mut self) {
         let (one, other) = (1, 2 + self.rng.random_range(0..2));
-        let first = self.strike(one);
+        let first = self.inject_kill(one);
         self.maybe_sample();
-        let second = self.strike(other);
+        let second = self.inject_kill(other);
         self.now += 50 * MS;
         self.heal(first, one);
         self.write(one);

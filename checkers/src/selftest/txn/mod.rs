@@ -16,82 +16,87 @@ use rand::Rng;
 use serde_json::{Value, json};
 
 use super::family::{Bug, Family, Judge, SimulatedRun};
-use crate::generate::{self, Parameters, Workload};
+use crate::generate::{self, GeneratedWorkload, Parameters};
 use table::{LISTS, REGISTERS};
 
 /// Clean transactions per history.
 const OPERATIONS: u64 = 150;
 const KEYS: u64 = 3;
 /// First key and process id of planted transactions, above those of all clean ones.
-const OWN: u64 = 1_000_000;
+const FIRST_PLANTED_ID: u64 = 1_000_000;
 
 /// A micro-operation on planted key 0 or 1.
-enum Step {
+enum PlantedStep {
     /// Appends to a list, or writes a register.
     Writes(u64, u64),
     /// Reads a list.
-    Lists(u64, &'static [u64]),
+    ReadsList(u64, &'static [u64]),
     /// Reads a register.
-    Shows(u64, Option<u64>),
+    ReadsRegister(u64, Option<u64>),
 }
 
 /// The timing of the planted transactions. Each has its own process.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Lie {
-    AtOnce,
-    InTurn,
+enum PlantedTiming {
+    Concurrent,
+    Sequential,
 }
 
 /// An anomaly, and the transactions that make it.
-struct Plant {
+struct PlantedAnomaly {
     name: &'static str,
     /// The length of the prefix of [`MODELS`] that forbids it, and the acceptable witness kinds.
     models: (usize, &'static [&'static str]),
     /// As `models`, for [`LEVELS`].
     levels: (usize, &'static [&'static str]),
-    lie: Lie,
+    timing: PlantedTiming,
     /// How many of the first transactions fail.
     failed: usize,
-    txns: &'static [&'static [Step]],
+    txns: &'static [&'static [PlantedStep]],
 }
 
 /// The value of the invocation or, with `known`, of the `ok` completion.
-fn value(steps: &[Step], write: &str, known: bool) -> Value {
-    let told = |key: &u64, value: Value| {
+fn value(steps: &[PlantedStep], write: &str, known: bool) -> Value {
+    let read = |key: &u64, value: Value| {
         let value = if known { value } else { Value::Null };
-        json!(["r", OWN + key, value])
+        json!(["r", FIRST_PLANTED_ID + key, value])
     };
     steps
         .iter()
         .map(|step| match step {
-            Step::Writes(key, value) => json!([write, OWN + key, value]),
-            Step::Lists(key, values) => told(key, json!(values)),
-            Step::Shows(key, value) => told(key, json!(value)),
+            PlantedStep::Writes(key, value) => json!([write, FIRST_PLANTED_ID + key, value]),
+            PlantedStep::ReadsList(key, values) => read(key, json!(values)),
+            PlantedStep::ReadsRegister(key, value) => read(key, json!(value)),
         })
         .collect()
 }
 
 /// The plant's events, in order: process, kind, value.
-fn events(plant: &Plant, write: &str) -> Vec<(u64, EventType, Value)> {
+fn events(plant: &PlantedAnomaly, write: &str) -> Vec<(u64, EventType, Value)> {
     let (mut begins, mut ends) = (Vec::new(), Vec::new());
-    for (place, steps) in plant.txns.iter().enumerate() {
-        let process = OWN + place as u64;
+    for (position, steps) in plant.txns.iter().enumerate() {
+        let process = FIRST_PLANTED_ID + position as u64;
         begins.push((process, EventType::Invoke, value(steps, write, false)));
-        ends.push(match place < plant.failed {
+        ends.push(match position < plant.failed {
             true => (process, EventType::Fail, value(steps, write, false)),
             false => (process, EventType::Ok, value(steps, write, true)),
         });
     }
-    match plant.lie {
-        Lie::AtOnce => begins.into_iter().chain(ends).collect(),
-        Lie::InTurn => {
+    match plant.timing {
+        PlantedTiming::Concurrent => begins.into_iter().chain(ends).collect(),
+        PlantedTiming::Sequential => {
             let pairs = begins.into_iter().zip(ends);
             pairs.flat_map(|(begin, end)| [begin, end]).collect()
         }
     }
 }
 
-fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Option<SimulatedRun> {
+fn simulate(
+    seed: u64,
+    workload: GeneratedWorkload,
+    write: &str,
+    plant: Option<&PlantedAnomaly>,
+) -> Option<SimulatedRun> {
     let parameters = Parameters {
         seed: Seed(seed),
         keys: KEYS,
@@ -100,16 +105,16 @@ fn made(seed: u64, workload: Workload, write: &str, plant: Option<&Plant>) -> Op
     let clean = generate::collect(&parameters).ok()?;
     let own = plant.map_or_else(Vec::new, |plant| events(plant, write));
     let mut rng = Seed(seed).stream("selftest planted").draw(0);
-    let mut places: Vec<usize> = own
+    let mut positions: Vec<usize> = own
         .iter()
         .map(|_| rng.random_range(clean.len() / 2..clean.len()))
         .collect();
-    places.sort_unstable();
-    let mut own = places.into_iter().zip(own).peekable();
+    positions.sort_unstable();
+    let mut own = positions.into_iter().zip(own).peekable();
     let mut all: Vec<Event> = Vec::new();
-    for (place, event) in clean.into_iter().enumerate() {
+    for (position, event) in clean.into_iter().enumerate() {
         let time_ns = event.time_ns;
-        while let Some((_, (process, event_type, value))) = own.next_if(|(at, _)| *at == place) {
+        while let Some((_, (process, event_type, value))) = own.next_if(|(at, _)| *at == position) {
             all.push(Event {
                 index: 0,
                 time_ns,
@@ -168,7 +173,7 @@ fn judges((models, levels): Checkers) -> Vec<Judge> {
     of_model.chain(of_level).collect()
 }
 
-fn bug(plant: &Plant, judges: &[Judge], (_, levels): Checkers) -> Bug {
+fn bug(plant: &PlantedAnomaly, judges: &[Judge], (_, levels): Checkers) -> Bug {
     let (forbidding, kinds) = plant.models;
     let finders = judges[..forbidding].iter().map(|judge| (judge, kinds));
     let (forbidding, kinds) = plant.levels;
@@ -185,20 +190,21 @@ fn bug(plant: &Plant, judges: &[Judge], (_, levels): Checkers) -> Bug {
 fn family(
     name: &'static str,
     checkers: Checkers,
-    (workload, write): (Workload, &'static str),
-    plants: &'static [Plant],
+    (workload, write): (GeneratedWorkload, &'static str),
+    plants: &'static [PlantedAnomaly],
 ) -> Family {
     let judges = judges(checkers);
     let bugs = plants.iter().map(|plant| bug(plant, &judges, checkers));
     let bugs = bugs.collect();
-    let make =
-        move |seed, bug: Option<usize>| made(seed, workload, write, bug.map(|bug| &plants[bug]));
+    let make = move |seed, bug: Option<usize>| {
+        simulate(seed, workload, write, bug.map(|bug| &plants[bug]))
+    };
     Family::of_operations(name, judges, bugs, Box::new(make))
 }
 
 /// Transactions of reads and appends.
 pub(crate) fn lists() -> Family {
-    let workload = (Workload::ListAppend, "append");
+    let workload = (GeneratedWorkload::ListAppend, "append");
     family("list-append", ("append", None), workload, LISTS)
 }
 
@@ -208,7 +214,7 @@ pub(crate) fn registers() -> Family {
     family(
         "rw-register",
         checkers,
-        (Workload::RwRegister, "w"),
+        (GeneratedWorkload::RwRegister, "w"),
         REGISTERS,
     )
 }

@@ -2,15 +2,19 @@
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
-use super::{Case, Key, Work, state::State};
+use super::{KeyAccesses, VersionSearch, WorkMeter, state::Reachability};
 use crate::txn::{anomaly::Order, serial};
 
 /// One in this many unordered pairs is ordered before the next saturation.
 const OPEN_AT_ONCE: usize = 2;
 
-impl Case<'_> {
+impl VersionSearch<'_> {
     /// The unordered write pairs, oriented and sorted by `guess`.
-    pub(super) fn open(&self, state: &State, guess: &[u32]) -> Vec<(usize, usize, usize)> {
+    pub(super) fn unordered_pairs(
+        &self,
+        state: &Reachability,
+        guess: &[u32],
+    ) -> Vec<(usize, usize, usize)> {
         let mut open = Vec::new();
         for (at, key) in self.keys.iter().enumerate() {
             let width = key.writers.len();
@@ -19,9 +23,13 @@ impl Case<'_> {
                     if state.done[at][a * width + b] {
                         continue;
                     }
-                    let place = |writer: usize| guess[key.writers[writer] as usize];
-                    let (a, b) = if place(a) < place(b) { (a, b) } else { (b, a) };
-                    open.push((place(b), place(a), (at, a, b)));
+                    let position = |writer: usize| guess[key.writers[writer] as usize];
+                    let (a, b) = if position(a) < position(b) {
+                        (a, b)
+                    } else {
+                        (b, a)
+                    };
+                    open.push((position(b), position(a), (at, a, b)));
                 }
             }
         }
@@ -31,13 +39,13 @@ impl Case<'_> {
 
     /// Orders non-overlapping writes by real time first, then the rest in batches. Most stores apply writes
     /// in real-time order even if their reads are stale, and saturation then orders most overlapping ones.
-    pub(super) fn dive_by_time(&self, mut state: State, work: &mut Work<'_>) -> bool {
-        let by_time = |key: &Key, a: usize, b: usize| {
+    pub(super) fn dive_by_time(&self, mut state: Reachability, work: &mut WorkMeter<'_>) -> bool {
+        let by_time = |key: &KeyAccesses, a: usize, b: usize| {
             let (a, b) = (key.writers[a] as usize, key.writers[b] as usize);
             let (a, b) = (self.txns[a], self.txns[b]);
             serial::ordered(self.registers, Order::Realtime, a, b)
         };
-        let mut sure = self.open(&state, &self.guess(&state, work));
+        let mut sure = self.unordered_pairs(&state, &self.guess(&state, work));
         sure.retain_mut(|(at, a, b)| {
             let key = &self.keys[*at];
             if by_time(key, *b, *a) {
@@ -46,13 +54,14 @@ impl Case<'_> {
             by_time(key, *a, *b)
         });
         loop {
-            if !self.take(&mut state, &sure, work) || self.saturate(&mut state, work).is_err() {
+            if !self.orient_all(&mut state, &sure, work) || self.saturate(&mut state, work).is_err()
+            {
                 return false;
             }
             if work.is_over() {
                 return false;
             }
-            sure = self.open(&state, &self.guess(&state, work));
+            sure = self.unordered_pairs(&state, &self.guess(&state, work));
             if sure.is_empty() {
                 return true;
             }
@@ -62,11 +71,11 @@ impl Case<'_> {
 
     /// Orders each pair as given, or reversed if that would close a cycle. False on a cycle or the work
     /// limit.
-    pub(super) fn take(
+    pub(super) fn orient_all(
         &self,
-        state: &mut State,
+        state: &mut Reachability,
         open: &[(usize, usize, usize)],
-        work: &mut Work<'_>,
+        work: &mut WorkMeter<'_>,
     ) -> bool {
         for (at, a, b) in open.iter().copied() {
             let key = &self.keys[at];
@@ -87,16 +96,16 @@ impl Case<'_> {
     ///
     /// A writer is deferred while a reader of the current version is unscheduled and, under snapshot
     /// isolation, while another writer of the key is running.
-    pub(super) fn guess(&self, state: &State, work: &mut Work<'_>) -> Vec<u32> {
+    pub(super) fn guess(&self, state: &Reachability, work: &mut WorkMeter<'_>) -> Vec<u32> {
         let points = self.points() as u32;
-        let mut waits = Waits::new(points);
+        let mut waits = Readiness::new(points);
         let mut writes: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.txns.len()];
         let mut reads: Vec<Vec<(usize, Option<usize>)>> = vec![Vec::new(); self.txns.len()];
         for (at, key) in self.keys.iter().enumerate() {
-            for (place, writer) in key.writers.iter().enumerate() {
-                writes[*writer as usize].push((at, place));
-                for reader in &key.readers[place] {
-                    reads[*reader as usize].push((at, Some(place)));
+            for (position, writer) in key.writers.iter().enumerate() {
+                writes[*writer as usize].push((at, position));
+                for reader in &key.readers[position] {
+                    reads[*reader as usize].push((at, Some(position)));
                 }
             }
             for reader in &key.initial {
@@ -119,7 +128,7 @@ impl Case<'_> {
         let mut ready: BinaryHeap<Reverse<(bool, u64, u32)>> =
             first.map(|point| Reverse(rank(point))).collect();
         let mut held: BinaryHeap<Reverse<(bool, u64, u32)>> = BinaryHeap::new();
-        let mut place_of = vec![0; self.txns.len()];
+        let mut position_of = vec![0; self.txns.len()];
         let mut next = 0;
         loop {
             let (point, forced) = match (ready.pop(), held.is_empty()) {
@@ -132,7 +141,7 @@ impl Case<'_> {
             };
             let txn = self.txn_of(point);
             let (starts, ends) = (point == self.start(txn), point == self.end(txn));
-            let stands_back = writes[txn as usize].iter().any(|(at, _)| {
+            let deferred = writes[txn as usize].iter().any(|(at, _)| {
                 let own = !self.split
                     && reads[txn as usize]
                         .iter()
@@ -140,7 +149,7 @@ impl Case<'_> {
                 ends && pending[*at] > usize::from(own)
                     || self.split && starts && held_by[*at].is_some()
             });
-            if stands_back && !forced {
+            if deferred && !forced {
                 held.push(Reverse(rank(point)));
                 continue;
             }
@@ -157,13 +166,13 @@ impl Case<'_> {
                 }
             }
             if ends {
-                for (at, place) in &writes[txn as usize] {
-                    now[*at] = Some(*place);
-                    pending[*at] = self.keys[*at].readers[*place].len();
+                for (at, position) in &writes[txn as usize] {
+                    now[*at] = Some(*position);
+                    pending[*at] = self.keys[*at].readers[*position].len();
                     held_by[*at] = None;
                     freed = true;
                 }
-                place_of[txn as usize] = next;
+                position_of[txn as usize] = next;
                 next += 1;
             }
             if freed {
@@ -175,19 +184,19 @@ impl Case<'_> {
                 }
             }
         }
-        place_of
+        position_of
     }
 }
 
 /// Readiness tracking for the topological sort. A point watches one unscheduled predecessor at a time.
-struct Waits {
+struct Readiness {
     /// Bit set of the unscheduled points.
     left: Vec<u64>,
     /// By point: the points that wait for it.
     waiting: Vec<Vec<u32>>,
 }
 
-impl Waits {
+impl Readiness {
     fn new(points: u32) -> Self {
         Self {
             // Bits beyond the last point are unused.
@@ -197,7 +206,7 @@ impl Waits {
     }
 
     /// Whether all predecessors are scheduled. If not, registers the point with one of them.
-    fn is_ready(&mut self, state: &State, point: u32, work: &mut Work<'_>) -> bool {
+    fn is_ready(&mut self, state: &Reachability, point: u32, work: &mut WorkMeter<'_>) -> bool {
         work.spend(state.words());
         // The highest predecessor is likely to be scheduled last.
         match state.last_before(point, &self.left) {

@@ -19,8 +19,8 @@
 //! by removing one transaction at a time.
 
 mod dive;
+mod proof;
 mod state;
-mod told;
 mod work;
 
 use std::{cmp::Reverse, collections::HashMap};
@@ -30,8 +30,8 @@ use super::{
     registers::{INITIAL, Registers},
     serial,
 };
-use state::{Circle, Foundation, State};
-pub(super) use work::Work;
+use state::{CycleClosed, Reachability, ReachabilityBuilder};
+pub(super) use work::WorkMeter;
 
 /// The largest history to search. Each of two matrices takes n² bits, or 4n² with split transactions.
 pub(super) const TRANSACTIONS_LIMIT: usize = 4_096;
@@ -40,7 +40,7 @@ const DEPTH_LIMIT: usize = 24;
 
 /// Why a point comes before another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
+pub(super) enum OrderReason {
     /// Process or real-time order.
     Order,
     /// The second read what the first wrote to the key.
@@ -55,32 +55,32 @@ pub(super) enum Why {
 
 /// An edge between two points.
 #[derive(Clone, Copy, Debug)]
-struct Link {
+struct PointEdge {
     from: u32,
     to: u32,
-    why: Why,
+    why: OrderReason,
     /// The endpoints of the path with which the opposite orientation would close a cycle.
     because: Option<(u32, u32)>,
 }
 
 /// An edge of a cycle between two transactions.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
+pub(super) struct OrderEdge {
     pub from: u32,
     pub to: u32,
-    pub why: Why,
+    pub why: OrderReason,
 }
 
-pub(super) enum Answer {
+pub(super) enum VersionOutcome {
     /// Versions have an order.
     Fits,
     /// No order exists: a subset of transactions that proves it, and a cycle if saturation alone finds one.
-    Broken(Vec<u32>, Vec<Step>),
+    Violated(Vec<u32>, Vec<OrderEdge>),
     /// The work limit or the budget was exhausted.
-    Open,
+    Undecided,
 }
 
-struct Key {
+struct KeyAccesses {
     key: u32,
     /// Local ids of the key's writers.
     writers: Vec<u32>,
@@ -90,34 +90,34 @@ struct Key {
 }
 
 /// A set of transactions and the model to check them against.
-pub(super) struct Case<'r> {
+pub(super) struct VersionSearch<'r> {
     registers: &'r Registers,
     txns: Vec<u32>,
     order: Order,
     /// Whether a transaction is two points.
     split: bool,
-    keys: Vec<Key>,
+    keys: Vec<KeyAccesses>,
 }
 
-enum Stop {
-    Circle(State),
+enum SearchStop {
+    Cycle(Reachability),
     Exhausted,
 }
 
-impl<'r> Case<'r> {
+impl<'r> VersionSearch<'r> {
     /// `txns` must have taken effect and be in invocation order.
     pub fn new(registers: &'r Registers, txns: Vec<u32>, order: Order, split: bool) -> Self {
         let local: HashMap<u32, u32> = txns.iter().copied().zip(0..).collect();
-        let mut keys: Vec<Key> = Vec::new();
+        let mut keys: Vec<KeyAccesses> = Vec::new();
         for key in 0..registers.txns.keys.len() {
             let key = key as u32;
-            let mut of_key = Key {
+            let mut of_key = KeyAccesses {
                 key,
                 writers: Vec::new(),
                 readers: Vec::new(),
                 initial: Vec::new(),
             };
-            let near = |reads: &[super::registers::Read], but: Option<u32>| {
+            let near = |reads: &[super::registers::ExternalRead], but: Option<u32>| {
                 let known = reads.iter().filter_map(|read| local.get(&read.txn));
                 let others = known.filter(|reader| Some(**reader) != but);
                 others.copied().collect::<Vec<u32>>()
@@ -147,20 +147,20 @@ impl<'r> Case<'r> {
         }
     }
 
-    pub fn decide(&self, work: &mut Work<'_>) -> Answer {
+    pub fn decide(&self, work: &mut WorkMeter<'_>) -> VersionOutcome {
         match self.solve(None, work, 0) {
-            Ok(()) => Answer::Fits,
-            Err(Stop::Exhausted) => Answer::Open,
-            Err(Stop::Circle(state)) => {
+            Ok(()) => VersionOutcome::Fits,
+            Err(SearchStop::Exhausted) => VersionOutcome::Undecided,
+            Err(SearchStop::Cycle(state)) => {
                 let Some(last) = state.links.len().checked_sub(1) else {
-                    return Answer::Broken(self.txns.clone(), Vec::new());
+                    return VersionOutcome::Violated(self.txns.clone(), Vec::new());
                 };
                 let mut needed = vec![false; self.txns.len()];
-                let circle = self.circle(&state, last);
+                let cycle = self.cycle(&state, last);
                 self.support(&state, last, &mut needed);
                 let members = self.txns.iter().zip(needed);
                 let members = members.filter(|(_, needed)| *needed).map(|(txn, _)| *txn);
-                Answer::Broken(members.collect(), circle)
+                VersionOutcome::Violated(members.collect(), cycle)
             }
         }
     }
@@ -187,9 +187,9 @@ impl<'r> Case<'r> {
     }
 
     /// The state with the edges that do not depend on the version order.
-    fn begin(&self, work: &mut Work<'_>) -> Result<State, Stop> {
+    fn initial_state(&self, work: &mut WorkMeter<'_>) -> Result<Reachability, SearchStop> {
         let count = self.txns.len() as u32;
-        let mut foundation = Foundation::new(self.points());
+        let mut foundation = ReachabilityBuilder::new(self.points());
         // Go backwards so that successors' rows are complete. Near successors first make far ones redundant.
         for a in (0..count).rev() {
             if self.order != Order::Plain {
@@ -210,11 +210,11 @@ impl<'r> Case<'r> {
         for key in &self.keys {
             for (writer, readers) in key.writers.iter().zip(&key.readers) {
                 for reader in readers {
-                    let why = Why::Read(key.key);
+                    let why = OrderReason::Read(key.key);
                     links.push((self.end(*writer), self.start(*reader), why));
                 }
                 for reader in key.initial.iter().filter(|reader| *reader != writer) {
-                    let why = Why::Initial(key.key);
+                    let why = OrderReason::Initial(key.key);
                     links.push((self.start(*reader), self.end(*writer), why));
                 }
             }
@@ -223,14 +223,20 @@ impl<'r> Case<'r> {
         links.sort_by_key(|(from, ..)| Reverse(*from));
         for (from, to, why) in links {
             if state.add(from, to, why, None, work).is_err() {
-                return Err(Stop::Circle(state));
+                return Err(SearchStop::Cycle(state));
             }
         }
         Ok(state)
     }
 
     /// The endpoints of a path that rules out writer `a` preceding writer `b`.
-    fn against(&self, state: &State, key: &Key, a: usize, b: usize) -> Option<(u32, u32)> {
+    fn against(
+        &self,
+        state: &Reachability,
+        key: &KeyAccesses,
+        a: usize,
+        b: usize,
+    ) -> Option<(u32, u32)> {
         let (first, second) = (key.writers[a], key.writers[b]);
         let closes = |from: u32, to: u32| from == to || state.leads(from, to);
         if closes(self.start(second), self.end(first)) {
@@ -248,11 +254,11 @@ impl<'r> Case<'r> {
     /// Puts `a` before `b`.
     fn orient(
         &self,
-        state: &mut State,
+        state: &mut Reachability,
         (at, a, b): (usize, usize, usize),
         because: Option<(u32, u32)>,
-        work: &mut Work<'_>,
-    ) -> Result<(), Circle> {
+        work: &mut WorkMeter<'_>,
+    ) -> Result<(), CycleClosed> {
         let key = &self.keys[at];
         let width = key.writers.len();
         state.done[at][a * width + b] = true;
@@ -262,17 +268,21 @@ impl<'r> Case<'r> {
         let reader = because
             .map(|(_, to)| self.txn_of(to))
             .filter(|reader| key.readers[b].contains(reader));
-        let why = Why::Wrote(key.key, reader);
+        let why = OrderReason::Wrote(key.key, reader);
         state.add(from, to, why, because, work)?;
         for reader in key.readers[a].iter().filter(|reader| **reader != second) {
-            let why = Why::Missed(key.key, first);
+            let why = OrderReason::Missed(key.key, first);
             let (from, to) = (self.start(*reader), self.end(second));
             state.add(from, to, why, because, work)?;
         }
         Ok(())
     }
 
-    fn saturate(&self, state: &mut State, work: &mut Work<'_>) -> Result<(), Circle> {
+    fn saturate(
+        &self,
+        state: &mut Reachability,
+        work: &mut WorkMeter<'_>,
+    ) -> Result<(), CycleClosed> {
         loop {
             let before = state.links.len();
             let mut new = false;
@@ -300,24 +310,30 @@ impl<'r> Case<'r> {
         }
     }
 
-    fn solve(&self, known: Option<State>, work: &mut Work<'_>, depth: usize) -> Result<(), Stop> {
+    fn solve(
+        &self,
+        known: Option<Reachability>,
+        work: &mut WorkMeter<'_>,
+        depth: usize,
+    ) -> Result<(), SearchStop> {
         let mut state = match known {
             Some(state) => state,
-            None => self.begin(work)?,
+            None => self.initial_state(work)?,
         };
         loop {
             if self.saturate(&mut state, work).is_err() {
-                return Err(Stop::Circle(state));
+                return Err(SearchStop::Cycle(state));
             }
             if work.is_over() || depth > DEPTH_LIMIT {
-                return Err(Stop::Exhausted);
+                return Err(SearchStop::Exhausted);
             }
             let guess = self.guess(&state, work);
-            let open = self.open(&state, &guess);
+            let open = self.unordered_pairs(&state, &guess);
             let Some(first) = open.first().copied() else {
                 return Ok(());
             };
-            if self.dive_by_time(state.clone(), work) || self.take(&mut state.clone(), &open, work)
+            if self.dive_by_time(state.clone(), work)
+                || self.orient_all(&mut state.clone(), &open, work)
             {
                 return Ok(());
             }
@@ -325,7 +341,7 @@ impl<'r> Case<'r> {
             let mut tried = state.clone();
             if self.orient(&mut tried, first, None, work).is_ok() {
                 match self.solve(Some(tried), work, depth + 1) {
-                    Err(Stop::Circle(_)) => {}
+                    Err(SearchStop::Cycle(_)) => {}
                     other => return other,
                 }
             }
@@ -333,13 +349,13 @@ impl<'r> Case<'r> {
             let other = self.orient(&mut state, (at, b, a), None, work);
             state.links.clear();
             if other.is_err() {
-                return Err(Stop::Circle(state));
+                return Err(SearchStop::Cycle(state));
             }
             if depth == 0 {
                 return match self.solve(Some(state), work, depth + 1) {
-                    Err(Stop::Circle(mut state)) => {
+                    Err(SearchStop::Cycle(mut state)) => {
                         state.links.clear();
-                        Err(Stop::Circle(state))
+                        Err(SearchStop::Cycle(state))
                     }
                     other => other,
                 };

@@ -3,38 +3,38 @@
 //! With a matrix for each direction, a new edge updates only the rows that change (Italiano 1986). In total a
 //! row is updated at most once per pair of points, and far less often in practice.
 
-use super::{Link, Why, Work};
+use super::{OrderReason, PointEdge, WorkMeter};
 
 const WORD_BITS: u32 = u64::BITS;
 
 /// A square bit matrix.
 #[derive(Clone)]
-struct Table {
+struct BitMatrix {
     words: usize,
     bits: Vec<u64>,
 }
 
 /// The transitive closure of the edges added so far.
 #[derive(Clone)]
-pub(super) struct State {
+pub(super) struct Reachability {
     /// By point: the points that it leads to.
-    reach: Table,
+    reach: BitMatrix,
     /// By point: the points that lead to it.
-    back: Table,
-    pub links: Vec<Link>,
+    back: BitMatrix,
+    pub links: Vec<PointEdge>,
     /// By key: for each pair of its writers, whether it was put in order.
     pub done: Vec<Vec<bool>>,
 }
 
 /// The edge added last closed a cycle.
-pub(super) struct Circle;
+pub(super) struct CycleClosed;
 
 /// Visits the index of each set bit.
-fn each(row: &[u64], mut told: impl FnMut(u32)) {
-    for (place, word) in (0_u32..).zip(row) {
+fn each(row: &[u64], mut visit: impl FnMut(u32)) {
+    for (index, word) in (0_u32..).zip(row) {
         let mut left = *word;
         while left != 0 {
-            told(WORD_BITS * place + left.trailing_zeros());
+            visit(WORD_BITS * index + left.trailing_zeros());
             left &= left - 1;
         }
     }
@@ -46,7 +46,7 @@ fn merge(into: &mut [u64], more: &[u64]) {
     }
 }
 
-impl Table {
+impl BitMatrix {
     fn new(points: usize) -> Self {
         let words = points.div_ceil(WORD_BITS as usize);
         Self {
@@ -75,7 +75,7 @@ impl Table {
         row
     }
 
-    fn turned(&self) -> Self {
+    fn transposed(&self) -> Self {
         let mut turned = Self {
             words: self.words,
             bits: vec![0; self.bits.len()],
@@ -92,14 +92,14 @@ impl Table {
 }
 
 /// Builds the initial closure from the order edges, which are not stored in `links`.
-pub(super) struct Foundation {
-    reach: Table,
+pub(super) struct ReachabilityBuilder {
+    reach: BitMatrix,
 }
 
-impl Foundation {
+impl ReachabilityBuilder {
     pub fn new(points: usize) -> Self {
         Self {
-            reach: Table::new(points),
+            reach: BitMatrix::new(points),
         }
     }
 
@@ -114,9 +114,9 @@ impl Foundation {
     }
 
     /// Finishes the closure by computing its transpose.
-    pub fn done(self, done: Vec<Vec<bool>>) -> State {
-        State {
-            back: self.reach.turned(),
+    pub fn done(self, done: Vec<Vec<bool>>) -> Reachability {
+        Reachability {
+            back: self.reach.transposed(),
             reach: self.reach,
             links: Vec::new(),
             done,
@@ -124,7 +124,7 @@ impl Foundation {
     }
 }
 
-impl State {
+impl Reachability {
     /// Words of a row.
     pub fn words(&self) -> usize {
         self.reach.words
@@ -137,10 +137,10 @@ impl State {
     /// The highest point of `set` that reaches `point`.
     pub fn last_before(&self, point: u32, set: &[u64]) -> Option<u32> {
         let row = self.back.row(point);
-        for place in (0..row.len()).rev() {
-            let both = row[place] & set[place];
+        for index in (0..row.len()).rev() {
+            let both = row[index] & set[index];
             if both != 0 {
-                return Some(WORD_BITS * place as u32 + both.ilog2());
+                return Some(WORD_BITS * index as u32 + both.ilog2());
             }
         }
         None
@@ -151,21 +151,21 @@ impl State {
         &mut self,
         from: u32,
         to: u32,
-        why: Why,
+        why: OrderReason,
         because: Option<(u32, u32)>,
-        work: &mut Work<'_>,
-    ) -> Result<(), Circle> {
+        work: &mut WorkMeter<'_>,
+    ) -> Result<(), CycleClosed> {
         if self.leads(from, to) {
             return Ok(());
         }
-        self.links.push(Link {
+        self.links.push(PointEdge {
             from,
             to,
             why,
             because,
         });
         if from == to || self.leads(to, from) {
-            return Err(Circle);
+            return Err(CycleClosed);
         }
         let (before, after) = (self.back.row_with(from), self.reach.row_with(to));
         let (mut learn, mut are_learnt) = (before.clone(), after.clone());

@@ -5,23 +5,23 @@ use harness_core::verdict::{Budget, Exhausted};
 /// Matrix words that one search may visit.
 const WORK_LIMIT: usize = 1_000_000_000;
 /// Words between two budget checks.
-const ASKED_EVERY: usize = 1_000_000;
+const BUDGET_EVERY: usize = 1_000_000;
 
-pub(in crate::txn) struct Work<'b> {
+pub(in crate::txn) struct WorkMeter<'b> {
     done: usize,
     /// The value of `done` at the next budget check.
-    ask_at: usize,
+    next_check: usize,
     memory_bytes: u64,
     budget: &'b dyn Budget,
     exhausted: Option<Exhausted>,
 }
 
-impl<'b> Work<'b> {
+impl<'b> WorkMeter<'b> {
     /// `memory_bytes` is the size of the search's matrices.
     pub fn new(budget: &'b dyn Budget, memory_bytes: u64) -> Self {
         Self {
             done: 0,
-            ask_at: 0,
+            next_check: 0,
             memory_bytes,
             budget,
             exhausted: None,
@@ -30,8 +30,8 @@ impl<'b> Work<'b> {
 
     pub fn spend(&mut self, words: usize) {
         self.done += words;
-        if self.done >= self.ask_at {
-            self.ask_at = self.done + ASKED_EVERY;
+        if self.done >= self.next_check {
+            self.next_check = self.done + BUDGET_EVERY;
             if let Err(exhausted) = self.budget.spend(self.memory_bytes) {
                 self.exhausted = Some(exhausted);
             }
@@ -65,12 +65,12 @@ mod tests {
 
     #[test]
     fn a_limit_and_a_budget_end_it() {
-        let mut work = Work::new(&Unlimited, 0);
+        let mut work = WorkMeter::new(&Unlimited, 0);
         work.spend(WORK_LIMIT);
         assert!(!work.is_over());
         work.spend(1);
         assert!(work.is_over() && work.exhausted().is_none());
-        let mut work = Work::new(&Spent, 0);
+        let mut work = WorkMeter::new(&Spent, 0);
         assert!(!work.is_over());
         work.spend(1);
         assert!(work.is_over() && work.exhausted().is_some());

@@ -5,7 +5,7 @@
 
 use harness_core::verdict::{Budget, Exhausted, Witness};
 
-use super::{CAUSALITY_CYCLE, Level, reads::Sessions, tell};
+use super::{CAUSALITY_CYCLE, WeakLevel, explain, reads::TxnSessions};
 use crate::txn::{
     anomaly::{Anomaly, Order},
     registers::Registers,
@@ -25,15 +25,15 @@ pub(in crate::txn) fn find(
     budget: &dyn Budget,
 ) -> Result<AnomalySearch, Exhausted> {
     let (level, order) = match anomaly {
-        Anomaly::FracturedRead(order) => (Level::ReadAtomic, order),
-        Anomaly::CausalityViolation(order) => (Level::Causal, order),
+        Anomaly::FracturedRead(order) => (WeakLevel::ReadAtomic, order),
+        Anomaly::CausalityViolation(order) => (WeakLevel::Causal, order),
         _ => return Ok(AnomalySearch::Undecided),
     };
-    let mut sessions = Sessions::new(registers.txns, None, registers.initial, threads);
-    if (level, order) == (Level::ReadAtomic, Order::Plain) {
+    let mut sessions = TxnSessions::new(registers.txns, None, registers.initial, threads);
+    if (level, order) == (WeakLevel::ReadAtomic, Order::Plain) {
         sessions.separate();
     }
-    let too_much_order = (level, order) == (Level::Causal, Order::Plain);
+    let too_much_order = (level, order) == (WeakLevel::Causal, Order::Plain);
     let too_little_order = order == Order::Process && sessions.splits_a_process();
     Ok(match level.search(&sessions, budget)? {
         None if !too_little_order => AnomalySearch::Absent,
@@ -41,7 +41,7 @@ pub(in crate::txn) fn find(
         Some(broken) if !too_much_order && broken.kind() != CAUSALITY_CYCLE => {
             AnomalySearch::Found(Box::new(Witness {
                 kind: anomaly.name(),
-                ..tell::witness(&sessions, &broken, level)
+                ..explain::witness(&sessions, &broken, level)
             }))
         }
         _ => AnomalySearch::Undecided,

@@ -21,8 +21,8 @@ use super::{
         input::NONE,
         scc::components,
     },
-    Broken, Edge, Reason, order,
-    reads::{INITIAL, Sessions},
+    WeakEdge, WeakReason, WeakViolation, order,
+    reads::{INITIAL, TxnSessions},
 };
 
 /// Transactions between two budget checks.
@@ -30,21 +30,29 @@ const BUDGET_EVERY: usize = 65_536;
 
 /// Finds a violation, or `None` if a commit order exists.
 pub(super) fn search(
-    sessions: &Sessions,
+    sessions: &TxnSessions,
     budget: &dyn Budget,
-) -> Result<Option<Broken>, Exhausted> {
+) -> Result<Option<WeakViolation>, Exhausted> {
     let width = sessions.count();
     let rows = (sessions.txns.len() * width * size_of::<u32>()) as u64;
     let table = (sessions.txns.keys.len() * width * size_of::<u32>()) as u64;
     budget.spend(2 * rows + table)?;
     let graph = Graph::build(sessions.txns.len(), |edges| {
         order::base(sessions, |from, to, reason| {
-            edges.add(from, to, if reason == Reason::Read { WR } else { PROCESS });
+            edges.add(
+                from,
+                to,
+                if reason == WeakReason::Read {
+                    WR
+                } else {
+                    PROCESS
+                },
+            );
         });
     });
     let parts = components(&graph, super::super::graph::ALL);
     if parts.size.iter().any(|size| *size > 1) {
-        return Ok(order::circle(&graph).map(Broken::Circle));
+        return Ok(order::short_cycle(&graph).map(WeakViolation::Cycle));
     }
     // Components are numbered against the direction of edges.
     let mut ordered = vec![0; sessions.txns.len()];
@@ -52,21 +60,21 @@ pub(super) fn search(
         ordered[parts.of.len() - 1 - *part as usize] = txn;
     }
     drop((graph, parts));
-    let clocks = Clocks::new(sessions, &ordered, budget)?;
+    let clocks = VectorClocks::new(sessions, &ordered, budget)?;
     let need = match clocks.needs(budget)? {
         Ok(need) => need,
         Err(initial) => return Ok(Some(initial)),
     };
-    Ok(clocks.play(&need).map(Broken::Circle))
+    Ok(clocks.replay(&need).map(WeakViolation::Cycle))
 }
 
 /// A matrix with one column per session.
-struct Rows {
+struct SessionMatrix {
     width: usize,
     words: Vec<u32>,
 }
 
-impl Rows {
+impl SessionMatrix {
     fn new(rows: usize, width: usize) -> Self {
         Self {
             width,
@@ -83,19 +91,19 @@ impl Rows {
     }
 }
 
-struct Clocks<'s> {
-    sessions: &'s Sessions,
-    rows: Rows,
+struct VectorClocks<'s> {
+    sessions: &'s TxnSessions,
+    rows: SessionMatrix,
 }
 
-impl<'s> Clocks<'s> {
+impl<'s> VectorClocks<'s> {
     fn new(
-        sessions: &'s Sessions,
+        sessions: &'s TxnSessions,
         ordered: &[u32],
         budget: &dyn Budget,
     ) -> Result<Self, Exhausted> {
         let width = sessions.count();
-        let mut rows = Rows::new(sessions.txns.len(), width);
+        let mut rows = SessionMatrix::new(sessions.txns.len(), width);
         let mut row = vec![0; width];
         for (done, txn) in ordered.iter().copied().enumerate() {
             if done % BUDGET_EVERY == 0 {
@@ -126,15 +134,18 @@ impl<'s> Clocks<'s> {
     }
 
     /// The commit order predecessors of each transaction, or a stale read of an initial value.
-    fn needs(&self, budget: &dyn Budget) -> Result<Result<Rows, Broken>, Exhausted> {
+    fn needs(
+        &self,
+        budget: &dyn Budget,
+    ) -> Result<Result<SessionMatrix, WeakViolation>, Exhausted> {
         let sessions = self.sessions;
         let width = sessions.count();
-        let mut need = Rows {
+        let mut need = SessionMatrix {
             width,
             words: self.rows.words.clone(),
         };
         // By key and session: the last write visible to the current transaction.
-        let mut last = Rows::new(sessions.txns.keys.len(), width);
+        let mut last = SessionMatrix::new(sessions.txns.keys.len(), width);
         for members in &sessions.members {
             budget.spend((3 * need.words.len() * size_of::<u32>()) as u64)?;
             last.words.fill(0);
@@ -155,7 +166,7 @@ impl<'s> Clocks<'s> {
                     if read.from == INITIAL {
                         if let Some(session) = row.iter().position(|last| *last > 0) {
                             let saw = sessions.members[session][row[session] as usize - 1];
-                            return Ok(Err(Broken::Initial {
+                            return Ok(Err(WeakViolation::Initial {
                                 txn,
                                 step: read.step,
                                 saw,
@@ -180,7 +191,7 @@ impl<'s> Clocks<'s> {
     }
 
     /// Replays all sessions. Returns the wait-for cycle if they deadlock.
-    fn play(&self, need: &Rows) -> Option<Vec<Edge>> {
+    fn replay(&self, need: &SessionMatrix) -> Option<Vec<WeakEdge>> {
         let sessions = self.sessions;
         let width = sessions.count();
         let mut done = vec![0_u32; width];
@@ -225,26 +236,26 @@ impl<'s> Clocks<'s> {
             }
             walk.push(next);
         };
-        let circle = &walk[first..];
-        let mut edges: Vec<Edge> = Vec::new();
-        for (place, session) in circle.iter().enumerate() {
+        let cycle = &walk[first..];
+        let mut edges: Vec<WeakEdge> = Vec::new();
+        for (index, session) in cycle.iter().enumerate() {
             // `txn` waits for the transaction at `until` of `on`, which comes after what that session is
             // stuck at.
-            let on = circle[(place + 1) % circle.len()];
+            let on = cycle[(index + 1) % cycle.len()];
             let txn = sessions.members[*session][done[*session] as usize];
             let until = need.row(txn)[on];
             let awaited = sessions.members[on][until as usize - 1];
             let next = sessions.members[on][done[on] as usize];
-            edges.push(Edge {
+            edges.push(WeakEdge {
                 from: awaited,
                 to: txn,
-                reason: Reason::Commit,
+                reason: WeakReason::Commit,
             });
             if awaited != next {
-                edges.push(Edge {
+                edges.push(WeakEdge {
                     from: next,
                     to: awaited,
-                    reason: Reason::Session,
+                    reason: WeakReason::Session,
                 });
             }
         }

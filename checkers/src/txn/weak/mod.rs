@@ -27,10 +27,10 @@
 
 pub(super) mod adapter;
 mod causal;
+mod explain;
 mod order;
 mod reads;
-mod saw;
-mod tell;
+mod reads_from;
 
 use harness_core::{
     history::Outcome,
@@ -42,18 +42,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    builder::{Cost, find_writes},
+    builder::{MemoryCost, find_writes},
     findings::WITNESSES_PER_KIND,
-    initial::{Given, Initial, name_assumption},
-    input::{Shape, Transactions},
+    initial::{Initial, InitialOption, name_assumption},
+    input::{DataType, Transactions},
     is_run, take, unread_history, unusable,
 };
 use crate::words;
-pub(super) use order::circle;
-use reads::Sessions;
-use saw::Saw;
+pub(super) use order::short_cycle;
+use reads::TxnSessions;
+use reads_from::ReadsFrom;
 
-const COST: Cost = Cost {
+const COST: MemoryCost = MemoryCost {
     txn_bytes: 100,
     step_bytes: 35,
 };
@@ -73,13 +73,13 @@ pub struct Options {
 
 /// A level, the weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Level {
+pub(super) enum WeakLevel {
     ReadCommitted,
     ReadAtomic,
     Causal,
 }
 
-impl Level {
+impl WeakLevel {
     const ALL: [(Self, &'static str); 3] = [
         (Self::ReadCommitted, "read-committed"),
         (Self::ReadAtomic, "read-atomic"),
@@ -87,7 +87,11 @@ impl Level {
     ];
 
     /// Finds a violation, or `None` if a commit order exists.
-    fn search(self, sessions: &Sessions, budget: &dyn Budget) -> Result<Option<Broken>, Exhausted> {
+    fn search(
+        self,
+        sessions: &TxnSessions,
+        budget: &dyn Budget,
+    ) -> Result<Option<WeakViolation>, Exhausted> {
         match self {
             Self::Causal => causal::search(sessions, budget),
             level => order::search(sessions, level, budget),
@@ -105,18 +109,18 @@ impl Level {
 /// The names of the levels, weak before strong.
 #[must_use]
 pub fn models() -> Vec<&'static str> {
-    Level::ALL.iter().map(|(_, name)| *name).collect()
+    WeakLevel::ALL.iter().map(|(_, name)| *name).collect()
 }
 
 #[derive(Clone, Debug)]
 pub struct WeakIsolation {
-    level: Level,
+    level: WeakLevel,
     initial: Option<Value>,
 }
 
 /// Why one transaction must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reason {
+pub(super) enum WeakReason {
     /// One session did the first before the second.
     Session,
     /// The second read what the first wrote.
@@ -126,17 +130,17 @@ pub(super) enum Reason {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Edge {
+pub(super) struct WeakEdge {
     pub from: u32,
     pub to: u32,
-    pub reason: Reason,
+    pub reason: WeakReason,
 }
 
 /// Why no commit order exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Broken {
+enum WeakViolation {
     /// Transactions that must each come before the next.
-    Circle(Vec<Edge>),
+    Cycle(Vec<WeakEdge>),
     /// `txn` read an initial value at `step`, although the key's writer `saw` was visible to it.
     Initial { txn: u32, step: u32, saw: u32 },
 }
@@ -146,7 +150,7 @@ impl WeakIsolation {
     #[must_use]
     pub fn new(options: &Options) -> Option<Self> {
         let name = options.model.as_deref().unwrap_or(DEFAULT_MODEL);
-        let (level, _) = Level::ALL.iter().find(|(_, known)| *known == name)?;
+        let (level, _) = WeakLevel::ALL.iter().find(|(_, known)| *known == name)?;
         Some(Self {
             level: *level,
             initial: options.initial.clone(),
@@ -163,11 +167,14 @@ impl WeakIsolation {
         let looked_at = txns.len() as u64;
         let mut figures = super::counts(&txns);
         figures.insert("model".to_owned(), self.level.name().into());
-        let saw = Saw::direct(&txns, threads);
+        let saw = ReadsFrom::direct(&txns, threads);
         if saw.is_none() {
             find_writes(&mut txns);
         }
-        let initial = Initial::new(&Given::new(self.initial.as_ref(), is_run), &mut txns);
+        let initial = Initial::new(
+            &InitialOption::new(self.initial.as_ref(), is_run),
+            &mut txns,
+        );
         let mut result = match unusable(&txns, &initial) {
             Some((summary, notes)) => {
                 let mut result = CheckResult::new(self.name(), Verdict::Unknown, summary);
@@ -177,8 +184,8 @@ impl WeakIsolation {
                     .collect();
                 result
             }
-            None => match self.look(
-                Sessions::new(txns, saw, initial, threads),
+            None => match self.analyze(
+                TxnSessions::new(txns, saw, initial, threads),
                 &mut figures,
                 budget,
             ) {
@@ -195,13 +202,13 @@ impl WeakIsolation {
         words::finish(result)
     }
 
-    fn look(
+    fn analyze(
         &self,
-        sessions: Sessions,
+        sessions: TxnSessions,
         figures: &mut std::collections::BTreeMap<String, Value>,
         budget: &dyn Budget,
     ) -> Result<CheckResult, Exhausted> {
-        let (counts, mut witnesses) = sessions.faults(WITNESSES_PER_KIND);
+        let (counts, mut witnesses) = sessions.anomalies(WITNESSES_PER_KIND);
         let broken = self.level.search(&sessions, budget)?;
         let mut kinds: Vec<String> = counts
             .iter()
@@ -217,7 +224,7 @@ impl WeakIsolation {
             let kind = broken.kind();
             kinds.push(format!("a {kind}"));
             seen[kind] = json!(1);
-            witnesses.insert(0, tell::witness(&sessions, broken, self.level));
+            witnesses.insert(0, explain::witness(&sessions, broken, self.level));
         }
         figures.insert("anomalies".to_owned(), seen);
         figures.insert("session_count".to_owned(), json!(sessions.count()));
@@ -252,7 +259,7 @@ impl Checker for WeakIsolation {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let txns = take::history(input.history, Shape::Registers);
+        let txns = take::history(input.history, DataType::Registers);
         self.judge(txns, is_run(input.meta), 0, budget)
     }
 
@@ -263,7 +270,7 @@ impl Checker for WeakIsolation {
     ) -> Option<(CheckResult, Vec<String>)> {
         let is_run = source.run.is_some_and(|(meta, _)| is_run(meta));
         Some(
-            match take::source(source, Shape::Registers, COST, budget)? {
+            match take::source(source, DataType::Registers, COST, budget)? {
                 Ok((txns, remarks)) => (self.judge(txns, is_run, source.threads, budget), remarks),
                 Err(limit) => (unread_history(self.name(), limit), Vec::new()),
             },
@@ -271,14 +278,14 @@ impl Checker for WeakIsolation {
     }
 }
 
-impl Broken {
+impl WeakViolation {
     fn kind(&self) -> &'static str {
         match self {
             Self::Initial { .. } => "initial-value-too-late",
-            Self::Circle(edges) if edges.iter().all(|edge| edge.reason != Reason::Commit) => {
+            Self::Cycle(edges) if edges.iter().all(|edge| edge.reason != WeakReason::Commit) => {
                 CAUSALITY_CYCLE
             }
-            Self::Circle(_) => "commit-order-cycle",
+            Self::Cycle(_) => "commit-order-cycle",
         }
     }
 }

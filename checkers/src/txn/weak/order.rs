@@ -9,8 +9,8 @@ use super::{
         paths,
         scc::components,
     },
-    Broken, Edge, Level, Reason,
-    reads::{External, INITIAL, Sessions},
+    WeakEdge, WeakLevel, WeakReason, WeakViolation,
+    reads::{External, INITIAL, TxnSessions},
 };
 use crate::parallel;
 
@@ -19,21 +19,21 @@ const BUDGET_EVERY: u32 = 262_144;
 
 /// Finds a violation, or `None` if a commit order exists.
 pub(super) fn search(
-    sessions: &Sessions,
-    level: Level,
+    sessions: &TxnSessions,
+    level: WeakLevel,
     budget: &dyn Budget,
-) -> Result<Option<Broken>, Exhausted> {
-    let mut commit = Commit::default();
+) -> Result<Option<WeakViolation>, Exhausted> {
+    let mut commit = CommitConstraints::default();
     let size = node(sessions.txns.len());
     for from in (0..size).step_by(BUDGET_EVERY as usize) {
         budget.spend(commit.memory_bytes())?;
         let range = from..size.min(from.saturating_add(BUDGET_EVERY));
         let parts = parallel::pieces(sessions.threads, range, |range| {
-            let mut part = Commit::default();
+            let mut part = CommitConstraints::default();
             for txn in range.filter(|txn| sessions.counts(*txn)) {
                 match level {
-                    Level::ReadCommitted => part.read_committed(sessions, txn),
-                    Level::ReadAtomic | Level::Causal => part.read_atomic(sessions, txn),
+                    WeakLevel::ReadCommitted => part.read_committed(sessions, txn),
+                    WeakLevel::ReadAtomic | WeakLevel::Causal => part.read_atomic(sessions, txn),
                 }
             }
             part
@@ -42,10 +42,10 @@ pub(super) fn search(
             commit.append(part);
         }
     }
-    if level != Level::ReadCommitted {
+    if level != WeakLevel::ReadCommitted {
         let (first, second) = sessions.members.split_at(sessions.members.len() / 2);
         let threads = parallel::useful_threads(sessions.threads, sessions.txns.len());
-        let mut rest = Commit::default();
+        let mut rest = CommitConstraints::default();
         parallel::both(
             threads,
             || rest.of_sessions(sessions, second),
@@ -59,32 +59,40 @@ pub(super) fn search(
     budget.spend(2 * commit.memory_bytes())?;
     let graph = Graph::build(sessions.txns.len(), |edges| {
         base(sessions, |from, to, reason| {
-            edges.add(from, to, if reason == Reason::Read { WR } else { PROCESS });
+            edges.add(
+                from,
+                to,
+                if reason == WeakReason::Read {
+                    WR
+                } else {
+                    PROCESS
+                },
+            );
         });
         for (from, to) in &commit.edges {
             edges.add(*from, *to, WW);
         }
     });
-    Ok(circle(&graph).map(Broken::Circle))
+    Ok(short_cycle(&graph).map(WeakViolation::Cycle))
 }
 
 /// Visits the session order and wr edges.
-pub(super) fn base(sessions: &Sessions, mut each: impl FnMut(u32, u32, Reason)) {
+pub(super) fn base(sessions: &TxnSessions, mut each: impl FnMut(u32, u32, WeakReason)) {
     for members in &sessions.members {
         for pair in members.windows(2) {
-            each(pair[0], pair[1], Reason::Session);
+            each(pair[0], pair[1], WeakReason::Session);
         }
     }
     for txn in 0..node(sessions.txns.len()) {
         let reads = sessions.external(txn).iter();
         for read in reads.filter(|read| read.from != INITIAL) {
-            each(read.from, txn, Reason::Read);
+            each(read.from, txn, WeakReason::Read);
         }
     }
 }
 
 /// A short cycle, if there is one. Searches only the smallest component, for speed.
-pub(in super::super) fn circle(graph: &Graph) -> Option<Vec<Edge>> {
+pub(in super::super) fn short_cycle(graph: &Graph) -> Option<Vec<WeakEdge>> {
     let parts = components(graph, super::super::graph::ALL);
     let smallest = parts.groups().into_iter().min_by_key(Vec::len)?;
     let inside = |from, to| parts.together(from, to);
@@ -96,11 +104,11 @@ pub(in super::super) fn circle(graph: &Graph) -> Option<Vec<Edge>> {
     )
     .unwrap_or_default();
     let reason = |kind| match kind {
-        WR => Reason::Read,
-        PROCESS => Reason::Session,
-        _ => Reason::Commit,
+        WR => WeakReason::Read,
+        PROCESS => WeakReason::Session,
+        _ => WeakReason::Commit,
     };
-    let edges = steps.iter().map(|step| Edge {
+    let edges = steps.iter().map(|step| WeakEdge {
         from: step.from,
         to: step.to,
         reason: reason(step.kind),
@@ -110,17 +118,17 @@ pub(in super::super) fn circle(graph: &Graph) -> Option<Vec<Edge>> {
 
 /// Collects commit order edges.
 #[derive(Default)]
-struct Commit {
+struct CommitConstraints {
     edges: Vec<(u32, u32)>,
     /// The first read of the initial value that came too late.
-    initial: Option<Broken>,
+    initial: Option<WeakViolation>,
     /// The current transaction's reads, sorted by key and step.
     sorted: Vec<External>,
     /// Transactions that the current one has read from so far.
     seen: Vec<u32>,
 }
 
-impl Commit {
+impl CommitConstraints {
     fn append(&mut self, later: Self) {
         self.edges.extend(later.edges);
         self.initial = self.initial.take().or(later.initial);
@@ -133,7 +141,7 @@ impl Commit {
     /// Orders `before`, a writer of the key that is visible to `txn`, before the writer that `read` observed.
     fn add(&mut self, txn: u32, before: u32, read: &External) {
         if read.from == INITIAL {
-            self.initial.get_or_insert(Broken::Initial {
+            self.initial.get_or_insert(WeakViolation::Initial {
                 txn,
                 step: read.step,
                 saw: before,
@@ -145,7 +153,7 @@ impl Commit {
 
     /// For each observed writer and each of its keys, adds an edge for the next read of that key from another
     /// writer. Later reads follow by transitivity.
-    fn read_committed(&mut self, sessions: &Sessions, txn: u32) {
+    fn read_committed(&mut self, sessions: &TxnSessions, txn: u32) {
         let reads = sessions.external(txn);
         self.sort(reads);
         let sorted = std::mem::take(&mut self.sorted);
@@ -181,7 +189,7 @@ impl Commit {
     }
 
     /// For each observed writer and each of its keys, adds an edge for every read of that key.
-    fn read_atomic(&mut self, sessions: &Sessions, txn: u32) {
+    fn read_atomic(&mut self, sessions: &TxnSessions, txn: u32) {
         let reads = sessions.external(txn);
         self.sort(reads);
         let sorted = std::mem::take(&mut self.sorted);
@@ -212,7 +220,7 @@ impl Commit {
 
     /// For each read, adds an edge from the session's last writer of the key. Earlier ones follow
     /// transitively.
-    fn of_sessions(&mut self, sessions: &Sessions, selected: &[Vec<u32>]) {
+    fn of_sessions(&mut self, sessions: &TxnSessions, selected: &[Vec<u32>]) {
         // By key: the session and transaction of the last write. Sessions are processed one at a time.
         let mut last = vec![(NONE, NONE); sessions.txns.keys.len()];
         for (session, members) in (0_u32..).zip(selected) {

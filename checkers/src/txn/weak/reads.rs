@@ -6,17 +6,17 @@ use harness_core::{history::Outcome, verdict::Witness};
 
 use super::{
     super::{
-        findings::{equals, key, name, shown, who, witness_of},
+        findings::{describe_txn, equals, key, name, shown, witness_of},
         graph::node,
         initial::Initial,
         input::{NONE, Transactions},
     },
-    saw::Saw,
+    reads_from::ReadsFrom,
     took_effect_unseen,
 };
 use crate::parallel;
 
-pub(super) use super::saw::INITIAL;
+pub(super) use super::reads_from::INITIAL;
 
 /// A read of another transaction's write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,7 +29,7 @@ pub(super) struct External {
 }
 
 /// Transactions that took effect, by session.
-pub(super) struct Sessions {
+pub(super) struct TxnSessions {
     pub txns: Transactions,
     pub initial: Initial,
     /// By transaction: its session, or [`NONE`] if it is not known to have taken effect.
@@ -38,7 +38,7 @@ pub(super) struct Sessions {
     pub position: Vec<u32>,
     /// By session: its transactions.
     pub members: Vec<Vec<u32>>,
-    saw: Saw,
+    saw: ReadsFrom,
     /// By transaction: its offset in `written`.
     written_start: Vec<u32>,
     /// Keys that transactions wrote, sorted, each once.
@@ -53,7 +53,7 @@ pub(super) struct Sessions {
 
 /// One thread's results for a range of transactions.
 #[derive(Default)]
-struct Part {
+struct SessionChunk {
     written: Vec<u32>,
     /// By transaction: where its keys end.
     written_end: Vec<u32>,
@@ -71,16 +71,21 @@ fn join<T>(all: &mut Vec<T>, part: Vec<T>) {
     }
 }
 
-impl Sessions {
+impl TxnSessions {
     /// Builds the sessions, and the reads-from relation unless `saw` has it. Writes must be unique.
-    pub fn new(txns: Transactions, saw: Option<Saw>, mut initial: Initial, threads: usize) -> Self {
-        let mut saw = saw.unwrap_or_else(|| Saw::new(&txns, threads));
+    pub fn new(
+        txns: Transactions,
+        saw: Option<ReadsFrom>,
+        mut initial: Initial,
+        threads: usize,
+    ) -> Self {
+        let mut saw = saw.unwrap_or_else(|| ReadsFrom::new(&txns, threads));
         if !initial.is_null() {
             saw.begin_with(&txns, &initial);
         }
         let mut sessions = Self::of(txns, saw, threads);
         // An unwritten value may be the initial one.
-        let unwritten = |place: usize| sessions.saw.from(place) == NONE;
+        let unwritten = |index: usize| sessions.saw.from(index) == NONE;
         if sessions.faulty && initial.assume(&sessions.txns, unwritten) {
             let Self { txns, mut saw, .. } = sessions;
             saw.begin_with(&txns, &initial);
@@ -90,7 +95,7 @@ impl Sessions {
         sessions
     }
 
-    fn of(txns: Transactions, saw: Saw, threads: usize) -> Self {
+    fn of(txns: Transactions, saw: ReadsFrom, threads: usize) -> Self {
         let mut seen = vec![false; txns.len()];
         // Being observed matters only for indeterminate transactions.
         if txns.outcome.contains(&Outcome::Info) {
@@ -208,26 +213,26 @@ impl Sessions {
         self.written(txn).binary_search(&key).is_ok()
     }
 
-    fn part(&self, txns: Range<u32>) -> Part {
-        let mut part = Part::default();
+    fn part(&self, txns: Range<u32>) -> SessionChunk {
+        let mut part = SessionChunk::default();
         let mut keys = Vec::new();
         for txn in txns {
             keys.clear();
-            for place in self.txns.places(txn) {
-                let step = self.txns.step(place);
+            for index in self.txns.step_range(txn) {
+                let step = self.txns.step(index);
                 if step.write {
                     keys.push(step.key);
                     continue;
                 }
-                let own = self.own_write(txn, place);
-                let from = self.saw.from(place);
-                part.faulty |=
-                    self.txns.outcome(txn) == Outcome::Ok && self.fault(txn, place, own).is_some();
+                let own = self.own_write(txn, index);
+                let from = self.saw.from(index);
+                part.faulty |= self.txns.outcome(txn) == Outcome::Ok
+                    && self.anomaly(txn, index, own).is_some();
                 let other = from == INITIAL || from != NONE && from != txn && self.counts(from);
                 if other && own.is_none() && self.counts(txn) {
                     part.external.push(External {
                         key: step.key,
-                        step: node(place),
+                        step: node(index),
                         from,
                     });
                 }
@@ -242,12 +247,14 @@ impl Sessions {
     }
 
     /// The index of the transaction's last write of the key before this read.
-    fn own_write(&self, txn: u32, place: usize) -> Option<usize> {
-        let key = self.txns.step(place).key;
-        (self.txns.places(txn).start..place).rev().find(|earlier| {
-            let earlier = self.txns.step(*earlier);
-            earlier.write && earlier.key == key
-        })
+    fn own_write(&self, txn: u32, index: usize) -> Option<usize> {
+        let key = self.txns.step(index).key;
+        (self.txns.step_range(txn).start..index)
+            .rev()
+            .find(|earlier| {
+                let earlier = self.txns.step(*earlier);
+                earlier.write && earlier.key == key
+            })
     }
 
     /// Reads from other committed transactions, in step order. Excludes reads after an own write of the key.
@@ -257,23 +264,23 @@ impl Sessions {
     }
 
     /// The non-cycle anomalies: a count per kind, and witnesses of the first few.
-    pub fn faults(&self, per_kind: usize) -> (Vec<(&'static str, u64)>, Vec<Witness>) {
+    pub fn anomalies(&self, per_kind: usize) -> (Vec<(&'static str, u64)>, Vec<Witness>) {
         let mut counts: Vec<(&'static str, u64)> = Vec::new();
         let mut witnesses = Vec::new();
         if !self.faulty {
             return (counts, witnesses);
         }
-        for (txn, places) in self.txns.each() {
+        for (txn, indices) in self.txns.each() {
             if self.txns.outcome(txn) != Outcome::Ok {
                 continue;
             }
-            for place in places.clone() {
-                let step = self.txns.step(place);
+            for index in indices.clone() {
+                let step = self.txns.step(index);
                 if step.write {
                     continue;
                 }
-                let own = self.own_write(txn, place);
-                let Some((kind, other)) = self.fault(txn, place, own) else {
+                let own = self.own_write(txn, index);
+                let Some((kind, other)) = self.anomaly(txn, index, own) else {
                     continue;
                 };
                 let known = counts.iter().position(|(known, _)| *known == kind);
@@ -283,7 +290,7 @@ impl Sessions {
                 });
                 counts[at].1 += 1;
                 if counts[at].1 <= per_kind as u64 {
-                    witnesses.push(self.tell(kind, txn, place, other));
+                    witnesses.push(self.anomaly_witness(kind, txn, index, other));
                 }
             }
         }
@@ -291,12 +298,12 @@ impl Sessions {
     }
 
     /// The kind of a read's anomaly, and the writer involved.
-    fn fault(&self, txn: u32, place: usize, own: Option<usize>) -> Option<(&'static str, u32)> {
+    fn anomaly(&self, txn: u32, index: usize, own: Option<usize>) -> Option<(&'static str, u32)> {
         if let Some(own) = own {
-            let same = self.txns.step(own).atom() == self.txns.step(place).atom();
+            let same = self.txns.step(own).atom() == self.txns.step(index).atom();
             return (!same).then_some(("internal", txn));
         }
-        let from = match self.saw.from(place) {
+        let from = match self.saw.from(index) {
             NONE => return Some(("unwritten-read", txn)),
             INITIAL => return None,
             from => from,
@@ -308,14 +315,14 @@ impl Sessions {
             return Some(("aborted-read", from));
         }
         self.saw
-            .was_overwritten(place)
+            .was_overwritten(index)
             .then_some(("intermediate-read", from))
     }
 
-    fn tell(&self, kind: &str, txn: u32, place: usize, other: u32) -> Witness {
-        let read = self.shown(place);
-        let key = key(&self.txns.key(self.txns.step(place).key));
-        let (title, said) = match kind {
+    fn anomaly_witness(&self, kind: &str, txn: u32, index: usize, other: u32) -> Witness {
+        let read = self.shown(index);
+        let key = key(&self.txns.key(self.txns.step(index).key));
+        let (title, detail) = match kind {
             "internal" => (
                 "A transaction did not read its own write.",
                 format!("Before that it had itself written another value to {key}"),
@@ -348,22 +355,27 @@ impl Sessions {
             title,
             &self.txns,
             &[txn, other],
-            |operations, clock| format!("{} read {read}. {said}.", who(operations[0], clock)),
+            |operations, clock| {
+                format!(
+                    "{} read {read}. {detail}.",
+                    describe_txn(operations[0], clock)
+                )
+            },
         )
     }
 
     /// `x=1` of a step.
-    pub fn shown(&self, place: usize) -> String {
-        let key = self.txns.key(self.txns.step(place).key);
-        equals(&key, &self.txns.value(place))
+    pub fn shown(&self, index: usize) -> String {
+        let key = self.txns.key(self.txns.step(index).key);
+        equals(&key, &self.txns.value(index))
     }
 
     /// `x=2`, what a transaction wrote last to a key.
     pub fn wrote_last(&self, txn: u32, key: u32) -> String {
-        let place = self.txns.places(txn).rev().find(|place| {
-            let step = self.txns.step(*place);
+        let index = self.txns.step_range(txn).rev().find(|index| {
+            let step = self.txns.step(*index);
             step.write && step.key == key
         });
-        place.map_or_else(|| shown(&self.txns.key(key)), |place| self.shown(place))
+        index.map_or_else(|| shown(&self.txns.key(key)), |index| self.shown(index))
     }
 }

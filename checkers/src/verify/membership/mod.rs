@@ -15,18 +15,18 @@ use harness_core::{
 };
 
 use super::Finding;
-use world::{Deed, World};
+use world::{RunFacts, VerifiedChange};
 
 /// Dispatches on the witness's kind, so it works for one invariant or for all together.
 pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
-    let world = &World::new(input);
+    let world = &RunFacts::new(input);
     let claims = result.witnesses.iter();
     claims
-        .map(|witness| look(&Claim { world, witness }))
+        .map(|witness| verify_claim(&WitnessClaim { world, witness }))
         .collect()
 }
 
-fn look(claim: &Claim<'_, '_>) -> Finding {
+fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
     match claim.witness.kind.as_str() {
         "half-a-member"
         | "ghost"
@@ -44,9 +44,9 @@ fn look(claim: &Claim<'_, '_>) -> Finding {
         "resurrected" => record::resurrected(claim),
         "quorum-given-away" => record::quorum(claim),
         "leader-without-a-vote" => record::leader(claim),
-        "two-leaders" | "many-changes" | "two-configurations" => record::pair(claim),
-        "not-unique" => record::twice(claim),
-        "never-converged" => record::never(claim),
+        "two-leaders" | "many-changes" | "two-configurations" => record::contradicting_views(claim),
+        "not-unique" => record::not_unique(claim),
+        "never-converged" => record::never_converged(claim),
         "token-used-twice" => tried::token(claim),
         "no-legal-order" => tried::order(claim),
         "still-inside" => tried::inside(claim),
@@ -60,12 +60,12 @@ fn look(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// A witness, and what is known of its run.
-struct Claim<'w, 'a> {
-    world: &'w World<'a>,
+struct WitnessClaim<'w, 'a> {
+    world: &'w RunFacts<'a>,
     witness: &'w Witness,
 }
 
-impl<'a> Claim<'_, 'a> {
+impl<'a> WitnessClaim<'_, 'a> {
     /// The operations that it names.
     fn operations(&self) -> Vec<&'a Operation> {
         let all = &self.world.input.history.operations;
@@ -76,9 +76,9 @@ impl<'a> Claim<'_, 'a> {
     }
 
     /// The join or remove that it names first.
-    fn deed(&self) -> Option<Deed<'a>> {
+    fn change(&self) -> Option<VerifiedChange<'a>> {
         let first = self.witness.operations.first()?;
-        let mut deeds = self.world.deeds.iter();
+        let mut deeds = self.world.changes.iter();
         deeds.find(|deed| deed.operation.index == *first).copied()
     }
 
@@ -97,4 +97,4 @@ fn is_ok(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok
 }
 
-const NOBODY: &str = "it names no operation of the history";
+const NO_OPERATIONS: &str = "it names no operation of the history";

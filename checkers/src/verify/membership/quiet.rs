@@ -10,21 +10,21 @@ use harness_core::{
 
 use super::{
     super::Finding,
-    Claim, NOBODY,
-    world::{Deed, Place, Said, Standing, World, host},
+    NO_OPERATIONS, WitnessClaim,
+    world::{ImpliedMembership, RunFacts, SourceListings, SourceOnNode, VerifiedChange, host},
 };
 
-pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
-    if !world.calm(at_ns) {
+    if !world.is_quiescent(at_ns) {
         return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
     }
-    let said = world.all_said(at_ns);
+    let listings = world.listings_at(at_ns);
     match claim.witness.kind.as_str() {
-        "voter-count" => return voters(world, &said, at_ns),
-        "mixed-identity" => return mixed(world, &said, &claim.witness.title),
+        "voter-count" => return voters(world, &listings, at_ns),
+        "mixed-identity" => return mixed(world, &listings, &claim.witness.title),
         "half-a-member" | "ghost" | "lost" | "pending" | "roles-differ" => {}
-        _ => return outcome(claim, &said),
+        _ => return outcome(claim, &listings),
     }
     let Some(name) = world.subject(&claim.witness.title) else {
         return Finding::Refuted("its title names no member".to_owned());
@@ -32,22 +32,29 @@ pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
     if !claim.witness.nodes.contains(&name) && !name.starts_with("foreign ") {
         return Finding::Refuted(format!("{name} is not among the witness's nodes"));
     }
-    let standing = match name.starts_with("foreign ") {
-        true => Standing::Out,
-        false => world.standing(&name, at_ns),
+    let expected = match name.starts_with("foreign ") {
+        true => ImpliedMembership::Out,
+        false => world.membership(&name, at_ns),
     };
-    let core = || said.iter().filter(|(of, _)| of.0 != Source::Cache);
+    let core = || listings.iter().filter(|(of, _)| of.0 != Source::Cache);
     let lists = |members: &[Member]| world.lists(members, &name);
-    let waits =
-        |member: &Member| member.state == Some(MemberState::Pending) && world.who(member) == name;
+    let waits = |member: &Member| {
+        member.state == Some(MemberState::Pending) && world.identify(member) == name
+    };
     let proved = match claim.witness.kind.as_str() {
         "half-a-member" => {
             core().any(|(_, members)| lists(members)) && core().any(|(_, members)| !lists(members))
         }
-        "ghost" => standing == Standing::Out && said.iter().any(|(_, members)| lists(members)),
-        "lost" => standing == Standing::In && said.iter().any(|(_, members)| !lists(members)),
-        "pending" => said.iter().any(|(_, members)| members.iter().any(waits)),
-        _ => roles(world, &said, &name, at_ns).len() > 1,
+        "ghost" => {
+            expected == ImpliedMembership::Out && listings.iter().any(|(_, members)| lists(members))
+        }
+        "lost" => {
+            expected == ImpliedMembership::In && listings.iter().any(|(_, members)| !lists(members))
+        }
+        "pending" => listings
+            .iter()
+            .any(|(_, members)| members.iter().any(waits)),
+        _ => roles(world, &listings, &name, at_ns).len() > 1,
     };
     Finding::of(
         proved,
@@ -56,36 +63,46 @@ pub(super) fn witness(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Verifies that the sources contradict the outcome of a member's last change.
-fn outcome(claim: &Claim<'_, '_>, said: &Said<'_>) -> Finding {
+fn outcome(claim: &WitnessClaim<'_, '_>, listings: &SourceListings<'_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
-    let Some(deed) = claim.deed() else {
-        return Finding::Refuted(NOBODY.to_owned());
+    let Some(change) = claim.change() else {
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
-    let lists = |members: &[Member]| world.lists(members, deed.member);
+    let lists = |members: &[Member]| world.lists(members, change.member);
     let (inside, outside) = (
-        said.iter().any(|(_, members)| lists(members)),
-        said.iter().any(|(_, members)| !lists(members)),
+        listings.iter().any(|(_, members)| lists(members)),
+        listings.iter().any(|(_, members)| !lists(members)),
     );
     use ChangeKind::{Join, Remove};
     use Outcome::{Fail, Info, Ok};
-    let (kind, ended, standing, wrong) = match claim.witness.kind.as_str() {
-        "joined-and-gone" => (Join, Ok, Standing::In, outside),
-        "remains-of-a-join" => (Join, Fail, Standing::Out, inside),
-        "half-a-join" => (Join, Info, Standing::Open, inside && outside),
-        "removed-and-there" => (Remove, Ok, Standing::Out, inside),
-        "harmed-by-a-refused-remove" => (Remove, Fail, Standing::In, outside),
-        _ => (Remove, Info, Standing::Open, inside && outside),
+    let (kind, ended, expected, wrong) = match claim.witness.kind.as_str() {
+        "joined-and-gone" => (Join, Ok, ImpliedMembership::In, outside),
+        "remains-of-a-join" => (Join, Fail, ImpliedMembership::Out, inside),
+        "half-a-join" => (
+            Join,
+            Info,
+            ImpliedMembership::Indeterminate,
+            inside && outside,
+        ),
+        "removed-and-there" => (Remove, Ok, ImpliedMembership::Out, inside),
+        "harmed-by-a-refused-remove" => (Remove, Fail, ImpliedMembership::In, outside),
+        _ => (
+            Remove,
+            Info,
+            ImpliedMembership::Indeterminate,
+            inside && outside,
+        ),
     };
-    let others = world.deeds.iter().filter(|other| {
-        other.member == deed.member
+    let others = world.changes.iter().filter(|other| {
+        other.member == change.member
             && other.began() <= at_ns
-            && other.operation.index != deed.operation.index
+            && other.operation.index != change.operation.index
     });
-    let last = |mut others: Vec<&Deed<'_>>| {
-        others.retain(|other| !other.before(&deed));
+    let last = |mut others: Vec<&VerifiedChange<'_>>| {
+        others.retain(|other| !other.before(&change));
         others.is_empty()
     };
-    if !deed.is(kind, ended) || world.standing(deed.member, at_ns) != standing {
+    if !change.is(kind, ended) || world.membership(change.member, at_ns) != expected {
         return Finding::Refuted("that operation does not imply the claimed membership".to_owned());
     }
     if ended != Info && !last(others.collect()) {
@@ -99,51 +116,59 @@ fn outcome(claim: &Claim<'_, '_>, said: &Said<'_>) -> Finding {
 
 /// The roles that sources report for a member. A cache counts once the Raft role has been stable for the
 /// settle time.
-fn roles(world: &World<'_>, said: &Said<'_>, name: &str, at_ns: u64) -> BTreeSet<Role> {
+fn roles(
+    world: &RunFacts<'_>,
+    listings: &SourceListings<'_>,
+    name: &str,
+    at_ns: u64,
+) -> BTreeSet<Role> {
     let given = |members: &[Member]| -> BTreeSet<Role> {
-        let entries = members.iter().filter(|member| world.who(member) == name);
+        let entries = members
+            .iter()
+            .filter(|member| world.identify(member) == name);
         entries.filter_map(|member| member.role).collect()
     };
-    let raft = || said.iter().filter(|(of, _)| of.0 == Source::Raft);
+    let raft = || listings.iter().filter(|(of, _)| of.0 == Source::Raft);
     let now: BTreeSet<Option<Role>> = raft()
         .map(|(_, members)| world.role(members, name))
         .collect();
     let one = (now.len() == 1).then(|| now.into_iter().next().flatten());
     // The end time and role of each Raft view.
-    let looks: Vec<(u64, Role)> = raft()
+    let observed: Vec<(u64, Role)> = raft()
         .flat_map(|(of, _)| world.readings(*of))
         .filter(|view| view.end_ns <= at_ns)
         .filter_map(|view| Some((view.end_ns, world.role(view.members()?, name)?)))
         .collect();
     let changed_ns = one.flatten().and_then(|one| {
-        let old = looks.iter().filter(|(_, role)| *role != one);
+        let old = observed.iter().filter(|(_, role)| *role != one);
         let old_ns = old.map(|(end, _)| *end).max()?;
-        looks
+        observed
             .iter()
             .map(|(end, _)| *end)
             .filter(|end| *end > old_ns)
             .min()
     });
-    let late = |of: Place<'_>| {
+    let late = |of: SourceOnNode<'_>| {
         let readings = world.readings(of);
         // The view of the last sample, which the witness refers to.
         let read = readings.iter().rfind(|view| view.start_ns <= at_ns);
         let read_ns = read.map_or(0, |view| view.start_ns);
         changed_ns.is_some_and(|changed| read_ns < changed.saturating_add(world.settle_ns()))
     };
-    said.iter()
+    listings
+        .iter()
         .filter(|(of, _)| of.0 != Source::Cache || !late(*of))
         .flat_map(|(_, members)| given(members))
         .collect()
 }
 
-fn voters(world: &World<'_>, said: &Said<'_>, at_ns: u64) -> Finding {
+fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Finding {
     let Some(target) = world.voters() else {
         return Finding::Refuted("the run has no voter target".to_owned());
     };
-    let running: BTreeSet<&str> = said.iter().map(|((.., on), _)| *on).collect();
+    let running: BTreeSet<&str> = listings.iter().map(|((.., on), _)| *on).collect();
     let nodes = &world.input.meta.nodes;
-    let member = |name: &str| world.standing(name, at_ns) == Standing::In;
+    let member = |name: &str| world.membership(name, at_ns) == ImpliedMembership::In;
     if nodes
         .iter()
         .any(|node| member(&node.name) && !running.contains(node.name.as_str()))
@@ -163,7 +188,7 @@ fn voters(world: &World<'_>, said: &Said<'_>, at_ns: u64) -> Finding {
         };
         gives && (voters < few || voters > target)
     };
-    let mut raft = said.iter().filter(|(of, _)| of.0 == Source::Raft);
+    let mut raft = listings.iter().filter(|(of, _)| of.0 == Source::Raft);
     let proved = raft.any(|(_, members)| wrong(members));
     Finding::of(proved, "raft had as many voters as it should everywhere")
 }
@@ -179,7 +204,7 @@ pub(super) fn attributes(member: &Member) -> [(&'static str, Option<String>); 4]
     ]
 }
 
-fn mixed(world: &World<'_>, said: &Said<'_>, title: &str) -> Finding {
+fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str) -> Finding {
     let lab = world.input.meta.nodes.iter();
     let lab = lab
         .filter(|node| !node.address.is_empty())
@@ -188,7 +213,9 @@ fn mixed(world: &World<'_>, said: &Said<'_>, title: &str) -> Finding {
             address: Some(node.address.clone()),
             ..Member::default()
         });
-    let listed = said.iter().flat_map(|(_, members)| members.iter().cloned());
+    let listed = listings
+        .iter()
+        .flat_map(|(_, members)| members.iter().cloned());
     let mut goes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for mut member in listed.chain(lab) {
         member.address = member.address.map(|address| host(&address).to_owned());
@@ -205,12 +232,12 @@ fn mixed(world: &World<'_>, said: &Said<'_>, title: &str) -> Finding {
             }
         }
     }
-    let told = |headline: &str| match title.split_once('…') {
+    let matches_title = |headline: &str| match title.split_once('…') {
         Some((cut, _)) => headline.starts_with(cut),
         None => headline == title,
     };
     let proved = goes
         .iter()
-        .any(|(headline, with)| told(headline) && with.len() > 1);
+        .any(|(headline, with)| matches_title(headline) && with.len() > 1);
     Finding::of(proved, "the identities are consistent at its end")
 }

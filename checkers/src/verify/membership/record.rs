@@ -10,32 +10,32 @@ use harness_core::{
 
 use super::{
     super::Finding,
-    Claim, NOBODY,
+    NO_OPERATIONS, WitnessClaim,
     quiet::attributes,
-    world::{Deed, World, force, stops},
+    world::{RunFacts, VerifiedChange, active_interval, stops},
 };
 
 /// A source dropped a removed member and listed it again, although no join can have taken effect.
-pub(super) fn resurrected(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
     let world = claim.world;
-    let Some(remove) = claim.deed() else {
-        return Finding::Refuted(NOBODY.to_owned());
+    let Some(remove) = claim.change() else {
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
     if !remove.is(ChangeKind::Remove, Outcome::Ok) {
         return Finding::Refuted("that operation is not a successful remove".to_owned());
     }
-    let may_join = |deed: &Deed<'_>| {
-        deed.member == remove.member
-            && deed.kind == ChangeKind::Join
-            && deed.operation.outcome != Outcome::Fail
-            && deed.began() <= claim.witness.end_ns
-            && (deed.operation.outcome == Outcome::Info || !deed.before(&remove))
+    let may_join = |change: &VerifiedChange<'_>| {
+        change.member == remove.member
+            && change.kind == ChangeKind::Join
+            && change.operation.outcome != Outcome::Fail
+            && change.began() <= claim.witness.end_ns
+            && (change.operation.outcome == Outcome::Info || !change.before(&remove))
     };
-    if world.deeds.iter().any(may_join) {
+    if world.changes.iter().any(may_join) {
         return Finding::Refuted("a join of it may have taken effect".to_owned());
     }
     let lists = |view: &View| Some(world.lists(view.members()?, remove.member));
-    let rose = world.places().into_iter().any(|of| {
+    let rose = world.node_sources().into_iter().any(|of| {
         let readings = world.readings(of);
         let mut back = readings.iter().filter(|view| {
             view.end_ns == claim.witness.end_ns
@@ -58,33 +58,33 @@ pub(super) fn resurrected(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// After a change was accepted, half or more of the voters did not run.
-pub(super) fn quorum(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
     let world = claim.world;
-    let Some(deed) = claim.deed() else {
-        return Finding::Refuted(NOBODY.to_owned());
+    let Some(change) = claim.change() else {
+        return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
-    let other = |one: &Deed<'_>| {
-        one.operation.index != deed.operation.index
+    let other = |one: &VerifiedChange<'_>| {
+        one.operation.index != change.operation.index
             && one.began() <= claim.witness.end_ns
-            && one.ended() > deed.ended()
+            && one.ended() > change.ended()
     };
-    if deed.operation.outcome != Outcome::Ok || world.deeds.iter().any(other) {
+    if change.operation.outcome != Outcome::Ok || world.changes.iter().any(other) {
         return Finding::Refuted("it was not accepted, or another change followed".to_owned());
     }
     let shows = |view: &&View| {
         view.source == Source::Raft
             && !view.is_history()
-            && view.start_ns > deed.ended()
+            && view.start_ns > change.ended()
             && view.end_ns == claim.witness.end_ns
-            && world.stayed(&view.node, deed.began(), view.end_ns)
+            && world.stayed(&view.node, change.began(), view.end_ns)
     };
     let lost = |view: &View| {
         let members = view.members().unwrap_or_default();
         let voters = members.iter().filter(|one| one.role == Some(Role::Voter));
-        let voters: BTreeSet<String> = voters.map(|one| world.who(one)).collect();
+        let voters: BTreeSet<String> = voters.map(|one| world.identify(one)).collect();
         let down = voters
             .iter()
-            .filter(|name| is_down(world, name, deed.began(), view.end_ns));
+            .filter(|name| is_down(world, name, change.began(), view.end_ns));
         !voters.is_empty() && 2 * (voters.len() - down.count()) <= voters.len()
     };
     let proved = world.input.views.iter().filter(shows).any(lost);
@@ -92,12 +92,12 @@ pub(super) fn quorum(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Whether a fault kept a node down for the whole interval.
-fn is_down(world: &World<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
+fn is_down(world: &RunFacts<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     let joined = |since_ns: u64| {
-        world.deeds.iter().any(|deed| {
-            deed.member == node
-                && deed.is(ChangeKind::Join, Outcome::Ok)
-                && (since_ns..=until_ns).contains(&deed.ended())
+        world.changes.iter().any(|change| {
+            change.member == node
+                && change.is(ChangeKind::Join, Outcome::Ok)
+                && (since_ns..=until_ns).contains(&change.ended())
         })
     };
     let answered = |since_ns: u64| {
@@ -113,7 +113,7 @@ fn is_down(world: &World<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     world.input.faults.iter().any(|fault| {
         let healed = fault.heal_asked_ns.or(fault.healed_ns);
         stops(fault)
-            && fault.took_hold()
+            && fault.took_effect()
             && fault.nodes.iter().any(|name| name == node)
             && healed.is_none_or(|at| at >= until_ns)
             && fault.observed_ns.is_some_and(|since_ns| {
@@ -123,12 +123,12 @@ fn is_down(world: &World<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
 }
 
 /// Voters followed a non-voting leader for half the settle time, during quiescence.
-pub(super) fn leader(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, until_ns) = (claim.world, claim.witness.end_ns);
     let Some(leader) = world.subject(&claim.witness.title) else {
         return Finding::Refuted("its title names no member".to_owned());
     };
-    if !world.calm(until_ns) {
+    if !world.is_quiescent(until_ns) {
         return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
     }
     // The leader in a voter's view, and whether it is a voter.
@@ -136,9 +136,16 @@ pub(super) fn leader(claim: &Claim<'_, '_>) -> Finding {
         let (raft, members) = (view.raft?, view.members()?);
         let number = raft.leader.or(raft.follows).filter(|number| *number != 0)?;
         let votes = |member: &Member| member.role == Some(Role::Voter);
-        let own = members.iter().find(|one| world.who(one) == *view.node)?;
+        let own = members
+            .iter()
+            .find(|one| world.identify(one) == *view.node)?;
         let entry = members.iter().find(|one| one.raft_id == Some(number));
-        votes(own).then(|| (entry.map(|one| world.who(one)), entry.is_some_and(votes)))
+        votes(own).then(|| {
+            (
+                entry.map(|one| world.identify(one)),
+                entry.is_some_and(votes),
+            )
+        })
     };
     let from_ns = until_ns.saturating_sub(world.settle_ns() / 2);
     let of_members = |view: &&View| {
@@ -168,7 +175,7 @@ pub(super) fn leader(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Two Raft views contradict each other.
-pub(super) fn pair(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Finding {
     let named = |view: &&View| {
         view.source == Source::Raft
             && view.members().is_some()
@@ -228,7 +235,7 @@ fn differing(one: &View, other: &View) -> usize {
 }
 
 /// Two members of one view share an identifying attribute.
-pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn not_unique(claim: &WitnessClaim<'_, '_>) -> Finding {
     let doubled = |view: &View| {
         let members = view.members().unwrap_or_default();
         (0..4).any(|which| {
@@ -238,8 +245,9 @@ pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
             let mut given = members.iter().map(word);
             !loose
                 && given.any(|(word, value)| {
-                    let told = claim.witness.title == format!("Two members have the same {word}.");
-                    value.is_some_and(|value| !seen.insert(value)) && told
+                    let matches_title =
+                        claim.witness.title == format!("Two members have the same {word}.");
+                    value.is_some_and(|value| !seen.insert(value)) && matches_title
                 })
         })
     };
@@ -254,22 +262,33 @@ pub(super) fn twice(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// The sources did not converge in the undisturbed interval after a change or fault.
-pub(super) fn never(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, witness) = (claim.world, claim.witness);
     let (from_ns, until_ns) = (witness.start_ns, witness.end_ns);
-    let deeds = world.deeds.iter();
-    let named = |deed: &&Deed<'_>| {
-        witness.operations.is_empty() || witness.operations.contains(&deed.operation.index)
+    let changes = world.changes.iter();
+    let named = |change: &&VerifiedChange<'_>| {
+        witness.operations.is_empty() || witness.operations.contains(&change.operation.index)
     };
-    let mut ends: Vec<u64> = deeds.clone().filter(named).map(Deed::ended).collect();
-    let faults: Vec<(u64, u64)> = world.input.faults.iter().filter_map(force).collect();
+    let mut ends: Vec<u64> = changes
+        .clone()
+        .filter(named)
+        .map(VerifiedChange::ended)
+        .collect();
+    let faults: Vec<(u64, u64)> = world
+        .input
+        .faults
+        .iter()
+        .filter_map(active_interval)
+        .collect();
     if witness.operations.is_empty() {
         ends = faults.iter().map(|(_, end)| *end).collect();
     }
     if !ends.contains(&from_ns) {
         return Finding::Refuted("it does not start at the end of its change or fault".to_owned());
     }
-    let mut all = deeds.map(|deed| (deed.began(), deed.ended())).chain(faults);
+    let mut all = changes
+        .map(|change| (change.began(), change.ended()))
+        .chain(faults);
     if all.any(|(start, end)| start < until_ns && end > from_ns) {
         return Finding::Refuted("another change or fault overlaps it".to_owned());
     }
@@ -282,10 +301,11 @@ pub(super) fn never(claim: &Claim<'_, '_>) -> Finding {
         let last = readings.rfind(|view| from_ns <= view.start_ns && view.end_ns <= until_ns);
         last.and_then(View::members)
     };
-    let said = world.counted(until_ns, last);
-    let said = || said.iter().map(|(_, members)| *members);
-    let lists: BTreeSet<BTreeSet<String>> = said().map(|members| world.names(members)).collect();
+    let listings = world.counted(until_ns, last);
+    let listings = || listings.iter().map(|(_, members)| *members);
+    let lists: BTreeSet<BTreeSet<String>> =
+        listings().map(|members| world.names(members)).collect();
     let waits = |member: &Member| member.state == Some(MemberState::Pending);
-    let pending = said().any(|members| members.iter().any(waits));
+    let pending = listings().any(|members| members.iter().any(waits));
     Finding::of(lists.len() > 1 || pending, "all sources agreed at its end")
 }

@@ -17,14 +17,14 @@ use serde_json::{Value, json};
 use super::{
     super::{
         Finding,
-        order::{self, Act},
+        order::{self, ModelOp},
     },
-    Claim, NOBODY, error, is_ok,
-    world::{Deed, Standing, World, is_stopped, stops},
+    NO_OPERATIONS, WitnessClaim, error, is_ok,
+    world::{ImpliedMembership, RunFacts, VerifiedChange, is_stopped, stops},
 };
 
 /// Error kinds that are not a refusal by the system: the request was not sent or not answered.
-const UNASKED: [&str; 9] = [
+const NOT_REFUSALS: [&str; 9] = [
     "killed",
     "no-member",
     "nonsense",
@@ -41,13 +41,14 @@ fn refuted(why: &str) -> Finding {
 }
 
 /// All of the witness's joins succeeded with the same token.
-pub(super) fn token(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
     let named = claim.operations();
     let token = |join: &&Operation| {
-        let said = [&join.output, &join.input];
-        let mut said =
-            said.map(|value| serde_json::from_value::<JoinValue>(Value::clone(value)).ok());
-        said.iter_mut()
+        let values = [&join.output, &join.input];
+        let mut values =
+            values.map(|value| serde_json::from_value::<JoinValue>(Value::clone(value)).ok());
+        values
+            .iter_mut()
             .flatten()
             .find_map(|value| value.token.take())
     };
@@ -63,13 +64,13 @@ pub(super) fn token(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Joins, removes and lists are not linearizable. Tries each member alone, then all together.
-pub(super) fn order(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
     let ends = claim
         .operations()
         .into_iter()
         .filter_map(|one| one.completed_index);
     let Some(until) = ends.max() else {
-        return refuted(NOBODY);
+        return refuted(NO_OPERATIONS);
     };
     let world = claim.world;
     let lists = |one: &&Operation| &*one.f == LIST && is_ok(one);
@@ -84,7 +85,7 @@ pub(super) fn order(claim: &Claim<'_, '_>) -> Finding {
         .iter()
         .filter(|one| lists(one))
         .flat_map(|one| one.output.as_array().into_iter().flatten());
-    let changed = world.deeds.iter().map(|deed| json!(deed.member));
+    let changed = world.changes.iter().map(|change| json!(change.member));
     let first = world.first();
     let members: Vec<Value> = seen
         .cloned()
@@ -111,16 +112,21 @@ pub(super) fn order(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Projects the history onto one member, as a boolean register.
-fn on_one(world: &World<'_>, begun: &[&Operation], until: u64, member: &Value) -> Vec<Operation> {
-    let deed = |one: &Operation| {
-        let deed = world
-            .deeds
+fn on_one(
+    world: &RunFacts<'_>,
+    begun: &[&Operation],
+    until: u64,
+    member: &Value,
+) -> Vec<Operation> {
+    let change = |one: &Operation| {
+        let change = world
+            .changes
             .iter()
-            .find(|deed| deed.operation.index == one.index)?;
-        (deed.member == member).then_some(deed.kind == ChangeKind::Join)
+            .find(|change| change.operation.index == one.index)?;
+        (change.member == member).then_some(change.kind == ChangeKind::Join)
     };
     let one = |one: &&Operation| {
-        if let Some(joins) = deed(one) {
+        if let Some(joins) = change(one) {
             let done = json!(joins);
             return Some(as_act(one, "write", done, until));
         }
@@ -130,20 +136,20 @@ fn on_one(world: &World<'_>, begun: &[&Operation], until: u64, member: &Value) -
     begun.iter().filter_map(one).filter(counts).collect()
 }
 
-fn on_all(world: &World<'_>, begun: &[&Operation], until: u64) -> Vec<Operation> {
+fn on_all(world: &RunFacts<'_>, begun: &[&Operation], until: u64) -> Vec<Operation> {
     let one = |one: &&Operation| {
         if &*one.f == LIST {
             return Some(as_act(one, LIST, Value::clone(&one.output), until));
         }
-        let deed = world
-            .deeds
+        let change = world
+            .changes
             .iter()
-            .find(|deed| deed.operation.index == one.index)?;
-        let word = match deed.kind {
+            .find(|change| change.operation.index == one.index)?;
+        let word = match change.kind {
             ChangeKind::Join => "join",
             ChangeKind::Remove => "remove",
         };
-        Some(as_act(one, word, json!(deed.member), until))
+        Some(as_act(one, word, json!(change.member), until))
     };
     begun.iter().filter_map(one).filter(counts).collect()
 }
@@ -170,22 +176,22 @@ fn counts(act: &Operation) -> bool {
     is_ok(act) || act.outcome == Outcome::Info && !reads
 }
 
-fn as_acts(operations: &[Operation]) -> Vec<Act<'_>> {
-    let act = |operation| Act {
+fn as_acts(operations: &[Operation]) -> Vec<ModelOp<'_>> {
+    let act = |operation| ModelOp {
         operation,
         argument: Value::clone(&operation.input),
         result: Value::clone(&operation.output),
-        owed: is_ok(operation),
+        required: is_ok(operation),
     };
     operations.iter().map(act).collect()
 }
 
 /// A removed node could still read or write.
-pub(super) fn inside(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn inside(claim: &WitnessClaim<'_, '_>) -> Finding {
     let Some(probe) = claim.operations().first().copied() else {
-        return refuted(NOBODY);
+        return refuted(NO_OPERATIONS);
     };
-    let out = |name: &str| claim.world.standing(name, probe.invoked_ns) == Standing::Out;
+    let out = |name: &str| claim.world.membership(name, probe.invoked_ns) == ImpliedMembership::Out;
     let proved = &*probe.f == REMOVED_PROBE
         && is_ok(probe)
         && probe.output["in"] == json!(true)
@@ -194,7 +200,7 @@ pub(super) fn inside(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// When everything was healed.
-fn healed_ns(world: &World<'_>) -> Option<u64> {
+fn healed_ns(world: &RunFacts<'_>) -> Option<u64> {
     let recover = world.input.meta.phase("recover");
     let healed = world
         .input
@@ -207,13 +213,13 @@ fn healed_ns(world: &World<'_>) -> Option<u64> {
 }
 
 /// A running member accepted no write within the recovery timeout.
-pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Finding {
     let world = claim.world;
     let node = claim.operations().first().and_then(|one| one.node.clone());
     let (Some(node), Some(from_ns)) = (node, healed_ns(world)) else {
-        return refuted(NOBODY);
+        return refuted(NO_OPERATIONS);
     };
-    let is_in = |at_ns| world.standing(&node, at_ns) == Standing::In;
+    let is_in = |at_ns| world.membership(&node, at_ns) == ImpliedMembership::In;
     let last = world.input.views.iter().filter(|view| !view.is_history());
     let last = last.max_by_key(|view| (view.start_ns, view.end_ns));
     let stopped = world.input.views.iter().any(|view| {
@@ -221,7 +227,7 @@ pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
             && *view.node == *node
             && is_stopped(view)
     });
-    if !is_in(from_ns) || !is_in(world.horizon_ns) || !world.meant(&node) || stopped {
+    if !is_in(from_ns) || !is_in(world.horizon_ns) || !world.should_run(&node) || stopped {
         return Finding::Refuted(format!("{node} was not expected to accept writes"));
     }
     let attempts: Vec<&Operation> = world
@@ -247,55 +253,58 @@ pub(super) fn no_progress(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// Every attempt at a canary or repair change failed, the last one with no active fault.
-pub(super) fn refused(claim: &Claim<'_, '_>) -> Finding {
-    let Some(deed) = claim.deed() else {
-        return refuted(NOBODY);
+pub(super) fn refused(claim: &WitnessClaim<'_, '_>) -> Finding {
+    let Some(change) = claim.change() else {
+        return refuted(NO_OPERATIONS);
     };
     let world = claim.world;
-    let alike = |one: &&Deed<'_>| one.member == deed.member && one.purpose == deed.purpose;
-    let probes: Vec<&Deed<'_>> = world.deeds.iter().filter(alike).collect();
-    let same = || probes.iter().filter(|one| one.kind == deed.kind);
-    let later = |one: &Deed<'_>| one.operation.index > deed.operation.index;
+    let alike =
+        |one: &&VerifiedChange<'_>| one.member == change.member && one.purpose == change.purpose;
+    let probes: Vec<&VerifiedChange<'_>> = world.changes.iter().filter(alike).collect();
+    let same = || probes.iter().filter(|one| one.kind == change.kind);
+    let later = |one: &VerifiedChange<'_>| one.operation.index > change.operation.index;
     let superseded = probes
         .iter()
-        .any(|one| one.kind != deed.kind && is_ok(one.operation) && later(one));
+        .any(|one| one.kind != change.kind && is_ok(one.operation) && later(one));
     let tried_later = same().any(|one| later(one) && &*one.operation.f != RETRY_UNWIPED);
-    let until_ns = deed.ended().min(world.horizon_ns);
-    let proved = deed.purpose != Purpose::Load
+    let until_ns = change.ended().min(world.horizon_ns);
+    let proved = change.purpose != Purpose::Load
         && !same().any(|one| is_ok(one.operation))
         && !superseded
         && !tried_later
-        && !world.struck(deed.began(), until_ns);
+        && !world.fault_active(change.began(), until_ns);
     Finding::of(proved, "such a change succeeded, or a fault was active")
 }
 
 /// A partly present member could not be removed, or could not rejoin without a wipe.
-pub(super) fn way_out(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn way_out(claim: &WitnessClaim<'_, '_>) -> Finding {
     let world = claim.world;
     let named = claim.operations();
-    let tried: Vec<&Deed<'_>> = world
-        .deeds
+    let tried: Vec<&VerifiedChange<'_>> = world
+        .changes
         .iter()
-        .filter(|deed| {
-            deed.purpose != Purpose::Load
-                && named.iter().any(|one| one.index == deed.operation.index)
+        .filter(|change| {
+            change.purpose != Purpose::Load
+                && named.iter().any(|one| one.index == change.operation.index)
         })
         .collect();
-    let proves = |deed: &&Deed<'_>| {
-        let one = deed.operation;
-        let until_ns = deed.ended().min(world.horizon_ns);
-        !world.struck(deed.began(), until_ns)
-            && match (deed.kind, one.outcome) {
+    let proves = |change: &&VerifiedChange<'_>| {
+        let one = change.operation;
+        let until_ns = change.ended().min(world.horizon_ns);
+        !world.fault_active(change.began(), until_ns)
+            && match (change.kind, one.outcome) {
                 (ChangeKind::Remove, Outcome::Fail) => {
-                    error(one) == "not-found" && held(world, deed).0
+                    error(one) == "not-found" && partial_presence(world, change).0
                 }
                 (ChangeKind::Join, Outcome::Fail) => {
                     &*one.f == RETRY_UNWIPED
-                        && !UNASKED.contains(&error(one))
-                        && held(world, deed).1
+                        && !NOT_REFUSALS.contains(&error(one))
+                        && partial_presence(world, change).1
                 }
                 (ChangeKind::Join, Outcome::Info) => {
-                    &*one.f == RETRY_UNWIPED && error(one) == ANSWERED_ERROR && held(world, deed).1
+                    &*one.f == RETRY_UNWIPED
+                        && error(one) == ANSWERED_ERROR
+                        && partial_presence(world, change).1
                 }
                 _ => false,
             }
@@ -309,19 +318,19 @@ pub(super) fn way_out(claim: &Claim<'_, '_>) -> Finding {
 
 /// From the last views before a change: whether a database or truststore listed the member, and whether some
 /// source lacked it or had it pending.
-fn held(world: &World<'_>, deed: &Deed<'_>) -> (bool, bool) {
-    let until_ns = deed.began();
-    let done = world.deeds.iter().filter(|one| {
-        one.member == deed.member
+fn partial_presence(world: &RunFacts<'_>, change: &VerifiedChange<'_>) -> (bool, bool) {
+    let until_ns = change.began();
+    let done = world.changes.iter().filter(|one| {
+        one.member == change.member
             && one.operation.outcome != Outcome::Fail
             && one.began() < until_ns
     });
-    let from_ns = done.map(Deed::ended).max().unwrap_or(0);
+    let from_ns = done.map(VerifiedChange::ended).max().unwrap_or(0);
     let inside =
         |view: &&harness_core::view::View| from_ns <= view.start_ns && view.end_ns <= until_ns;
     let (mut kept, mut lacks) = (false, false);
-    for of in world.places() {
-        if world.standing(of.2, until_ns) != Standing::In {
+    for of in world.node_sources() {
+        if world.membership(of.2, until_ns) != ImpliedMembership::In {
             continue;
         }
         let Some(members) = world
@@ -335,7 +344,7 @@ fn held(world: &World<'_>, deed: &Deed<'_>) -> (bool, bool) {
         };
         let entries: Vec<&Member> = members
             .iter()
-            .filter(|one| world.who(one) == deed.member)
+            .filter(|one| world.identify(one) == change.member)
             .collect();
         kept |= !entries.is_empty() && [Source::Database, Source::Truststore].contains(&of.0);
         lacks |= entries.is_empty()
@@ -347,12 +356,13 @@ fn held(world: &World<'_>, deed: &Deed<'_>) -> (bool, bool) {
 }
 
 /// Two members, half of all or more, were down; one was started, and no write succeeded until the other was.
-pub(super) fn not_restored(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Finding {
     let world = claim.world;
     let Some(last) = claim.operations().first().copied() else {
-        return refuted(NOBODY);
+        return refuted(NO_OPERATIONS);
     };
-    let alone = |fault: &&FaultRecord| stops(fault) && fault.took_hold() && fault.nodes.len() == 1;
+    let alone =
+        |fault: &&FaultRecord| stops(fault) && fault.took_effect() && fault.nodes.len() == 1;
     let faults: Vec<&FaultRecord> = world.input.faults.iter().filter(alone).collect();
     let named = |fault: &FaultRecord| claim.witness.nodes.contains(&fault.nodes[0]);
     let pairs = faults
@@ -378,7 +388,8 @@ pub(super) fn not_restored(claim: &Claim<'_, '_>) -> Finding {
                 && one.healed_ns.is_none_or(|at| at > from_ns)
         });
         let nodes = world.input.meta.nodes.iter();
-        let members = nodes.filter(|node| world.standing(&node.name, both_ns) == Standing::In);
+        let members =
+            nodes.filter(|node| world.membership(&node.name, both_ns) == ImpliedMembership::In);
         let between = |one: &&Operation| {
             [WRITE_PROBE, DATA_WRITE].contains(&&*one.f)
                 && one.invoked_ns >= from_ns
@@ -409,14 +420,14 @@ pub(super) fn not_restored(claim: &Claim<'_, '_>) -> Finding {
 }
 
 /// An operation timed out although no fault had been active since one settle time before it.
-pub(super) fn hung(claim: &Claim<'_, '_>) -> Finding {
+pub(super) fn hung(claim: &WitnessClaim<'_, '_>) -> Finding {
     let Some(one) = claim.operations().first().copied() else {
-        return refuted(NOBODY);
+        return refuted(NO_OPERATIONS);
     };
     let Some(end_ns) = one.completed_ns else {
         return refuted("it has no completion");
     };
     let from_ns = one.invoked_ns.saturating_sub(claim.world.settle_ns());
-    let proved = error(one) == "timeout" && !claim.world.struck(from_ns, end_ns);
+    let proved = error(one) == "timeout" && !claim.world.fault_active(from_ns, end_ns);
     Finding::of(proved, "it did not time out, or a fault was active")
 }

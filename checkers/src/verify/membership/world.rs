@@ -20,14 +20,14 @@ const RUNNING: [&str; 3] = ["partition", "restart", "leader-transfer"];
 
 /// A join or a remove.
 #[derive(Clone, Copy)]
-pub(super) struct Deed<'a> {
+pub(super) struct VerifiedChange<'a> {
     pub operation: &'a Operation,
     pub kind: ChangeKind,
     pub purpose: Purpose,
     pub member: &'a str,
 }
 
-impl Deed<'_> {
+impl VerifiedChange<'_> {
     pub fn is(&self, kind: ChangeKind, outcome: Outcome) -> bool {
         (self.kind, self.operation.outcome) == (kind, outcome)
     }
@@ -49,56 +49,56 @@ impl Deed<'_> {
 
 /// Whether the history implies that a node is a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum ImpliedMembership {
     In,
     Out,
-    Open,
+    Indeterminate,
 }
 
 /// A source on one node: source, label and node.
-pub(super) type Place<'a> = (Source, Option<&'a str>, &'a str);
+pub(super) type SourceOnNode<'a> = (Source, Option<&'a str>, &'a str);
 
 /// Sources with the members they list.
-pub(super) type Said<'a> = Vec<(Place<'a>, &'a [Member])>;
+pub(super) type SourceListings<'a> = Vec<(SourceOnNode<'a>, &'a [Member])>;
 
-pub(super) struct World<'a> {
+pub(super) struct RunFacts<'a> {
     pub input: CheckInput<'a>,
-    pub deeds: Vec<Deed<'a>>,
+    pub changes: Vec<VerifiedChange<'a>>,
     pub sources: Vec<Source>,
     /// The views of each source, sorted by start time.
-    readings: BTreeMap<Place<'a>, Vec<&'a View>>,
+    readings: BTreeMap<SourceOnNode<'a>, Vec<&'a View>>,
     /// The time of the last view or completion.
     pub horizon_ns: u64,
     /// The initial members, if known.
     first: Option<BTreeSet<String>>,
     known: BTreeSet<&'a str>,
     /// Node names by host. If two nodes share a host, the later wins.
-    housed: BTreeMap<&'a str, &'a str>,
-    prints: BTreeMap<&'a str, String>,
+    by_host: BTreeMap<&'a str, &'a str>,
+    by_fingerprint: BTreeMap<&'a str, String>,
 }
 
-impl<'a> World<'a> {
+impl<'a> RunFacts<'a> {
     pub fn new(input: &CheckInput<'a>) -> Self {
         let operations = &input.history.operations;
-        let deed = |operation: &'a Operation| {
+        let op = |operation: &'a Operation| {
             let (kind, purpose) = change(&operation.f)?;
             let member = member_of(operation)?;
-            Some(Deed {
+            Some(VerifiedChange {
                 operation,
                 kind,
                 purpose,
                 member,
             })
         };
-        let deeds: Vec<Deed<'a>> = operations.iter().filter_map(deed).collect();
+        let changes: Vec<VerifiedChange<'a>> = operations.iter().filter_map(op).collect();
         let given = input.meta.workload_options["initial_members"].as_array();
-        let told: Vec<&str> = given
+        let configured: Vec<&str> = given
             .into_iter()
             .flatten()
             .filter_map(Value::as_str)
             .collect();
         let nodes = input.meta.nodes.iter().map(|node| node.name.as_str());
-        let known = nodes.chain(deeds.iter().map(|deed| deed.member));
+        let known = nodes.chain(changes.iter().map(|op| op.member));
         let with_address = input
             .meta
             .nodes
@@ -109,30 +109,34 @@ impl<'a> World<'a> {
         let ended = operations.iter().filter_map(|one| one.completed_ns);
         let mut world = Self {
             input: *input,
-            known: known.chain(told.iter().copied()).collect(),
-            deeds,
+            known: known.chain(configured.iter().copied()).collect(),
+            changes,
             sources: Vec::new(),
             readings: BTreeMap::new(),
             horizon_ns: views.chain(ended).max().unwrap_or(0),
             first: None,
-            housed: nodes_at.collect(),
-            prints: BTreeMap::new(),
+            by_host: nodes_at.collect(),
+            by_fingerprint: BTreeMap::new(),
         };
         for view in input.views {
-            world.readings.entry(place(view)).or_default().push(view);
+            world
+                .readings
+                .entry(source_of(view))
+                .or_default()
+                .push(view);
         }
         for readings in world.readings.values_mut() {
             readings.sort_by_key(|view| (view.start_ns, view.end_ns));
         }
         for member in input.views.iter().filter_map(View::members).flatten() {
-            if let (Some(print), Some(name)) = (&member.fingerprint, world.called(member)) {
-                world.prints.entry(print).or_insert(name);
+            if let (Some(print), Some(name)) = (&member.fingerprint, world.resolve_name(member)) {
+                world.by_fingerprint.entry(print).or_insert(name);
             }
         }
-        world.sources = world.has();
-        let told = told.into_iter().map(str::to_owned).collect();
+        world.sources = world.find_sources();
+        let configured = configured.into_iter().map(str::to_owned).collect();
         world.first = if given.is_some() {
-            Some(told)
+            Some(configured)
         } else {
             world.seen_first()
         };
@@ -156,12 +160,12 @@ impl<'a> World<'a> {
     }
 
     /// Whether a node is meant to run at the end.
-    pub fn meant(&self, node: &str) -> bool {
+    pub fn should_run(&self, node: &str) -> bool {
         let live = self.input.meta.workload_options["live_nodes"].as_array();
         live.is_none_or(|live| live.iter().any(|name| name == node))
     }
 
-    fn has(&self) -> Vec<Source> {
+    fn find_sources(&self) -> Vec<Source> {
         let given = self.input.meta.workload_options["sources"].as_array();
         let has = |source: &Source| match given {
             Some(given) => given.iter().any(|one| one == source.as_str()),
@@ -172,7 +176,12 @@ impl<'a> World<'a> {
 
     /// The members in the earliest database or Raft view before any change.
     fn seen_first(&self) -> Option<BTreeSet<String>> {
-        let changed = self.deeds.iter().map(Deed::began).min().unwrap_or(u64::MAX);
+        let changed = self
+            .changes
+            .iter()
+            .map(VerifiedChange::began)
+            .min()
+            .unwrap_or(u64::MAX);
         let says = |view: &&View| {
             view.end_ns < changed
                 && !view.is_history()
@@ -185,23 +194,23 @@ impl<'a> World<'a> {
     }
 
     /// Resolves a member to a node by name or address.
-    fn called(&self, member: &Member) -> Option<String> {
+    fn resolve_name(&self, member: &Member) -> Option<String> {
         let name = member
             .name
             .as_deref()
             .filter(|name| self.known.contains(name));
         let lives = || {
             let address = member.address.as_deref()?;
-            self.housed.get(host(address)).copied()
+            self.by_host.get(host(address)).copied()
         };
         name.or_else(lives).map(str::to_owned)
     }
 
     /// The member's node name, or a description that starts with "foreign".
-    pub fn who(&self, member: &Member) -> String {
+    pub fn identify(&self, member: &Member) -> String {
         let print = member.fingerprint.as_deref();
-        let by_print = || self.prints.get(print?).cloned();
-        if let Some(name) = self.called(member).or_else(by_print) {
+        let by_print = || self.by_fingerprint.get(print?).cloned();
+        if let Some(name) = self.resolve_name(member).or_else(by_print) {
             return name;
         }
         let certificate = print.map(|print| format!("certificate {print}"));
@@ -220,17 +229,17 @@ impl<'a> World<'a> {
     }
 
     pub fn names(&self, members: &[Member]) -> BTreeSet<String> {
-        members.iter().map(|member| self.who(member)).collect()
+        members.iter().map(|member| self.identify(member)).collect()
     }
 
     pub fn lists(&self, members: &[Member], name: &str) -> bool {
-        members.iter().any(|member| self.who(member) == name)
+        members.iter().any(|member| self.identify(member) == name)
     }
 
     /// The member whose name, possibly truncated, starts a witness's title.
     pub fn subject(&self, title: &str) -> Option<String> {
         let strangers = self.input.views.iter().filter_map(View::members).flatten();
-        let strangers = strangers.map(|member| self.who(member));
+        let strangers = strangers.map(|member| self.identify(member));
         let all: BTreeSet<String> = self.known.iter().map(|name| (*name).to_owned()).collect();
         let begins = |name: &String| match title.split_once('…') {
             Some((cut, _)) if name.starts_with(cut) => true,
@@ -242,60 +251,60 @@ impl<'a> World<'a> {
     }
 
     /// The expected membership at a time. It is certain if all changes that may be the last one agree.
-    pub fn standing(&self, name: &str, at_ns: u64) -> Standing {
-        let of = |deed: &&Deed<'a>| deed.member == name && deed.began() <= at_ns;
-        let past: Vec<&Deed<'a>> = self.deeds.iter().filter(of).collect();
+    pub fn membership(&self, name: &str, at_ns: u64) -> ImpliedMembership {
+        let of = |op: &&VerifiedChange<'a>| op.member == name && op.began() <= at_ns;
+        let past: Vec<&VerifiedChange<'a>> = self.changes.iter().filter(of).collect();
         let over =
-            |deed: &&Deed<'a>| deed.operation.outcome == Outcome::Ok && deed.ended() <= at_ns;
-        let done: Vec<&Deed<'a>> = past.iter().copied().filter(over).collect();
-        let last = |deed: &&&Deed<'a>| !done.iter().any(|other| deed.before(other));
-        let mut may: BTreeSet<bool> = done.iter().filter(last).map(|deed| joins(deed)).collect();
+            |op: &&VerifiedChange<'a>| op.operation.outcome == Outcome::Ok && op.ended() <= at_ns;
+        let done: Vec<&VerifiedChange<'a>> = past.iter().copied().filter(over).collect();
+        let last = |op: &&&VerifiedChange<'a>| !done.iter().any(|other| op.before(other));
+        let mut may: BTreeSet<bool> = done.iter().filter(last).map(|op| joins(op)).collect();
         if done.is_empty() {
             let Some(first) = &self.first else {
-                return Standing::Open;
+                return ImpliedMembership::Indeterminate;
             };
             may.insert(first.contains(name));
         }
-        let open = past.iter().filter(|deed| {
-            let open = deed.operation.outcome == Outcome::Info || deed.ended() > at_ns;
+        let open = past.iter().filter(|op| {
+            let open = op.operation.outcome == Outcome::Info || op.ended() > at_ns;
             // A later successful change supersedes an indeterminate one.
-            let overtaken = done.iter().any(|later| deed.before(later));
-            open && deed.operation.outcome != Outcome::Fail && !overtaken
+            let overtaken = done.iter().any(|later| op.before(later));
+            open && op.operation.outcome != Outcome::Fail && !overtaken
         });
-        may.extend(open.map(|deed| joins(deed)));
+        may.extend(open.map(|op| joins(op)));
         match (may.contains(&true), may.contains(&false)) {
-            (true, false) => Standing::In,
-            (false, true) => Standing::Out,
-            _ => Standing::Open,
+            (true, false) => ImpliedMembership::In,
+            (false, true) => ImpliedMembership::Out,
+            _ => ImpliedMembership::Indeterminate,
         }
     }
 
     /// Whether a node was certainly a member for the whole interval.
     pub fn stayed(&self, name: &str, from_ns: u64, until_ns: u64) -> bool {
-        let touched = |deed: &Deed<'_>| {
-            deed.member == name && deed.began() <= until_ns && deed.ended() > from_ns
+        let touched = |op: &VerifiedChange<'_>| {
+            op.member == name && op.began() <= until_ns && op.ended() > from_ns
         };
-        self.standing(name, from_ns) == Standing::In && !self.deeds.iter().any(touched)
+        self.membership(name, from_ns) == ImpliedMembership::In && !self.changes.iter().any(touched)
     }
 
     /// Whether a fault may have been active in the interval.
-    pub fn struck(&self, from_ns: u64, until_ns: u64) -> bool {
-        let mut forces = self.input.faults.iter().filter_map(force);
+    pub fn fault_active(&self, from_ns: u64, until_ns: u64) -> bool {
+        let mut forces = self.input.faults.iter().filter_map(active_interval);
         forces.any(|(start, end)| start <= until_ns && end >= from_ns)
     }
 
     /// Whether nothing was done to the cluster for the settle time.
-    pub fn calm(&self, at_ns: u64) -> bool {
-        let deeds = self.deeds.iter().map(|deed| (deed.began(), deed.ended()));
+    pub fn is_quiescent(&self, at_ns: u64) -> bool {
+        let changes = self.changes.iter().map(|op| (op.began(), op.ended()));
         let forming = [(0, 0)];
-        let faults = self.input.faults.iter().filter_map(force);
-        let mut all = deeds.chain(forming).chain(faults);
+        let faults = self.input.faults.iter().filter_map(active_interval);
+        let mut all = changes.chain(forming).chain(faults);
         let settle_ns = self.settle_ns();
         all.all(|(start, end)| start >= at_ns && end > 0 || end.saturating_add(settle_ns) <= at_ns)
     }
 
     /// The system's sources that have views of current, not historical, state.
-    pub fn places(&self) -> BTreeSet<Place<'a>> {
+    pub fn node_sources(&self) -> BTreeSet<SourceOnNode<'a>> {
         let now = |readings: &[&View]| readings.iter().any(|view| !view.is_history());
         let ours = self
             .readings
@@ -310,12 +319,12 @@ impl<'a> World<'a> {
     }
 
     /// The views of a source, sorted by start time.
-    pub fn readings(&self, of: Place<'a>) -> &[&'a View] {
+    pub fn readings(&self, of: SourceOnNode<'a>) -> &[&'a View] {
         self.readings.get(&of).map_or(&[], Vec::as_slice)
     }
 
     /// A source's members at a time: from the view that spans it, or from the two around it if they agree.
-    pub fn said(&self, of: Place<'a>, at_ns: u64) -> Option<&'a [Member]> {
+    pub fn members_at(&self, of: SourceOnNode<'a>, at_ns: u64) -> Option<&'a [Member]> {
         let readings = self.readings(of);
         let before = readings.iter().rfind(|view| view.start_ns <= at_ns)?;
         let members = before.members()?;
@@ -332,39 +341,40 @@ impl<'a> World<'a> {
     }
 
     /// The members listed by each relevant source at a time.
-    pub fn all_said(&self, at_ns: u64) -> Said<'a> {
-        self.counted(at_ns, |of| self.said(of, at_ns))
+    pub fn listings_at(&self, at_ns: u64) -> SourceListings<'a> {
+        self.counted(at_ns, |of| self.members_at(of, at_ns))
     }
 
     /// Keeps the sources on running members, except the Raft state of spares, which receive no log.
     pub fn counted(
         &self,
         at_ns: u64,
-        said: impl Fn(Place<'a>) -> Option<&'a [Member]>,
-    ) -> Said<'a> {
-        let says = |of: Place<'a>| Some((of, said(of)?));
-        let all: Said<'a> = self.places().into_iter().filter_map(says).collect();
+        listings: impl Fn(SourceOnNode<'a>) -> Option<&'a [Member]>,
+    ) -> SourceListings<'a> {
+        let says = |of: SourceOnNode<'a>| Some((of, listings(of)?));
+        let all: SourceListings<'a> = self.node_sources().into_iter().filter_map(says).collect();
         let running: BTreeSet<&str> = all.iter().map(|((.., on), _)| *on).collect();
         let running = running.into_iter().filter(|node| self.runs(node, at_ns));
         let (certain, open): (BTreeSet<&str>, BTreeSet<&str>) = running
-            .filter(|node| self.standing(node, at_ns) != Standing::Out)
-            .partition(|node| self.standing(node, at_ns) == Standing::In);
+            .filter(|node| self.membership(node, at_ns) != ImpliedMembership::Out)
+            .partition(|node| self.membership(node, at_ns) == ImpliedMembership::In);
         let listed = |node: &&str| {
-            let mut said = all.iter().filter(|((.., on), _)| certain.contains(on));
-            said.all(|(_, members)| self.lists(members, node))
+            let mut listings = all.iter().filter(|((.., on), _)| certain.contains(on));
+            listings.all(|(_, members)| self.lists(members, node))
         };
         let open = open.into_iter().filter(listed);
         let live: BTreeSet<&str> = open.chain(certain.iter().copied()).collect();
         let live = all.iter().filter(|((.., on), _)| live.contains(on));
-        let live: Said<'a> = live.copied().collect();
-        let counts =
-            |(of, _): &(Place<'a>, &[Member])| of.0 != Source::Raft || !self.spare(&live, of.2);
+        let live: SourceListings<'a> = live.copied().collect();
+        let counts = |(of, _): &(SourceOnNode<'a>, &[Member])| {
+            of.0 != Source::Raft || !self.spare(&live, of.2)
+        };
         live.iter().copied().filter(counts).collect()
     }
 
     /// Whether all voters list the node as a spare.
-    fn spare(&self, said: &[(Place<'a>, &'a [Member])], node: &str) -> bool {
-        let raft = said.iter().filter(|(of, _)| of.0 == Source::Raft);
+    fn spare(&self, listings: &[(SourceOnNode<'a>, &'a [Member])], node: &str) -> bool {
+        let raft = listings.iter().filter(|(of, _)| of.0 == Source::Raft);
         let voters = raft.filter(|(of, members)| self.role(members, of.2) == Some(Role::Voter));
         let mut roles = voters
             .map(|(_, members)| self.role(members, node))
@@ -373,27 +383,32 @@ impl<'a> World<'a> {
     }
 
     pub fn role(&self, members: &[Member], name: &str) -> Option<Role> {
-        let mut entries = members.iter().filter(|member| self.who(member) == name);
+        let mut entries = members
+            .iter()
+            .filter(|member| self.identify(member) == name);
         entries.find_map(|member| member.role)
     }
 
     /// Whether a node is meant to run and its latest views did not find it stopped.
     fn runs(&self, node: &str, at_ns: u64) -> bool {
-        let stopped = |of: Place<'a>| {
+        let stopped = |of: SourceOnNode<'a>| {
             let readings = self.readings(of);
             let last = readings.iter().rfind(|view| view.start_ns <= at_ns);
             last.is_some_and(|view| is_stopped(view))
         };
-        let own = self.places().into_iter().filter(|(.., on)| *on == node);
-        self.meant(node) && !own.into_iter().any(stopped)
+        let own = self
+            .node_sources()
+            .into_iter()
+            .filter(|(.., on)| *on == node);
+        self.should_run(node) && !own.into_iter().any(stopped)
     }
 }
 
-fn joins(deed: &Deed<'_>) -> bool {
-    deed.kind == ChangeKind::Join
+fn joins(op: &VerifiedChange<'_>) -> bool {
+    op.kind == ChangeKind::Join
 }
 
-fn place(view: &View) -> Place<'_> {
+fn source_of(view: &View) -> SourceOnNode<'_> {
     (view.source, view.label.as_deref(), &view.node)
 }
 
@@ -408,7 +423,7 @@ pub(super) fn stops(fault: &FaultRecord) -> bool {
 }
 
 /// The interval in which a fault may have been active; `None` if it was never requested or observed.
-pub(super) fn force(fault: &FaultRecord) -> Option<(u64, u64)> {
+pub(super) fn active_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
     if fault.asked_ns.is_none() && fault.observed_ns.is_none() {
         return None;
     }

@@ -7,7 +7,7 @@ use harness_core::verdict::Witness;
 use serde_json::Value;
 
 use super::{
-    facts::{Facts, Txn, elements},
+    facts::{Txn, TxnFacts, elements},
     order::TRANSACTIONS_LIMIT,
 };
 
@@ -18,7 +18,7 @@ const ORDERS_LIMIT: usize = 20_000;
 type Before = Vec<Vec<bool>>;
 
 /// Whether each order has a cycle; `Ok(false)` if there are too many transactions or orders.
-pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
+pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String> {
     let mut txns: Vec<&Txn> = Vec::new();
     for index in &witness.operations {
         let txn = facts.txn(*index)?;
@@ -57,7 +57,7 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
         let order = |key: usize| &orders[key][chosen[key]];
         let unread: Vec<(&Value, &Vec<usize>)> =
             (0..keys.len()).map(|key| (keys[key], order(key))).collect();
-        if !is_circular(facts, &txns, &unread, &witness.kind) {
+        if !has_cycle(facts, &txns, &unread, &witness.kind) {
             return Err("some order of the unread appends explains all of them".to_owned());
         }
         let Some(next) = (0..keys.len()).find(|key| chosen[*key] + 1 < orders[*key].len()) else {
@@ -83,7 +83,12 @@ fn permutations(all: &[usize]) -> Vec<Vec<usize>> {
     found
 }
 
-fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], kind: &str) -> bool {
+fn has_cycle(
+    facts: &TxnFacts,
+    txns: &[&Txn],
+    unread: &[(&Value, &Vec<usize>)],
+    kind: &str,
+) -> bool {
     let size = txns.len();
     let (mut base, mut missed) = (vec![vec![false; size]; size], vec![vec![false; size]; size]);
     for a in 0..size {
@@ -96,7 +101,7 @@ fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], k
             for (key, order) in unread {
                 // The position of a transaction's last append; unread appends come last.
                 let read = facts.longest(key);
-                let place = |at: usize| {
+                let position = |at: usize| {
                     let last = txns[at].writes(key).next_back()?;
                     let behind = || order.iter().position(|other| *other == at);
                     let seen = read.iter().position(|value| value == last);
@@ -113,10 +118,10 @@ fn is_circular(facts: &Facts, txns: &[&Txn], unread: &[(&Value, &Vec<usize>)], k
                     let mut values = txn.writes(key);
                     values.any(|value| list.contains(value))
                 };
-                let appended = matches!((place(a), place(b)), (Some(a), Some(b)) if a < b);
+                let appended = matches!((position(a), position(b)), (Some(a), Some(b)) if a < b);
                 base[a][b] |= appended || lists(to).iter().any(|list| wrote(from, list));
                 missed[a][b] |=
-                    place(b).is_some() && lists(from).iter().any(|list| !wrote(to, list));
+                    position(b).is_some() && lists(from).iter().any(|list| !wrote(to, list));
             }
         }
     }

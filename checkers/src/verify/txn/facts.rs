@@ -10,14 +10,14 @@ use harness_core::{
 use serde_json::Value;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum FactShape {
     Lists,
     Registers,
 }
 
 /// `["append", 1, 2]`, `["r", 1, [2]]`.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
+pub(super) struct FactStep {
     pub write: bool,
     pub key: Value,
     pub value: Value,
@@ -31,7 +31,7 @@ pub(super) struct Txn {
     /// Index of its end, where it ended `ok`.
     pub ended: Option<u64>,
     /// Its steps: with what they read if it ended `ok`, else only those that write.
-    pub steps: Vec<Step>,
+    pub steps: Vec<FactStep>,
 }
 
 impl Txn {
@@ -63,15 +63,15 @@ impl Txn {
 }
 
 /// All transactions of a history.
-pub(super) struct Facts {
-    pub shape: Shape,
+pub(super) struct TxnFacts {
+    pub shape: FactShape,
     pub txns: Vec<Txn>,
     /// Non-null initial register values, by the key's JSON text.
     initial: HashMap<String, Value>,
 }
 
-impl Facts {
-    pub fn new(history: &History, shape: Shape) -> Self {
+impl TxnFacts {
+    pub fn new(history: &History, shape: FactShape) -> Self {
         let mut txns = Vec::new();
         for operation in history.operations.iter().filter(|known| &*known.f == "txn") {
             let answered = operation.outcome == Outcome::Ok && operation.output.is_array();
@@ -81,7 +81,7 @@ impl Facts {
                 &operation.input
             };
             let steps = value.as_array().into_iter().flatten();
-            let steps = steps.map(|step| Step {
+            let steps = steps.map(|step| FactStep {
                 write: step[0] != "r",
                 key: step[1].clone(),
                 value: step[2].clone(),
@@ -105,7 +105,7 @@ impl Facts {
 
     /// Determines each initial value: the configured one, else null if null was read, else the first value
     /// that was read but never written.
-    pub fn find_initial(&mut self, said: Option<&Value>) {
+    pub fn find_initial(&mut self, configured: Option<&Value>) {
         let mut written: HashSet<(String, String)> = HashSet::new();
         for step in self.txns.iter().flat_map(|txn| &txn.steps) {
             if step.write {
@@ -114,19 +114,19 @@ impl Facts {
         }
         let mut found: HashMap<String, Value> = HashMap::new();
         for txn in &self.txns {
-            for (place, step) in txn.steps.iter().enumerate() {
-                let own = |earlier: &Step| earlier.write && earlier.key == step.key;
-                if step.write || txn.steps[..place].iter().any(own) {
+            for (position, step) in txn.steps.iter().enumerate() {
+                let own = |earlier: &FactStep| earlier.write && earlier.key == step.key;
+                if step.write || txn.steps[..position].iter().any(own) {
                     continue;
                 }
                 let key = step.key.to_string();
                 let name = step.key.as_str().unwrap_or(&key);
-                let said = match said {
+                let configured = match configured {
                     Some(Value::Object(by_key)) => by_key.get(name),
-                    said => said,
+                    configured => configured,
                 };
-                if let Some(said) = said {
-                    found.insert(key, said.clone());
+                if let Some(configured) = configured {
+                    found.insert(key, configured.clone());
                 } else if step.value.is_null() {
                     found.insert(key, Value::Null);
                 } else if !written.contains(&(key.clone(), step.value.to_string())) {
@@ -161,12 +161,12 @@ impl Facts {
 
     /// Whether it is known to have taken effect: it ended `ok`, or one of its writes was read.
     pub fn took_effect(&self, txn: &Txn) -> bool {
-        let seen = |step: &Step| {
+        let seen = |step: &FactStep| {
             self.reads().any(|(_, read)| {
                 read.key == step.key
                     && match self.shape {
-                        Shape::Lists => elements(&read.value).contains(&step.value),
-                        Shape::Registers => read.value == step.value,
+                        FactShape::Lists => elements(&read.value).contains(&step.value),
+                        FactShape::Registers => read.value == step.value,
                     }
             })
         };
@@ -178,7 +178,7 @@ impl Facts {
     }
 
     /// All reads, each with its transaction.
-    pub fn reads(&self) -> impl Iterator<Item = (&Txn, &Step)> {
+    pub fn reads(&self) -> impl Iterator<Item = (&Txn, &FactStep)> {
         let of = |txn| move |step| (txn, step);
         self.txns
             .iter()

@@ -8,18 +8,18 @@
 //! from T1 to T2, and inserting it does not change the class of the cycle.
 
 mod appends;
-mod circle;
+mod cycle;
 mod facts;
 mod order;
-mod sight;
 mod single;
+mod visibility;
 mod weak;
 
 use harness_core::verdict::{CheckInput, CheckResult, Witness};
 use serde_json::Value;
 
 use super::Finding;
-use facts::{Facts, Shape};
+use facts::{FactShape, TxnFacts};
 
 /// The largest history for visibility checks, which take quadratic time.
 const WEAK_LIMIT_TRANSACTIONS: usize = 2_000;
@@ -32,7 +32,7 @@ enum Definitions {
 }
 
 pub(crate) fn lists(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
-    witnesses(Shape::Lists, Definitions::Adya, options, input, result)
+    witnesses(FactShape::Lists, Definitions::Adya, options, input, result)
 }
 
 pub(crate) fn registers(
@@ -40,7 +40,13 @@ pub(crate) fn registers(
     input: &CheckInput<'_>,
     result: &CheckResult,
 ) -> Vec<Finding> {
-    witnesses(Shape::Registers, Definitions::Adya, options, input, result)
+    witnesses(
+        FactShape::Registers,
+        Definitions::Adya,
+        options,
+        input,
+        result,
+    )
 }
 
 pub(crate) fn weak_isolation(
@@ -49,7 +55,7 @@ pub(crate) fn weak_isolation(
     result: &CheckResult,
 ) -> Vec<Finding> {
     witnesses(
-        Shape::Registers,
+        FactShape::Registers,
         Definitions::BiswasEnea,
         options,
         input,
@@ -58,15 +64,15 @@ pub(crate) fn weak_isolation(
 }
 
 fn witnesses(
-    shape: Shape,
+    shape: FactShape,
     definitions: Definitions,
     options: &Value,
     input: &CheckInput<'_>,
     result: &CheckResult,
 ) -> Vec<Finding> {
     let weak = definitions == Definitions::BiswasEnea;
-    let mut facts = Facts::new(input.history, shape);
-    if shape == Shape::Registers {
+    let mut facts = TxnFacts::new(input.history, shape);
+    if shape == FactShape::Registers {
         // In runs of the harness, registers start as null.
         let nothing = (input.meta.started_wall_ns > 0).then_some(&Value::Null);
         facts.find_initial(options.get("initial").or(nothing));
@@ -82,31 +88,31 @@ fn witnesses(
         if witness.operations.is_empty() {
             return Finding::Refuted("it names no operation of the history".to_owned());
         }
-        if large && shape == Shape::Registers && sight::is_sight(witness) {
+        if large && shape == FactShape::Registers && visibility::is_visibility(witness) {
             return too_many();
         }
-        let told = if weak {
+        let verified = if weak {
             weak::verify(&facts, model.unwrap_or_default(), witness)
         } else if order::is_order(witness) {
-            let told = match shape {
-                Shape::Lists => appends::verify(&facts, witness),
-                Shape::Registers => order::verify(&facts, witness),
+            let verified = match shape {
+                FactShape::Lists => appends::verify(&facts, witness),
+                FactShape::Registers => order::verify(&facts, witness),
             };
-            match told {
+            match verified {
                 Ok(false) => {
                     return Finding::NotTried(format!(
                         "{} with too many transactions or orders",
                         witness.kind
                     ));
                 }
-                told => told,
+                verified => verified,
             }
-        } else if sight::is_sight(witness) {
-            sight::verify(&facts, witness)
+        } else if visibility::is_visibility(witness) {
+            visibility::verify(&facts, witness)
         } else {
-            single::verify(&facts, witness).unwrap_or_else(|| circle::verify(&facts, witness))
+            single::verify(&facts, witness).unwrap_or_else(|| cycle::verify(&facts, witness))
         };
-        match told {
+        match verified {
             Ok(true) => Finding::Confirmed,
             Ok(false) => Finding::NotTried(format!("{} without its edges", witness.kind)),
             Err(detail) => Finding::Refuted(detail),

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use harness_core::{history::Outcome, verdict::Witness};
 use serde_json::Value;
 
-use super::facts::{Facts, Txn};
+use super::facts::{Txn, TxnFacts};
 
 /// The largest witness to search.
 pub(super) const TRANSACTIONS_LIMIT: usize = 20;
@@ -22,7 +22,7 @@ pub(super) fn is_order(witness: &Witness) -> bool {
 }
 
 /// `Ok(true)` if no order exists, `Ok(false)` if a limit is reached.
-pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
+pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String> {
     let mut txns = Vec::new();
     for index in &witness.operations {
         let txn = facts.txn(*index)?;
@@ -36,9 +36,9 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     if txns.len() > TRANSACTIONS_LIMIT {
         return Ok(false);
     }
-    let mut tried = Tried {
+    let mut tried = OrderSearch {
         facts,
-        keys: numbers(&txns),
+        keys: distinct_keys(&txns),
         snapshots: witness.kind.starts_with("no-snapshot"),
         process: witness.kind.ends_with("-process"),
         realtime: witness.kind.ends_with("-realtime"),
@@ -46,14 +46,14 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
         seen: HashSet::new(),
     };
     let (phases, state) = (vec![0; tried.txns.len()], vec![None; tried.keys.len()]);
-    match tried.goes_on(&phases, &state) {
+    match tried.can_complete(&phases, &state) {
         None => Ok(false),
         Some(true) => Err("there is an order that explains all of them".to_owned()),
         Some(false) => Ok(true),
     }
 }
 
-fn numbers<'f>(txns: &[&'f Txn]) -> Vec<&'f Value> {
+fn distinct_keys<'f>(txns: &[&'f Txn]) -> Vec<&'f Value> {
     let mut keys: Vec<&Value> = Vec::new();
     for key in txns.iter().flat_map(|txn| txn.keys()) {
         if !keys.contains(&key) {
@@ -64,21 +64,21 @@ fn numbers<'f>(txns: &[&'f Txn]) -> Vec<&'f Value> {
 }
 
 /// By key: its last writer.
-type State = Vec<Option<usize>>;
+type LastWriters = Vec<Option<usize>>;
 
-struct Tried<'f> {
-    facts: &'f Facts,
+struct OrderSearch<'f> {
+    facts: &'f TxnFacts,
     txns: Vec<&'f Txn>,
     keys: Vec<&'f Value>,
     snapshots: bool,
     process: bool,
     realtime: bool,
-    seen: HashSet<(Vec<u8>, State)>,
+    seen: HashSet<(Vec<u8>, LastWriters)>,
 }
 
-impl Tried<'_> {
+impl OrderSearch<'_> {
     /// Whether the order can be completed; `None` at the state limit. Phases: 0 waiting, 1 running, 2 ended.
-    fn goes_on(&mut self, phases: &[u8], state: &State) -> Option<bool> {
+    fn can_complete(&mut self, phases: &[u8], state: &LastWriters) -> Option<bool> {
         if phases.iter().all(|phase| *phase == 2) {
             return Some(true);
         }
@@ -105,14 +105,14 @@ impl Tried<'_> {
                 }
                 _ => continue,
             }
-            if self.goes_on(&after, &then)? {
+            if self.can_complete(&after, &then)? {
                 return Some(true);
             }
         }
         Some(false)
     }
 
-    fn may_begin(&self, at: usize, phases: &[u8], state: &State) -> bool {
+    fn may_begin(&self, at: usize, phases: &[u8], state: &LastWriters) -> bool {
         let txn = self.txns[at];
         for (other, phase) in self.txns.iter().zip(phases) {
             let ended = other.ended.filter(|_| other.outcome == Outcome::Ok);

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use harness_core::{history::Outcome, verdict::Witness};
 use serde_json::Value;
 
-use super::facts::{Facts, Shape, Step, Txn, elements};
+use super::facts::{FactShape, FactStep, Txn, TxnFacts, elements};
 
-type Told = Result<bool, String>;
+type VerifyResult = Result<bool, String>;
 
 /// `None` if the witness is of another kind.
-pub(super) fn verify(facts: &Facts, witness: &Witness) -> Option<Told> {
+pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Option<VerifyResult> {
     let first = match facts.txn(*witness.operations.first()?) {
         Ok(first) => first,
         Err(detail) => return Some(Err(detail)),
@@ -47,9 +47,9 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Option<Told> {
                     at.is_some_and(|at| at + 1 < wrote.len())
                 })
         }),
-        "future-read" => first.steps.iter().enumerate().any(|(place, read)| {
+        "future-read" => first.steps.iter().enumerate().any(|(position, read)| {
             !read.write
-                && first.steps[place..].iter().any(|later| {
+                && first.steps[position..].iter().any(|later| {
                     later.write
                         && later.key == read.key
                         && shown(facts, read).contains(&&later.value)
@@ -80,11 +80,11 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Option<Told> {
                 && first.outcome == Outcome::Ok
                 && facts.reads().any(|(_, read)| {
                     let list = elements(&read.value);
-                    let place = |txn: &Txn| {
+                    let position = |txn: &Txn| {
                         list.iter()
                             .position(|item| txn.writes(&read.key).any(|written| written == item))
                     };
-                    matches!((place(failed), place(first)), (Some(below), Some(_)) if list[below..]
+                    matches!((position(failed), position(first)), (Some(below), Some(_)) if list[below..]
                         .iter()
                         .any(|item| first.writes(&read.key).any(|written| written == item)))
                 })
@@ -103,15 +103,15 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Option<Told> {
 }
 
 /// The values that a read shows, in order.
-fn shown<'a>(facts: &Facts, read: &'a Step) -> Vec<&'a Value> {
+fn shown<'a>(facts: &TxnFacts, read: &'a FactStep) -> Vec<&'a Value> {
     match facts.shape {
-        Shape::Lists => elements(&read.value).iter().collect(),
-        Shape::Registers => vec![&read.value],
+        FactShape::Lists => elements(&read.value).iter().collect(),
+        FactShape::Registers => vec![&read.value],
     }
 }
 
 /// Replays a transaction alone, starting each key from its first read.
-fn contradicts_itself(facts: &Facts, txn: &Txn) -> bool {
+fn contradicts_itself(facts: &TxnFacts, txn: &Txn) -> bool {
     txn.keys().into_iter().any(|key| {
         // `known` is the key's whole value if `whole`, else a suffix of the list.
         let mut whole = false;
@@ -119,8 +119,8 @@ fn contradicts_itself(facts: &Facts, txn: &Txn) -> bool {
         for step in txn.steps.iter().filter(|step| step.key == *key) {
             let state = known.get_or_insert_default();
             match (step.write, facts.shape) {
-                (true, Shape::Lists) => state.push(&step.value),
-                (true, Shape::Registers) => {
+                (true, FactShape::Lists) => state.push(&step.value),
+                (true, FactShape::Registers) => {
                     *state = vec![&step.value];
                     whole = true;
                 }
@@ -144,7 +144,7 @@ fn contradicts_itself(facts: &Facts, txn: &Txn) -> bool {
 }
 
 /// Each transaction read the value of the one before and wrote its own.
-fn cyclic(facts: &Facts, witness: &Witness) -> Told {
+fn cyclic(facts: &TxnFacts, witness: &Witness) -> VerifyResult {
     let txns: Vec<&Txn> = witness
         .operations
         .iter()
@@ -157,11 +157,11 @@ fn cyclic(facts: &Facts, witness: &Witness) -> Told {
         let made = a.writes(key).next_back();
         b.writes(key).next().is_some() && b.reads_first(key).any(|read| made == Some(read))
     };
-    let circle = |key: &Value| {
+    let is_cycle = |key: &Value| {
         let next = txns.iter().cycle().skip(1);
         txns.iter().zip(next).all(|(a, b)| before(a, b, key))
     };
-    match first.keys().into_iter().any(circle) {
+    match first.keys().into_iter().any(is_cycle) {
         true => Ok(true),
         false => Err("no key's versions replace each other in that cycle".to_owned()),
     }

@@ -3,10 +3,10 @@
 use harness_core::{history::Outcome, verdict::Witness};
 use serde_json::Value;
 
-use super::facts::{self, Facts, Txn};
+use super::facts::{self, Txn, TxnFacts};
 
 /// Whether the witness shows what it claims; `Ok(false)` if it shows no cycle.
-pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bool, String> {
+pub(super) fn verify(facts: &TxnFacts, model: &str, witness: &Witness) -> Result<bool, String> {
     let txns = witness
         .operations
         .iter()
@@ -23,21 +23,21 @@ pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bo
             .enumerate()
             .filter(|(_, step)| !step.write)
     };
-    let own = |place: usize, key: &Value| {
-        let before = first.steps[..place].iter().rev();
+    let own = |position: usize, key: &Value| {
+        let before = first.steps[..position].iter().rev();
         let mut own = before.filter(|step| step.write && step.key == *key);
         own.next().map(|step| step.value.clone())
     };
     let holds = match witness.kind.as_str() {
-        "internal" => reads().any(|(place, read)| {
-            own(place, &read.key).is_some_and(|written| written != read.value)
+        "internal" => reads().any(|(position, read)| {
+            own(position, &read.key).is_some_and(|written| written != read.value)
         }),
         "unwritten-read" => reads().any(|(_, read)| {
             !facts.is_initial(&read.key, &read.value)
                 && facts.writers(&read.key, &read.value).is_empty()
         }),
-        "future-read" => reads().any(|(place, read)| {
-            own(place, &read.key).is_none()
+        "future-read" => reads().any(|(position, read)| {
+            own(position, &read.key).is_none()
                 && first.writes(&read.key).any(|value| *value == read.value)
         }),
         "aborted-read" => {
@@ -49,22 +49,22 @@ pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bo
             let last = other.writes(&read.key).next_back();
             other.writes(&read.key).any(|value| *value == read.value) && last != Some(&read.value)
         }),
-        "initial-value-too-late" => reads().any(|(place, read)| {
+        "initial-value-too-late" => reads().any(|(position, read)| {
             facts.is_initial(&read.key, &read.value)
-                && own(place, &read.key).is_none()
+                && own(position, &read.key).is_none()
                 && other.writes(&read.key).next().is_some()
-                && knew(
+                && is_visible(
                     facts,
-                    Level {
+                    VisibilityLevel {
                         model,
                         sessions: true,
                     },
                     first,
-                    place,
+                    position,
                     other,
                 )
         }),
-        "causality-cycle" | "commit-order-cycle" => return circle(facts, model, witness),
+        "causality-cycle" | "commit-order-cycle" => return verify_cycle(facts, model, witness),
         other => return Err(format!("{other} is not an anomaly of weak isolation")),
     };
     match holds {
@@ -76,11 +76,11 @@ pub(super) fn verify(facts: &Facts, model: &str, witness: &Witness) -> Result<bo
     }
 }
 
-fn circle(facts: &Facts, model: &str, witness: &Witness) -> Result<bool, String> {
+fn verify_cycle(facts: &TxnFacts, model: &str, witness: &Witness) -> Result<bool, String> {
     if !facts::is_closed(witness)? {
         return Ok(false);
     }
-    let level = Level {
+    let level = VisibilityLevel {
         model,
         sessions: true,
     };
@@ -100,17 +100,17 @@ fn circle(facts: &Facts, model: &str, witness: &Witness) -> Result<bool, String>
 
 /// An isolation level, with or without session order.
 #[derive(Clone, Copy)]
-pub(super) struct Level<'m> {
+pub(super) struct VisibilityLevel<'m> {
     pub model: &'m str,
     pub sessions: bool,
 }
 
 /// Whether some reader demands that `from` comes before `to`.
-pub(super) fn demanded(facts: &Facts, level: Level<'_>, from: &Txn, to: &Txn) -> bool {
+pub(super) fn demanded(facts: &TxnFacts, level: VisibilityLevel<'_>, from: &Txn, to: &Txn) -> bool {
     let readers = facts.txns.iter().filter(|txn| facts.took_effect(txn));
     readers.into_iter().any(|reader| {
-        reader.steps.iter().enumerate().any(|(place, read)| {
-            let own = reader.steps[..place]
+        reader.steps.iter().enumerate().any(|(position, read)| {
+            let own = reader.steps[..position]
                 .iter()
                 .any(|step| step.write && step.key == read.key);
             !read.write
@@ -118,20 +118,26 @@ pub(super) fn demanded(facts: &Facts, level: Level<'_>, from: &Txn, to: &Txn) ->
                 && reader.index != from.index
                 && to.writes(&read.key).any(|value| *value == read.value)
                 && from.writes(&read.key).next().is_some()
-                && knew(facts, level, reader, place, from)
+                && is_visible(facts, level, reader, position, from)
         })
     })
 }
 
 /// Whether `of` is visible to `reader` at the given step, under this level.
-pub(super) fn knew(facts: &Facts, level: Level<'_>, reader: &Txn, place: usize, of: &Txn) -> bool {
+pub(super) fn is_visible(
+    facts: &TxnFacts,
+    level: VisibilityLevel<'_>,
+    reader: &Txn,
+    position: usize,
+    of: &Txn,
+) -> bool {
     let reads_from = |until: usize| {
         reader.steps[..until]
             .iter()
             .any(|step| !step.write && of.writes(&step.key).any(|value| *value == step.value))
     };
     match level.model {
-        "read-committed" => reads_from(place),
+        "read-committed" => reads_from(position),
         "read-atomic" => level.sessions && in_session(of, reader) || reads_from(reader.steps.len()),
         _ => leads(facts, level, of, reader),
     }
@@ -142,7 +148,7 @@ fn in_session(before: &Txn, after: &Txn) -> bool {
 }
 
 /// Whether sessions, if they count, and reads lead from one to the other, over one step or more.
-pub(super) fn leads(facts: &Facts, level: Level<'_>, from: &Txn, to: &Txn) -> bool {
+pub(super) fn leads(facts: &TxnFacts, level: VisibilityLevel<'_>, from: &Txn, to: &Txn) -> bool {
     let mut known = vec![to.index];
     let mut open = vec![to];
     while let Some(at) = open.pop() {

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use harness_checkers::generate::{self, Parameters, Workload};
+use harness_checkers::generate::{self, GeneratedWorkload, Parameters};
 use harness_core::{
     exit::Exit,
     history,
@@ -35,9 +35,9 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
             folder,
             json,
         } => {
-            let own = tempfile::tempdir()
+            let temporary = tempfile::tempdir()
                 .map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
-            let folder = folder.unwrap_or_else(|| own.path().to_owned());
+            let folder = folder.unwrap_or_else(|| temporary.path().to_owned());
             let figures = super::runtime()?
                 .block_on(interpreter(
                     BenchSpec {
@@ -94,7 +94,7 @@ fn report(
 ) -> Result<Exit, Failure> {
     let parameters = Parameters {
         nodes: 5,
-        ..Parameters::new(Workload::Bank, operations)
+        ..Parameters::new(GeneratedWorkload::Bank, operations)
     };
     let events = generate::collect(&parameters).map_err(|error| Failure::usage(chain(&error)))?;
     let end_ns = events.last().map_or(0, |event| event.time_ns);
@@ -123,10 +123,10 @@ fn report(
         memory_bytes: u64::MAX,
         memory_set_by: "harness bench",
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let verdict: VerdictFile = judge(&checkers, &input, limits);
-    let check_s = began.elapsed().as_secs_f64();
-    let began = Instant::now();
+    let check_s = started.elapsed().as_secs_f64();
+    let started = Instant::now();
     let model = Model::new(&ReportInput {
         meta: &meta,
         plan: &Plan::default(),
@@ -139,9 +139,9 @@ fn report(
         files: &[],
     });
     let page = html::render(&model).map_err(|error| Failure::harness(chain(&error)))?;
-    let render_s = began.elapsed().as_secs_f64();
+    let render_s = started.elapsed().as_secs_f64();
     if let Some(path) = output {
-        convert::write_whole(path, page.as_bytes())?;
+        convert::write_file(path, page.as_bytes())?;
     }
     if as_json {
         crate::json::print(

@@ -24,26 +24,26 @@ use crate::{
 };
 
 /// Lead time of the scheduled instant, as for faults. On a busy machine a request can take 100 ms to arrive.
-const AHEAD: Duration = Duration::from_millis(250);
+const LEAD_TIME: Duration = Duration::from_millis(250);
 /// Rounds between measurements of the clock offsets.
 const MEASURE_EVERY: u32 = 20;
 /// Scratch directory on each node.
 const FOLDER: &str = "/run/harness-bench";
 
 /// The sleeping process on a node.
-struct Target {
+struct Sleeper {
     node: Node,
     pid: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-struct Spread {
+struct SkewPercentiles {
     p50_ns: i64,
     p99_ns: i64,
     max_ns: i64,
 }
 
-impl Spread {
+impl SkewPercentiles {
     fn of(mut each: Vec<i64>) -> Self {
         each.sort_unstable();
         let at = |share: f64| {
@@ -58,7 +58,7 @@ impl Spread {
         }
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let ms = |ns: i64| ns as f64 / 1e6;
         format!(
             "p50 {:.3} ms  p99 {:.3} ms  max {:.3} ms",
@@ -71,15 +71,15 @@ impl Spread {
 
 /// When a node sent the signal, on the controller's clock, with its error bound.
 #[derive(Clone, Copy, Debug)]
-struct Sent {
+struct SignalTime {
     at_ns: i64,
     bound_ns: i64,
 }
 
 /// Latest minus earliest, without and with the bounds.
-fn spread(sent: &[Sent]) -> (i64, i64) {
-    let latest = |f: fn(&Sent) -> i64| sent.iter().map(f).max().unwrap_or_default();
-    let earliest = |f: fn(&Sent) -> i64| sent.iter().map(f).min().unwrap_or_default();
+fn spread(sent: &[SignalTime]) -> (i64, i64) {
+    let latest = |f: fn(&SignalTime) -> i64| sent.iter().map(f).max().unwrap_or_default();
+    let earliest = |f: fn(&SignalTime) -> i64| sent.iter().map(f).min().unwrap_or_default();
     (
         latest(|sent| sent.at_ns) - earliest(|sent| sent.at_ns),
         latest(|sent| sent.at_ns + sent.bound_ns) - earliest(|sent| sent.at_ns - sent.bound_ns),
@@ -87,7 +87,7 @@ fn spread(sent: &[Sent]) -> (i64, i64) {
 }
 
 pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
-    lab::elevate_to_look()?;
+    lab::elevate_to_read()?;
     let state = lab::state()?;
     let _lock = lab::lock(&state, "bench simultaneity")?;
     let sockets = tempfile::tempdir()
@@ -95,7 +95,7 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
     super::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab::failure(&error))?;
         lab.connect().await.map_err(|error| lab::failure(&error))?;
-        let ssh = Ssh {
+        let ssh = OpenSshClient {
             config: state.ssh_config(),
             sockets: sockets.path().to_owned(),
         };
@@ -107,7 +107,7 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
                 "[ -e {FOLDER}/pid ] && read -r pid start <{FOLDER}/pid && kill -KILL \"$pid\"; n=0; while [ ! -s {FOLDER}/exit.json ] && [ $n -lt 250 ]; do n=$((n+1)); sleep 0.02; done; rm -rf {FOLDER}"
             );
             if let Err(error) = node.transport.exec(Exec::shell(clear)).await {
-                terminal::say(&format!("harness: {}", chain(&error)));
+                terminal::eprint(&format!("harness: {}", chain(&error)));
             }
         }
         lab.close().await;
@@ -117,19 +117,19 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
 }
 
 #[derive(Debug, Serialize)]
-struct Measured {
+struct SkewResults {
     rounds: u32,
-    agent: Spread,
-    agent_with_bounds: Spread,
+    agent: SkewPercentiles,
+    agent_with_bounds: SkewPercentiles,
     /// Delay after the scheduled instant.
-    agent_late: Spread,
-    ssh: Spread,
-    ssh_with_bounds: Spread,
+    agent_late: SkewPercentiles,
+    ssh: SkewPercentiles,
+    ssh_with_bounds: SkewPercentiles,
     /// Largest error bound of the clock offsets.
     worst_bound_ns: u64,
 }
 
-fn print(measured: &Measured, nodes: usize, json: bool) {
+fn print(measured: &SkewResults, nodes: usize, json: bool) {
     if json {
         crate::json::print(json!(measured));
         return;
@@ -146,11 +146,11 @@ fn print(measured: &Measured, nodes: usize, json: bool) {
         ("ssh, bounds added    ", &measured.ssh_with_bounds),
         ("ssh, as measured     ", &measured.ssh),
     ] {
-        terminal::print(&format!("{what}  {}", spread.words()));
+        terminal::print(&format!("{what}  {}", spread.describe()));
     }
 }
 
-async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
+async fn bench(lab: &Lab, rounds: u32, ssh: &OpenSshClient) -> Result<SkewResults, Failure> {
     let failed = |error: TransportError| Failure::harness(chain(&error));
     let mut targets = Vec::new();
     for node in &lab.nodes {
@@ -164,7 +164,7 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
         };
         let pid = node.transport.spawn(daemon).await.map_err(failed)?;
         let node = node.clone();
-        targets.push(Target { node, pid });
+        targets.push(Sleeper { node, pid });
     }
     // Warm up: this opens the connections.
     ssh.stop(&targets).await?;
@@ -184,17 +184,17 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
             worst_bound_ns = clocks.iter().map(|clock| clock.bound_ns).max().unwrap_or(0);
         }
         let at: Vec<i64> = instants
-            .after(AHEAD)
+            .after(LEAD_TIME)
             .into_iter()
             .map(|instant| instant.map(|instant| instant.node_ns))
             .collect::<Result<_, _>>()
             .map_err(Failure::harness)?;
         let returned = signal(&targets, SignalName::Stop, Some(&at)).await?;
         let bound = |clock: &ClockOffset| i64::try_from(clock.bound_ns).unwrap_or(i64::MAX);
-        let sent: Vec<Sent> = returned
+        let sent: Vec<SignalTime> = returned
             .iter()
             .zip(&clocks)
-            .map(|(at_ns, clock)| Sent {
+            .map(|(at_ns, clock)| SignalTime {
                 at_ns: at_ns - clock.monotonic_offset_ns,
                 bound_ns: bound(clock),
             })
@@ -204,11 +204,11 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
         bounded.push(with_bounds);
         late.extend(returned.iter().zip(&at).map(|(returned, at)| returned - at));
         signal(&targets, SignalName::Cont, None).await?;
-        let said = ssh.stop(&targets).await?;
-        let sent: Vec<Sent> = said
+        let timestamps = ssh.stop(&targets).await?;
+        let sent: Vec<SignalTime> = timestamps
             .iter()
             .zip(&clocks)
-            .map(|(at_ns, clock)| Sent {
+            .map(|(at_ns, clock)| SignalTime {
                 at_ns: at_ns - clock.wall_offset_ns,
                 bound_ns: bound(clock),
             })
@@ -218,13 +218,13 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
         plain_bounded.push(with_bounds);
         signal(&targets, SignalName::Cont, None).await?;
     }
-    Ok(Measured {
+    Ok(SkewResults {
         rounds,
-        agent: Spread::of(agent),
-        agent_with_bounds: Spread::of(bounded),
-        agent_late: Spread::of(late),
-        ssh: Spread::of(plain),
-        ssh_with_bounds: Spread::of(plain_bounded),
+        agent: SkewPercentiles::of(agent),
+        agent_with_bounds: SkewPercentiles::of(bounded),
+        agent_late: SkewPercentiles::of(late),
+        ssh: SkewPercentiles::of(plain),
+        ssh_with_bounds: SkewPercentiles::of(plain_bounded),
         worst_bound_ns,
     })
 }
@@ -232,17 +232,17 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &Ssh) -> Result<Measured, Failure> {
 /// Signals all targets, at the instants `at` or immediately. Returns when each call returned, on that node's
 /// monotonic clock.
 async fn signal(
-    targets: &[Target],
+    targets: &[Sleeper],
     signal: SignalName,
     at: Option<&[i64]>,
 ) -> Result<Vec<i64>, Failure> {
     let mut sending = JoinSet::new();
-    for (place, target) in targets.iter().enumerate() {
+    for (index, target) in targets.iter().enumerate() {
         let request = SignalRequest {
             pid: target.pid,
             start_time: None,
             signal,
-            at_monotonic_ns: at.map(|at| at[place]),
+            at_monotonic_ns: at.map(|at| at[index]),
         };
         let node = target.node.clone();
         sending.spawn(async move {
@@ -251,7 +251,7 @@ async fn signal(
             let end = agent.signal(&request).await;
             let end = end.map_err(|error| chain(&error))?;
             match end.errno {
-                0 => Ok((place, end.after.monotonic_ns)),
+                0 => Ok((index, end.after.monotonic_ns)),
                 errno => Err(format!(
                     "{}: the signal was refused (error {errno})",
                     node.name
@@ -272,12 +272,12 @@ fn in_order(answers: Vec<Result<(usize, i64), String>>) -> Result<Vec<i64>, Fail
 }
 
 /// The system's `ssh` client with the lab's configuration.
-struct Ssh {
+struct OpenSshClient {
     config: std::path::PathBuf,
     sockets: std::path::PathBuf,
 }
 
-impl Ssh {
+impl OpenSshClient {
     fn command(&self, node: &str, words: &[&str]) -> Command {
         let mut command = Command::new("ssh");
         command
@@ -300,21 +300,21 @@ impl Ssh {
     }
 
     /// Stops all targets in parallel. Returns each node's wall-clock time just after the signal.
-    async fn stop(&self, targets: &[Target]) -> Result<Vec<i64>, Failure> {
+    async fn stop(&self, targets: &[Sleeper]) -> Result<Vec<i64>, Failure> {
         let mut stopping = JoinSet::new();
-        for (place, target) in targets.iter().enumerate() {
+        for (index, target) in targets.iter().enumerate() {
             let name = target.node.name.to_string();
             let mut command = self.command(&name, &[]);
             command.arg(format!("kill -STOP {}; date +%s%N", target.pid));
             stopping.spawn(async move {
                 let output = command.output().await;
                 let output = output.map_err(|error| format!("ssh: {error}"))?;
-                let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-                let at_ns = said.parse().map_err(|_| {
+                let timestamps = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+                let at_ns = timestamps.parse().map_err(|_| {
                     let error = String::from_utf8_lossy(&output.stderr).into_owned();
-                    format!("ssh {name} printed {said:?} {}", error.trim())
+                    format!("ssh {name} printed {timestamps:?} {}", error.trim())
                 })?;
-                Ok((place, at_ns))
+                Ok((index, at_ns))
             });
         }
         in_order(stopping.join_all().await)
@@ -337,19 +337,19 @@ mod tests {
 
     #[test]
     fn a_spread_is_widened_by_the_bounds_of_both_ends() {
-        let sent = |at_ns, bound_ns| Sent { at_ns, bound_ns };
+        let sent = |at_ns, bound_ns| SignalTime { at_ns, bound_ns };
         assert_eq!(spread(&[sent(10, 1), sent(25, 2), sent(12, 7)]), (15, 22));
         assert_eq!(spread(&[sent(5, 3)]), (0, 6));
     }
 
     #[test]
     fn percentiles_are_values_that_were_measured() {
-        let spread = Spread::of((1..=200).rev().collect());
+        let spread = SkewPercentiles::of((1..=200).rev().collect());
         assert_eq!(
             (spread.p50_ns, spread.p99_ns, spread.max_ns),
             (100, 198, 200)
         );
-        let one = Spread::of(vec![7]);
+        let one = SkewPercentiles::of(vec![7]);
         assert_eq!((one.p50_ns, one.p99_ns, one.max_ns), (7, 7, 7));
     }
 }

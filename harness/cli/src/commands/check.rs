@@ -13,7 +13,7 @@ use harness_run::{
 };
 use serde_json::{Value, json};
 
-use super::sources;
+use super::results;
 use crate::{
     args::CheckArgs,
     failure::{Failure, chain},
@@ -24,12 +24,12 @@ use crate::{
 const ERROR: &str = "✗ error";
 
 /// The result for one target.
-struct Judged {
+struct CheckedTarget {
     verdict: VerdictFile,
     exit: Exit,
     findings: Vec<Finding>,
     /// Set if the verdict or a report could not be written.
-    unkept: Option<Failure>,
+    write_error: Option<Failure>,
 }
 
 /// Settings shared by all targets.
@@ -48,10 +48,10 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
         judging: Judging {
             checker: resolved.map(|(name, _)| name),
             options: options(&args, resolved)?,
-            limits: sources::limits(&args.timeout, args.memory)?,
+            limits: results::limits(&args.timeout, args.memory)?,
             verify: args.verify,
         },
-        store: sources::store(&args.results),
+        store: results::store(&args.results),
         many: args.targets.len() > 1,
         args: &args,
     };
@@ -66,30 +66,30 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
             .map_err(|error| Failure::usage(chain(&error)))?;
     }
     let mut worst = Exit::Valid;
-    let mut told = Vec::new();
+    let mut rendered = Vec::new();
     let mut refuted = None;
     let mut failed = None;
     for target in &args.targets {
         match command.judge(target) {
-            Ok(Judged {
+            Ok(CheckedTarget {
                 verdict,
                 exit,
                 findings,
-                unkept,
+                write_error,
             }) => {
-                let mut tell = json!({ "target": target, "verdict": verdict.verdict, "results": verdict.results });
+                let mut entry = json!({ "target": target, "verdict": verdict.verdict, "results": verdict.results });
                 if args.verify {
-                    tell["verified"] = report_findings(target, &findings, args.json, &mut refuted);
+                    entry["verified"] = report_findings(target, &findings, args.json, &mut refuted);
                 }
-                told.push(tell);
+                rendered.push(entry);
                 worst = worst.worst(exit);
-                if let Some(failure) = unkept {
-                    terminal::say(&format!("harness: {failure}"));
+                if let Some(failure) = write_error {
+                    terminal::eprint(&format!("harness: {failure}"));
                     worst = worst.worst(failure.exit);
                 }
             }
             Err(failure) => {
-                told.push(json!({ "target": target, "error": failure.message }));
+                rendered.push(json!({ "target": target, "error": failure.message }));
                 worst = worst.worst(failure.exit);
                 if command.many && !args.json {
                     let message = &failure.message;
@@ -103,9 +103,9 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     }
     if args.json {
         let all = if command.many {
-            Value::from(told)
+            Value::from(rendered)
         } else {
-            told.swap_remove(0)
+            rendered.swap_remove(0)
         };
         crate::json::print(all);
     }
@@ -129,7 +129,7 @@ fn is_history(target: &str) -> bool {
 }
 
 impl CheckCommand<'_> {
-    fn judge(&self, target: &str) -> Result<Judged, Failure> {
+    fn judge(&self, target: &str) -> Result<CheckedTarget, Failure> {
         if is_history(target) {
             self.judge_file(target, Path::new(target))
         } else {
@@ -137,28 +137,28 @@ impl CheckCommand<'_> {
         }
     }
 
-    fn judge_file(&self, target: &str, path: &Path) -> Result<Judged, Failure> {
+    fn judge_file(&self, target: &str, path: &Path) -> Result<CheckedTarget, Failure> {
         let page = self.args.report.as_deref();
         let judged = self.judging.file(path, self.args.format, page.is_some())?;
         for remark in &judged.remarks {
-            terminal::say(&format!("{target}: {remark}"));
+            terminal::eprint(&format!("{target}: {remark}"));
         }
         let (verdict, findings) = (judged.verdict, judged.findings);
         if let Some((page, history)) = page.zip(judged.history) {
-            sources::write_page(page, target, &history, &verdict, &self.judging)?;
+            results::write_page(page, target, &history, &verdict, &self.judging)?;
         }
         if !self.args.json {
             print_file(target, &verdict, self.many);
         }
-        Ok(Judged {
+        Ok(CheckedTarget {
             exit: Exit::from(verdict.verdict),
             verdict,
             findings,
-            unkept: None,
+            write_error: None,
         })
     }
 
-    fn judge_run(&self, target: &str) -> Result<Judged, Failure> {
+    fn judge_run(&self, target: &str) -> Result<CheckedTarget, Failure> {
         let folder = self.store.open(target).map_err(|error| match error {
             StoreError::NotFound { .. } if Path::new(target).is_dir() => Failure::usage(format!(
                 "{target}: not a run folder, as it has no meta.json; name a run's folder, or a history file"
@@ -173,25 +173,25 @@ impl CheckCommand<'_> {
             run,
             verdict,
             findings,
-        } = sources::judge_run(sources::ended(folder)?, &self.judging)?;
-        let keeps = self.judging.checker.is_none() && !self.args.dry_run;
-        let unkept = sources::with_model(&run, &verdict, |model| {
-            let kept = match keeps {
-                true => sources::keep(&run, Some(&verdict), model),
+        } = results::judge_run(results::require_finished(folder)?, &self.judging)?;
+        let should_store = self.judging.checker.is_none() && !self.args.dry_run;
+        let write_error = results::with_model(&run, &verdict, |model| {
+            let kept = match should_store {
+                true => results::write_results(&run, Some(&verdict), model),
                 false => Ok(()),
             };
             if self.many && !self.args.json {
                 print_file(target, &verdict, self.many);
             } else if !self.args.json {
-                sources::print_results(model, false);
+                results::print_results(model, false);
             }
             kept.err()
         });
-        Ok(Judged {
-            exit: sources::exit(&run.meta, &verdict),
+        Ok(CheckedTarget {
+            exit: results::exit(&run.meta, &verdict),
             verdict,
             findings,
-            unkept,
+            write_error,
         })
     }
 }
@@ -206,7 +206,7 @@ fn report_findings(
     let count = |which: fn(&Finding) -> bool| findings.iter().filter(|one| which(one)).count();
     let confirmed = count(|finding| *finding == Finding::Confirmed);
     let untried = count(|finding| matches!(finding, Finding::NotTried(_)));
-    let mut words = vec![verified(confirmed, untried, findings.len())];
+    let mut words = vec![verification_summary(confirmed, untried, findings.len())];
     for (number, finding) in (1..).zip(findings) {
         match finding {
             Finding::Confirmed => {}
@@ -231,7 +231,7 @@ fn report_findings(
 }
 
 /// Summarizes verification. A witness that was not tried counts as neither confirmed nor refuted.
-fn verified(confirmed: usize, untried: usize, all: usize) -> String {
+fn verification_summary(confirmed: usize, untried: usize, all: usize) -> String {
     let tried = all - untried;
     let proven = format!("{confirmed} of {tried} witnesses that were tried prove what they claim");
     match (all, tried, untried) {
@@ -292,14 +292,14 @@ fn print_file(target: &str, verdict: &VerdictFile, brief: bool) {
     for result in &verdict.results {
         let mut lines: Vec<String> = result.notes.iter().map(|note| note.text.clone()).collect();
         if result.verdict == Verdict::Invalid {
-            let told = |witness: &Witness| format!("{} {}", witness.title, witness.story);
-            lines.extend(result.witnesses.iter().map(told));
+            let rendered = |witness: &Witness| format!("{} {}", witness.title, witness.story);
+            lines.extend(result.witnesses.iter().map(rendered));
         }
         lines.retain(|line| line != summary);
         // Notes and witnesses can have identical text.
-        let mut said = BTreeSet::new();
+        let mut printed = BTreeSet::new();
         for line in &lines {
-            if said.insert(line) {
+            if printed.insert(line) {
                 terminal::print(&format!("  {line}"));
             }
         }
@@ -311,8 +311,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_tried_is_not_counted_as_failed() {
-        for (confirmed, untried, all, said) in [
+    fn untried_witnesses_do_not_count_as_refuted() {
+        for (confirmed, untried, all, printed) in [
             (0, 0, 0, "no witness"),
             (0, 1, 1, "none of 1 witnesses was tried"),
             (2, 0, 3, "2 of 3 witnesses prove"),
@@ -323,8 +323,8 @@ mod tests {
                 "1 of 1 witnesses that were tried prove what they claim; 2 were not",
             ),
         ] {
-            let line = verified(confirmed, untried, all);
-            assert!(line.contains(said), "{line}");
+            let line = verification_summary(confirmed, untried, all);
+            assert!(line.contains(printed), "{line}");
         }
     }
 }

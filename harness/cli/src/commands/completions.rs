@@ -12,7 +12,7 @@ use harness_core::exit::Exit;
 use harness_nemesis::faults;
 use harness_workloads::{systems, workload};
 
-use super::sources;
+use super::results;
 use crate::{
     args::{Cli, CompletionsArgs},
     terminal,
@@ -121,7 +121,7 @@ fn complete(line: &str) -> Exit {
             .flat_map(|it| it.names())
             .for_each(offer),
         (_, Some("with")) => systems::catalog().iter().for_each(|it| offer(it.name)),
-        ("generate", Some("workload")) => generate::Workload::ALL
+        ("generate", Some("workload")) => generate::GeneratedWorkload::ALL
             .iter()
             .for_each(|(_, name)| offer(name)),
         (_, Some("workload")) => workload::ALL.iter().for_each(|it| offer(it.name)),
@@ -157,7 +157,7 @@ fn run_ids(words: &[&str]) -> Vec<String> {
         .map(PathBuf::from)
         .or_else(|| std::env::var_os("HARNESS_RESULTS").map(PathBuf::from))
         .unwrap_or_else(|| "results".into());
-    let runs = sources::store(&results).list().unwrap_or_default();
+    let runs = results::store(&results).list().unwrap_or_default();
     let latest = runs.first().map(|_| "latest");
     latest
         .into_iter()

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_checkers::generate::{self, Parameters, Plant, Workload};
+use harness_checkers::generate::{self, GeneratedWorkload, Parameters, Plant};
 use harness_core::{
     event::Event,
     exit::Exit,
@@ -18,7 +18,7 @@ use tempfile::NamedTempFile;
 
 use crate::{
     args::{ConvertArgs, GenerateArgs},
-    failure::{Failure, chain, make_writable},
+    failure::{Failure, chain, write_remedy},
     terminal,
 };
 
@@ -26,13 +26,13 @@ use crate::{
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// The output: a regular file (replaced atomically when complete), a device or pipe, or stdout.
-enum Sink {
-    Whole(BufWriter<NamedTempFile>, PathBuf),
+enum OutputSink {
+    Atomic(BufWriter<NamedTempFile>, PathBuf),
     Device(BufWriter<File>),
     Stdout(io::Stdout),
 }
 
-impl Sink {
+impl OutputSink {
     fn open(path: Option<&Path>) -> Result<Self, Failure> {
         let Some(path) = path else {
             return Ok(Self::Stdout(io::stdout()));
@@ -52,13 +52,13 @@ impl Sink {
             .prefix(".harness-")
             .permissions(fs::Permissions::from_mode(0o666))
             .tempfile_in(folder.unwrap_or(Path::new(".")))
-            .map(|file| Self::Whole(BufWriter::new(file), path.clone()))
+            .map(|file| Self::Atomic(BufWriter::new(file), path.clone()))
             .map_err(failed)
     }
 
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
-            Self::Whole(file, _) => file.write_all(bytes),
+            Self::Atomic(file, _) => file.write_all(bytes),
             Self::Device(file) => file.write_all(bytes),
             Self::Stdout(out) => terminal::write_bytes(out, bytes),
         }
@@ -66,7 +66,7 @@ impl Sink {
 
     fn finish(self) -> io::Result<()> {
         match self {
-            Self::Whole(file, path) => {
+            Self::Atomic(file, path) => {
                 let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
                 file.persist(path).map(drop).map_err(|error| error.error)
             }
@@ -77,19 +77,19 @@ impl Sink {
 }
 
 /// Writes a file, atomically if it is a regular one.
-pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let mut sink = Sink::open(Some(path))?;
-    written(sink.write(bytes).and_then(|()| sink.finish())).map(drop)
+pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    let mut sink = OutputSink::open(Some(path))?;
+    exit_after_write(sink.write(bytes).and_then(|()| sink.finish())).map(drop)
 }
 
 /// Converts the result of a write. A closed pipe is not an error.
-fn written(result: io::Result<()>) -> Result<Exit, Failure> {
+fn exit_after_write(result: io::Result<()>) -> Result<Exit, Failure> {
     match result {
         Ok(()) => Ok(Exit::Valid),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Exit::Valid),
         Err(error) => Err(Failure::harness(format!(
             "not written: {error}; {}, or name another file",
-            make_writable(&error)
+            write_remedy(&error)
         ))),
     }
 }
@@ -102,7 +102,7 @@ fn encode(event: &Event, format: Format, into: &mut Vec<u8>) {
 }
 
 /// Rejects formats that cannot be written event by event or cannot represent every history.
-fn streamable(format: Format) -> Result<(), Failure> {
+fn require_streamable(format: Format) -> Result<(), Failure> {
     match format {
         Format::Ours | Format::Edn | Format::JepsenJson => Ok(()),
         other => Err(Failure::usage(format!(
@@ -114,11 +114,11 @@ fn streamable(format: Format) -> Result<(), Failure> {
 
 pub fn parameters(args: &GenerateArgs) -> Result<Parameters, Failure> {
     let names = |all: &[&str]| all.join(", ");
-    let workload = Workload::from_name(&args.workload).ok_or_else(|| {
+    let workload = GeneratedWorkload::from_name(&args.workload).ok_or_else(|| {
         Failure::usage(format!(
             "workload: there is no {:?}; there are {}",
             args.workload,
-            names(&Workload::ALL.map(|(_, name)| name))
+            names(&GeneratedWorkload::ALL.map(|(_, name)| name))
         ))
     })?;
     let plant = args
@@ -156,19 +156,19 @@ pub fn parameters(args: &GenerateArgs) -> Result<Parameters, Failure> {
 /// Streams a synthetic history, so memory use does not grow with its length.
 pub fn generate(args: GenerateArgs) -> Result<Exit, Failure> {
     let parameters = parameters(&args)?;
-    if args.format == Format::Plume && parameters.workload == Workload::RwRegister {
+    if args.format == Format::Plume && parameters.workload == GeneratedWorkload::RwRegister {
         if parameters.info > 0.0 {
             return Err(Failure::usage(
                 "plume: this format cannot represent indeterminate outcomes; add --info 0",
             ));
         }
     } else {
-        streamable(args.format)?;
+        require_streamable(args.format)?;
     }
     write(
         &parameters,
         args.format,
-        Sink::open(args.output.as_deref())?,
+        OutputSink::open(args.output.as_deref())?,
     )
 }
 
@@ -178,10 +178,10 @@ pub fn write_generated(
     format: Format,
     path: &Path,
 ) -> Result<(), Failure> {
-    write(parameters, format, Sink::open(Some(path))?).map(drop)
+    write(parameters, format, OutputSink::open(Some(path))?).map(drop)
 }
 
-fn write(parameters: &Parameters, format: Format, mut sink: Sink) -> Result<Exit, Failure> {
+fn write(parameters: &Parameters, format: Format, mut sink: OutputSink) -> Result<Exit, Failure> {
     let mut buffer = Vec::with_capacity(CHUNK_BYTES * 2);
     if format == Format::Ours {
         buffer.extend_from_slice(history::encode_header().as_bytes());
@@ -200,7 +200,7 @@ fn write(parameters: &Parameters, format: Format, mut sink: Sink) -> Result<Exit
             "the anomaly could not be planted because the history is too short; raise --operations",
         ));
     }
-    written(
+    exit_after_write(
         result
             .and_then(|()| sink.write(&buffer))
             .and_then(|()| sink.finish()),
@@ -231,7 +231,7 @@ pub fn convert(args: ConvertArgs) -> Result<Exit, Failure> {
     let (mut events, remarks) = format::read_events(&bytes, from)
         .map_err(|error| Failure::usage(format!("{name}: {}", chain(&error))))?;
     for remark in remarks {
-        terminal::say(&format!("{name}: {remark}"));
+        terminal::eprint(&format!("{name}: {remark}"));
     }
     if to == Format::Ours {
         // The native format has consecutive indices.
@@ -253,6 +253,6 @@ pub fn convert(args: ConvertArgs) -> Result<Exit, Failure> {
         )));
     }
     // Opened last, so that a failed conversion leaves an existing file intact.
-    let mut sink = Sink::open(args.output.as_deref())?;
-    written(sink.write(&buffer).and_then(|()| sink.finish()))
+    let mut sink = OutputSink::open(args.output.as_deref())?;
+    exit_after_write(sink.write(&buffer).and_then(|()| sink.finish()))
 }

@@ -2,9 +2,9 @@
 
 use harness_core::exit::Exit;
 use harness_lab::{
-    doctor::{self, Check, Status, Subject},
+    doctor::{self, Check, CheckStatus, Subject},
     provider::{DEFAULT_BRIDGE, LabSpec},
-    state::State,
+    state::StateFolder,
     subnet::Subnet,
 };
 use serde_json::json;
@@ -17,8 +17,9 @@ use crate::{
 
 /// Changes nothing. Exits with 2 if a check fails, else 0.
 pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
-    let state = State::look_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
-    let lab = super::lab::spec_to_look_at(args.lab.as_deref())?;
+    let state =
+        StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
+    let lab = super::lab::spec_to_inspect(args.lab.as_deref())?;
     let (subnet, bridge) = match &lab {
         LabSpec::Lxc(spec) => (spec.subnet, spec.bridge.as_str()),
         LabSpec::Lxd(spec) => (spec.subnet, spec.network_of_nodes()),
@@ -52,17 +53,17 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         }
     }
     Ok(match worst {
-        Status::Pass | Status::Warn => Exit::Valid,
-        Status::Fail => Exit::Unknown,
+        CheckStatus::Pass | CheckStatus::Warn => Exit::Valid,
+        CheckStatus::Fail => Exit::Unknown,
     })
 }
 
 /// Formats a check as status, name, detail and, after an arrow, the remedy.
 fn line(check: &Check, width: usize) -> String {
     let (glyph, word) = match check.status {
-        Status::Pass => ("✓", "pass"),
-        Status::Warn => ("!", "warn"),
-        Status::Fail => ("✗", "fail"),
+        CheckStatus::Pass => ("✓", "pass"),
+        CheckStatus::Warn => ("!", "warn"),
+        CheckStatus::Fail => ("✗", "fail"),
     };
     let nodes = match &check.nodes[..] {
         [] => String::new(),
@@ -83,19 +84,22 @@ mod tests {
 
     #[test]
     fn a_finding_is_one_line_with_its_machines_and_its_remedy() {
-        let check = |status, mend: Option<&str>, nodes: &[&str]| Check {
+        let check = |status, remedy: Option<&str>, nodes: &[&str]| Check {
             name: "nft".to_owned(),
             status,
             detail: "not there".to_owned(),
-            mend: mend.map(ToOwned::to_owned),
+            mend: remedy.map(ToOwned::to_owned),
             nodes: nodes.iter().map(ToString::to_string).collect(),
         };
         assert_eq!(
-            line(&check(Status::Fail, Some("install it"), &["n1", "n3"]), 5),
+            line(
+                &check(CheckStatus::Fail, Some("install it"), &["n1", "n3"]),
+                5
+            ),
             "✗ fail  nft    n1, n3: not there  → install it"
         );
         assert_eq!(
-            line(&check(Status::Pass, None, &[]), 3),
+            line(&check(CheckStatus::Pass, None, &[]), 3),
             "✓ pass  nft  not there"
         );
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::exit::Exit;
-use harness_lab::{lab::Lab, provider::LabError, state::State};
+use harness_lab::{lab::Lab, provider::LabError, state::StateFolder};
 use harness_nemesis::{
     catalog,
     fault::{Fault, Offer},
@@ -12,7 +12,7 @@ use harness_nemesis::{
 use serde_json::{Value, json};
 
 use super::{
-    lab::{elevate_to_look, failure as lab_failure},
+    lab::{elevate_to_read, failure as lab_failure},
     points::system_handles,
 };
 use crate::{
@@ -27,36 +27,37 @@ const PIPE_COLUMNS: usize = 110;
 const LABEL_COLUMNS: usize = 18;
 
 /// Whether the running lab supports a fault.
-enum Found {
+enum LabSupport {
     /// No lab is up.
-    NotAsked,
+    NoLab,
     /// Every node supports it. The text describes the fallback, if one is used.
-    Offered(Option<String>),
+    Supported(Option<String>),
     /// The system or some nodes lack something: pairs of nodes and reason, and a remedy.
-    Not(Vec<(String, String)>, Option<String>),
+    Unsupported(Vec<(String, String)>, Option<String>),
 }
 
 pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
-    let wanted = wanted(&args.only)?;
+    let wanted = select_faults(&args.only)?;
     // Reject a bad system name even if no lab is up.
     system_handles(&args.system, &[])?;
-    elevate_to_look()?;
-    let state = State::look_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
+    elevate_to_read()?;
+    let state =
+        StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
     let lab = match Lab::load(&state) {
         Ok(lab) => Some(lab),
         Err(LabError::NoLab) => None,
         Err(error) => return Err(lab_failure(&error)),
     };
     let up = lab.is_some();
-    let found = match lab {
+    let support = match lab {
         None => BTreeMap::new(),
-        Some(lab) => super::runtime()?.block_on(ask(&lab, &args.system, &wanted))?,
+        Some(lab) => super::runtime()?.block_on(query_support(&lab, &args.system, &wanted))?,
     };
-    let found = |name: &str| found.get(name).unwrap_or(&Found::NotAsked);
+    let support = |name: &str| support.get(name).unwrap_or(&LabSupport::NoLab);
     if args.json {
         let faults: Vec<Value> = wanted
             .iter()
-            .map(|fault| value(fault, found(fault.name)))
+            .map(|fault| to_json(fault, support(fault.name)))
             .collect();
         let all = json!({
             "system": args.system,
@@ -70,26 +71,26 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     if args.only.is_empty() {
         terminal::print("Faults:");
         for fault in &wanted {
-            terminal::print_lines(&list_entry(fault, found(fault.name), columns));
+            terminal::print_lines(&list_entry(fault, support(fault.name), columns));
         }
         terminal::print("");
         terminal::print_lines(catalog::SYNTAX);
     } else {
         let pages: Vec<String> = wanted
             .iter()
-            .map(|fault| details(fault, found(fault.name), columns))
+            .map(|fault| details(fault, support(fault.name), columns))
             .collect();
         terminal::print_lines(&pages.join("\n"));
     }
     if !up {
-        terminal::say(
+        terminal::eprint(
             "no lab is up; after harness lab up, this also shows which faults its nodes support",
         );
     }
     Ok(Exit::Valid)
 }
 
-fn wanted(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
+fn select_faults(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
     if only.is_empty() {
         return Ok(faults::ALL.to_vec());
     }
@@ -106,46 +107,46 @@ fn wanted(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
     only.iter().map(one).collect()
 }
 
-async fn ask(
+async fn query_support(
     lab: &Lab,
     system: &str,
     wanted: &[&'static Fault],
-) -> Result<BTreeMap<&'static str, Found>, Failure> {
+) -> Result<BTreeMap<&'static str, LabSupport>, Failure> {
     let can = system_handles(system, &lab.nodes)?;
     let mut all = BTreeMap::new();
     for fault in wanted {
         let missing = fault.missing(&can, false);
-        let found = if missing.is_empty() {
-            folded(fault.offers(&lab.nodes, &can).await)
+        let support = if missing.is_empty() {
+            merge_offers(fault.offers(&lab.nodes, &can).await)
         } else {
             let reason = format!("{system} offers no {}", missing.join(" and no "));
-            Found::Not(vec![("every node".to_owned(), reason)], None)
+            LabSupport::Unsupported(vec![("every node".to_owned(), reason)], None)
         };
-        all.insert(fault.name, found);
+        all.insert(fault.name, support);
     }
     lab.close().await;
     Ok(all)
 }
 
 /// Groups the nodes that lack support by reason.
-fn folded(offers: Vec<(String, Offer)>) -> Found {
+fn merge_offers(offers: Vec<(String, Offer)>) -> LabSupport {
     let mut reasons: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let (mut mend, mut way) = (None, None);
+    let (mut remedy, mut fallback) = (None, None);
     for (node, offer) in offers {
         match offer {
-            Offer::Offered(how) => way = how.or(way),
+            Offer::Offered(how) => fallback = how.or(fallback),
             Offer::Lacking(lack) => {
-                mend = lack.mend.or(mend);
+                remedy = lack.remedy.or(remedy);
                 reasons.entry(lack.reason).or_default().push(node);
             }
             Offer::Unknown(why) => reasons.entry(why).or_default().push(node),
         }
     }
     if reasons.is_empty() {
-        return Found::Offered(way);
+        return LabSupport::Supported(fallback);
     }
     let by_nodes = |(reason, nodes): (String, Vec<String>)| (nodes.join(" "), reason);
-    Found::Not(reasons.into_iter().map(by_nodes).collect(), mend)
+    LabSupport::Unsupported(reasons.into_iter().map(by_nodes).collect(), remedy)
 }
 
 fn system_needs(fault: &Fault) -> String {
@@ -153,7 +154,7 @@ fn system_needs(fault: &Fault) -> String {
     names.join(", ")
 }
 
-fn value(fault: &Fault, found: &Found) -> Value {
+fn to_json(fault: &Fault, support: &LabSupport) -> Value {
     let options: Vec<Value> = fault
         .options
         .iter()
@@ -168,23 +169,23 @@ fn value(fault: &Fault, found: &Found) -> Value {
         .iter()
         .map(|target| json!({ "word": target.word, "meaning": target.meaning }))
         .collect();
-    let way = match found {
-        Found::Offered(way) => way.clone(),
+    let fallback = match support {
+        LabSupport::Supported(fallback) => fallback.clone(),
         _ => None,
     };
-    let (offered, lacking, mend) = match found {
-        Found::NotAsked => (Value::Null, Vec::new(), None),
-        Found::Offered(_) => (true.into(), Vec::new(), None),
-        Found::Not(reasons, mend) => {
+    let (offered, lacking, remedy) = match support {
+        LabSupport::NoLab => (Value::Null, Vec::new(), None),
+        LabSupport::Supported(_) => (true.into(), Vec::new(), None),
+        LabSupport::Unsupported(reasons, remedy) => {
             let reasons = reasons.iter();
             let reasons = reasons.map(|(nodes, why)| json!({ "nodes": nodes, "reason": why }));
-            (false.into(), reasons.collect(), mend.clone())
+            (false.into(), reasons.collect(), remedy.clone())
         }
     };
     json!({
         "fault": fault.name, "summary": fault.summary, "evidence": fault.evidence, "heal": fault.heal,
         "needs": system_needs(fault), "node_needs": fault.needs.node, "options": options, "targets": targets,
-        "offered": offered, "way": way, "lacking": lacking, "mend": mend,
+        "offered": offered, "way": fallback, "lacking": lacking, "mend": remedy,
     })
 }
 
@@ -202,16 +203,16 @@ fn row(label: &str, text: &str, columns: usize) -> String {
 }
 
 /// The name and the summary up to its first semicolon.
-fn list_entry(fault: &Fault, found: &Found, columns: usize) -> String {
+fn list_entry(fault: &Fault, support: &LabSupport, columns: usize) -> String {
     let summary = fault.summary.split("; ").next().unwrap_or_default();
-    let mark = match found {
-        Found::Not(..) => "[unsupported here] ",
+    let mark = match support {
+        LabSupport::Unsupported(..) => "[unsupported here] ",
         _ => "",
     };
     row(fault.name, &format!("{mark}{summary}"), columns)
 }
 
-fn details(fault: &Fault, found: &Found, columns: usize) -> String {
+fn details(fault: &Fault, support: &LabSupport, columns: usize) -> String {
     let row = |label: &str, text: &str| row(label, text, columns);
     let mut page = format!("{}:\n", fault.name);
     for (label, text) in [
@@ -225,11 +226,13 @@ fn details(fault: &Fault, found: &Found, columns: usize) -> String {
             page += &row(label, text);
         }
     }
-    match found {
-        Found::NotAsked => {}
-        Found::Offered(None) => page += &row("this lab", "supported"),
-        Found::Offered(Some(way)) => page += &row("this lab", &format!("supported, {way}")),
-        Found::Not(reasons, remedy) => {
+    match support {
+        LabSupport::NoLab => {}
+        LabSupport::Supported(None) => page += &row("this lab", "supported"),
+        LabSupport::Supported(Some(fallback)) => {
+            page += &row("this lab", &format!("supported, {fallback}"))
+        }
+        LabSupport::Unsupported(reasons, remedy) => {
             for (nodes, why) in reasons {
                 page += &row("this lab", &format!("NOT supported: {why} ({nodes})"));
             }

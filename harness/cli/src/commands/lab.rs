@@ -9,9 +9,9 @@ use harness_core::{exit::Exit, fault};
 use harness_lab::{
     Exec, ExitStatus, Node, TransportError,
     image::{BuildOptions, ImageStore},
-    lab::{self, Lab, Next, UpOptions},
-    provider::{Gone, LabError, LabPhase, LabSpec, NodeState, ProgressFn},
-    state::{RunLock, State},
+    lab::{self, Lab, UpAction, UpOptions},
+    provider::{DownOutcome, LabError, LabPhase, LabSpec, NodeState, ProgressFn},
+    state::{RunLock, StateFolder},
 };
 use harness_workloads::systems::catalog;
 
@@ -19,7 +19,7 @@ mod choice;
 mod session;
 
 use choice::{recipe, spec_with_only};
-pub use choice::{spec_to_look_at, spec_with};
+pub use choice::{spec_to_inspect, spec_with};
 pub use session::{Afterwards, LabRequest, interruptible, with_lab};
 
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
     elevate,
     failure::{Failure, chain},
     options::parse_time,
-    progress::Bars,
+    progress::ProgressDisplay,
     terminal,
 };
 
@@ -72,13 +72,13 @@ pub fn elevate_for(spec: &LabSpec) -> Result<(), Failure> {
 }
 
 /// Opens the state folder. An unusable folder is a configuration error.
-pub fn state() -> Result<State, Failure> {
-    State::from_environment().map_err(|error| Failure::usage(chain(&error)))
+pub fn state() -> Result<StateFolder, Failure> {
+    StateFolder::from_environment().map_err(|error| Failure::usage(chain(&error)))
 }
 
 /// Becomes root if the recorded lab needs it or the record is unreadable.
-pub fn elevate_to_look() -> Result<(), Failure> {
-    match State::look_from_environment().map(|state| state.read_lab()) {
+pub fn elevate_to_read() -> Result<(), Failure> {
+    match StateFolder::locate_from_environment().map(|state| state.read_lab()) {
         Ok(Ok(None)) => Ok(()),
         Ok(Ok(Some(record))) => elevate_for(&record.spec),
         Ok(Err(_)) | Err(_) => elevate::require_root("the state folder of the lab"),
@@ -87,14 +87,14 @@ pub fn elevate_to_look() -> Result<(), Failure> {
 
 /// Becomes root unless the recorded lab works without it. Without a record, leftovers may still need root.
 fn elevate_to_change() -> Result<(), Failure> {
-    match State::look_from_environment().map(|state| state.read_lab()) {
+    match StateFolder::locate_from_environment().map(|state| state.read_lab()) {
         Ok(Ok(Some(record))) => elevate_for(&record.spec),
         _ => elevate::require_root("managing the lab's containers"),
     }
 }
 
 /// Locks the lab. The error names the current holder.
-pub fn lock(state: &State, purpose: &str) -> Result<RunLock, Failure> {
+pub fn lock(state: &StateFolder, purpose: &str) -> Result<RunLock, Failure> {
     state
         .lock(purpose)
         .map_err(|error| Failure::usage(chain(&error)))
@@ -120,7 +120,7 @@ pub fn failure(error: &LabError) -> Failure {
 }
 
 fn image(command: ImageCommand) -> Result<Exit, Failure> {
-    let store = |state: &State| ImageStore::new(state);
+    let store = |state: &StateFolder| ImageStore::new(state);
     match command {
         ImageCommand::Build {
             suite,
@@ -137,8 +137,8 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             let recipe = recipe(&suite, &with)?;
             elevate::require_root("building an image")?;
             let state = state()?;
-            let bars = Bars::new();
-            let mut tell = |step: &harness_lab::image::Progress| bars.image(step);
+            let bars = ProgressDisplay::new();
+            let mut on_progress = |step: &harness_lab::image::BuildProgress| bars.image(step);
             let built = store(&state)
                 .build(
                     &recipe,
@@ -146,7 +146,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                         mirror,
                         catalog: catalog(),
                     },
-                    &mut tell,
+                    &mut on_progress,
                 )
                 .map_err(|error| Failure::harness(chain(&error)));
             bars.clear();
@@ -159,7 +159,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             ));
         }
         ImageCommand::List { json } => {
-            elevate_to_look()?;
+            elevate_to_read()?;
             let images = store(&state()?)
                 .list()
                 .map_err(|error| Failure::harness(chain(&error)))?;
@@ -170,7 +170,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     .collect();
                 crate::json::print(serde_json::Value::from(metas));
             } else if images.is_empty() {
-                terminal::say("no images yet; harness lab image build makes one");
+                terminal::eprint("no images yet; harness lab image build makes one");
             } else {
                 for image in images {
                     terminal::print(&format!(
@@ -194,16 +194,16 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
 
 /// Brings the lab up with a progress bar, replacing another lab if necessary.
 async fn bring_up(
-    state: &State,
+    state: &StateFolder,
     lock: &RunLock,
     spec: &LabSpec,
     options: &UpOptions,
 ) -> Result<Lab, Failure> {
-    let bars = Arc::new(Bars::new());
+    let bars = Arc::new(ProgressDisplay::new());
     let shown = Arc::clone(&bars);
     let progress: ProgressFn = Arc::new(move |step| shown.lab(step));
     let made = async {
-        make_room(state, lock, spec, options, &progress).await?;
+        remove_replaced_lab(state, lock, spec, options, &progress).await?;
         lab::up(state, lock, spec, options, &progress)
             .await
             .map_err(|error| failure(&error))
@@ -214,20 +214,20 @@ async fn bring_up(
 }
 
 /// Takes down a recorded lab that must be replaced. Refuses if it has an unhealed fault.
-async fn make_room(
-    state: &State,
+async fn remove_replaced_lab(
+    state: &StateFolder,
     lock: &RunLock,
     spec: &LabSpec,
     options: &UpOptions,
     progress: &ProgressFn,
 ) -> Result<(), Failure> {
     let record = state.read_lab().map_err(|error| failure(&error.into()))?;
-    let Some(record) = record.filter(|it| lab::next(it, spec, options) == Next::Replace) else {
+    let Some(record) = record.filter(|it| lab::next(it, spec, options) == UpAction::Replace) else {
         return Ok(());
     };
     // Removing containers also removes their faults, but discarding that state requires `--recreate`.
-    let goes = options.recreate && !matches!(record.spec, LabSpec::Ssh(_));
-    if !goes && let Some(fault) = crate::heal::left_on_lab(state)? {
+    let discards_faults = options.recreate && !matches!(record.spec, LabSpec::Ssh(_));
+    if !discards_faults && let Some(fault) = crate::heal::unhealed_fault(state)? {
         return Err(Failure::usage(format!(
             "the lab that is up ({}) must be replaced, but a fault is left on it ({fault}) (remedy: harness lab heal, then this command again)",
             record.spec.summary()
@@ -241,7 +241,7 @@ async fn make_room(
         LabPhase::ComingUp => "a lab that never came up",
         LabPhase::GoingDown => "a lab that was going down",
     };
-    terminal::say(&format!(
+    terminal::eprint(&format!(
         "lab: {} in place of {was}, {}",
         spec.summary(),
         record.spec.summary()
@@ -250,13 +250,17 @@ async fn make_room(
 }
 
 /// Takes the lab down, deletes its ledgers, and reports what could not be removed.
-async fn take_down(state: &State, lock: &RunLock, forget: bool) -> Result<Gone, Failure> {
+async fn take_down(
+    state: &StateFolder,
+    lock: &RunLock,
+    forget: bool,
+) -> Result<DownOutcome, Failure> {
     let gone = lab::take_down(state, lock, forget)
         .await
         .map_err(|error| failure(&error))?;
     crate::heal::forget_ledgers(state)?;
     for what in &gone.left {
-        terminal::say(&format!("left as it is: {what}"));
+        terminal::eprint(&format!("left as it is: {what}"));
     }
     Ok(gone)
 }
@@ -272,13 +276,13 @@ fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Resul
         recreate,
         ..up_options(inventory)
     };
-    let began = std::time::Instant::now();
+    let started = std::time::Instant::now();
     runtime_block(async {
         let lab = bring_up(&state, &lock, &spec, &options).await?;
-        terminal::say(&format!(
+        terminal::eprint(&format!(
             "{} nodes up in {:.1} s",
             lab.nodes.len(),
-            began.elapsed().as_secs_f64()
+            started.elapsed().as_secs_f64()
         ));
         for node in &lab.nodes {
             terminal::print(&format!("{}  {}\n", node.name, node.address));
@@ -289,7 +293,7 @@ fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Resul
 }
 
 fn status(json: bool) -> Result<Exit, Failure> {
-    elevate_to_look()?;
+    elevate_to_read()?;
     let state = state()?;
     runtime_block(async {
         let status = lab::status(&state).await.map_err(|error| failure(&error))?;
@@ -339,7 +343,7 @@ fn status(json: bool) -> Result<Exit, Failure> {
 }
 
 /// Unhealed faults in the active ledger.
-fn open_faults(state: &State) -> Vec<fault::FaultRecord> {
+fn open_faults(state: &StateFolder) -> Vec<fault::FaultRecord> {
     let Ok(Some(path)) = state.active_ledger() else {
         return Vec::new();
     };
@@ -350,13 +354,13 @@ fn open_faults(state: &State) -> Vec<fault::FaultRecord> {
         return Vec::new();
     };
     let mut records = fault::fold(&lines);
-    records.retain(fault::FaultRecord::is_open);
+    records.retain(fault::FaultRecord::needs_heal);
     records
 }
 
 fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure> {
     let timeout = parse_time("timeout", timeout)?;
-    elevate_to_look()?;
+    elevate_to_read()?;
     let state = state()?;
     runtime_block(async {
         let lab = Lab::load(&state).map_err(|error| failure(&error))?;
@@ -382,18 +386,18 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
                 .await
                 .map_err(|error| Failure::harness(chain(&error)))?;
             if chosen.len() > 1 {
-                terminal::say(&format!("{}:", node.name));
+                terminal::eprint(&format!("{}:", node.name));
             }
             terminal::print_bytes(&output.stdout);
-            terminal::say_bytes(&output.stderr);
+            terminal::eprint_bytes(&output.stderr);
             worst = worst.max(match output.status {
                 ExitStatus::Code(code) => code,
                 ExitStatus::Signal(signal) => {
-                    terminal::say(&format!("{}: ended by signal {signal}", node.name));
+                    terminal::eprint(&format!("{}: ended by signal {signal}", node.name));
                     128 + signal
                 }
                 ExitStatus::TimedOut => {
-                    terminal::say(&format!(
+                    terminal::eprint(&format!(
                         "{}: killed after {} s; raise --timeout to allow more",
                         node.name,
                         timeout.as_secs_f64()
@@ -415,11 +419,11 @@ fn down(forget: bool) -> Result<Exit, Failure> {
     elevate_to_change()?;
     let state = state()?;
     let lock = lock(&state, "lab down")?;
-    let stays =
+    let is_ssh =
         matches!(state.read_lab(), Ok(Some(record)) if matches!(record.spec, LabSpec::Ssh(_)));
-    if stays
+    if is_ssh
         && !forget
-        && let Some(fault) = crate::heal::left_on_lab(&state)?
+        && let Some(fault) = crate::heal::unhealed_fault(&state)?
     {
         return Err(Failure::usage(format!(
             "a fault is left on machines that stay when the lab is down ({fault}) (remedy: harness lab heal, then harness lab down; if a machine is gone for good, harness lab down --forget)"
@@ -428,10 +432,10 @@ fn down(forget: bool) -> Result<Exit, Failure> {
     runtime_block(async {
         let gone = take_down(&state, &lock, forget).await?;
         for what in &gone.removed {
-            terminal::say(&format!("removed {what}"));
+            terminal::eprint(&format!("removed {what}"));
         }
-        if gone == Gone::default() {
-            terminal::say("nothing was up");
+        if gone == DownOutcome::default() {
+            terminal::eprint("nothing was up");
         }
         Ok(Exit::Valid)
     })

@@ -3,7 +3,7 @@
 use harness_core::exit::Exit;
 use serde_json::json;
 
-use super::sources;
+use super::results;
 use crate::{
     args::{ListArgs, ShowArgs},
     failure::{Failure, chain},
@@ -13,7 +13,7 @@ use crate::{
 
 /// Lists stored runs, including broken ones, newest first.
 pub fn list(args: ListArgs) -> Result<Exit, Failure> {
-    let mut entries = sources::store(&args.results)
+    let mut entries = results::store(&args.results)
         .list()
         .map_err(|error| Failure::usage(chain(&error)))?;
     entries.truncate(args.limit);
@@ -24,7 +24,7 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
                 json!({
                     "id": entry.folder.id(),
                     "name": entry.name,
-                    "folder": sources::shown(entry.folder.folder()),
+                    "folder": results::display_path(entry.folder.folder()),
                     "verdict": entry.verdict,
                     "running": entry.running,
                     "seed": entry.meta.as_ref().map(|meta| format!("{:#x}", meta.seed)),
@@ -37,7 +37,7 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Valid);
     }
     if entries.is_empty() {
-        terminal::say(&format!(
+        terminal::eprint(&format!(
             "no runs in {}; harness run makes one",
             args.results.join("runs").display()
         ));
@@ -66,15 +66,15 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
 
 /// Prints a stored run's results as `run` did. Exits with 0 for any verdict, because it checks nothing.
 pub fn show(args: ShowArgs) -> Result<Exit, Failure> {
-    let run = sources::load(
-        &sources::store(&args.results),
+    let run = results::load(
+        &results::store(&args.results),
         &args.run,
         CHECK_MEMORY_MIB,
         "harness show",
     )?;
-    let verdict = sources::stored_verdict(&run)?;
-    sources::with_model(&run, &verdict, |model| {
-        sources::print_results(model, args.json);
+    let verdict = results::stored_verdict(&run)?;
+    results::with_model(&run, &verdict, |model| {
+        results::print_results(model, args.json);
     });
     Ok(Exit::Valid)
 }

@@ -8,16 +8,16 @@ mod completions;
 mod convert;
 mod doctor;
 mod faults;
-mod faults_asked;
 mod lab;
 mod list;
 mod points;
 mod report;
+mod requested_faults;
+mod results;
 mod run;
 mod selftest;
-mod sources;
 mod sweep;
-mod traced;
+mod trace_op;
 
 use harness_core::exit::Exit;
 
@@ -36,7 +36,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Lab(args) => lab::lab(args),
         Command::Faults(args) => faults::faults(&args),
         Command::Points(args) => points::points(args),
-        Command::Trace(args) if args.op.is_some() => traced::traced(args),
+        Command::Trace(args) if args.op.is_some() => trace_op::trace_operation(args),
         Command::Trace(args) => points::trace(args),
         Command::Sweep(args) => sweep::sweep(*args),
         Command::Doctor(args) => doctor::doctor(args),

@@ -5,13 +5,13 @@ use std::{future::Future, path::PathBuf};
 use harness_core::exit::Exit;
 use harness_lab::{Node, capability::Capabilities, lab::Lab};
 use harness_nemesis::{
-    points::{PointError, Program, Programs},
+    points::{PointError, ProgramFile, Programs},
     symbols::Function,
 };
 use regex::Regex;
 use serde_json::json;
 
-use super::lab::{elevate_to_look, failure as lab_failure, state};
+use super::lab::{elevate_to_read, failure as lab_failure, state};
 use crate::{
     args::{PointChoice, PointsArgs, TraceArgs},
     failure::{Failure, chain},
@@ -19,7 +19,7 @@ use crate::{
     terminal,
 };
 
-const USUAL_WINDOW: &str = "10s";
+const DEFAULT_WINDOW: &str = "10s";
 
 /// Lists the functions of a program.
 pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
@@ -46,7 +46,7 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
                 "{address:#012x} {size_bytes:>7}  {name}  {origin}"
             ));
         }
-        terminal::say(&format!(
+        terminal::eprint(&format!(
             "{} of {} functions of {}; {} more names without a verified address",
             functions.len(),
             program.symbols.functions().len(),
@@ -59,13 +59,13 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
 
 /// Traces functions for a fixed duration and prints them in order of first call.
 pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
-    let window = parse_time("for", args.window.as_deref().unwrap_or(USUAL_WINDOW))?;
+    let window = parse_time("for", args.window.as_deref().unwrap_or(DEFAULT_WINDOW))?;
     with_program(&args.choice, async |node, programs, program, functions| {
         let trace = programs
             .trace(&node, &program, functions, 1)
             .await
             .map_err(|error| failure(&error))?;
-        terminal::say(&format!(
+        terminal::eprint(&format!(
             "watching {} functions of {} on {} for {} s",
             trace.functions.len() - trace.probe.armed().unprobed.len(),
             program.path.display(),
@@ -109,7 +109,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
             });
             crate::json::print(value);
         } else if end.lost > 0 {
-            terminal::say(&format!(
+            terminal::eprint(&format!(
                 "{} first calls were dropped because the buffer was full",
                 end.lost
             ));
@@ -121,7 +121,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
 /// Resolves the node, binary and functions, runs `work`, and closes the connections.
 fn with_program<Work>(
     choice: &PointChoice,
-    work: impl FnOnce(Node, Programs, Program, Vec<Function>) -> Work,
+    work: impl FnOnce(Node, Programs, ProgramFile, Vec<Function>) -> Work,
 ) -> Result<Exit, Failure>
 where
     Work: Future<Output = Result<(), Failure>>,
@@ -129,7 +129,7 @@ where
     let program = program(choice)?;
     let pattern = Regex::new(&choice.pattern)
         .map_err(|error| Failure::usage(format!("match: {}", chain(&error))))?;
-    elevate_to_look()?;
+    elevate_to_read()?;
     let state = state()?;
     super::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab_failure(&error))?;
@@ -148,7 +148,7 @@ where
         let read = programs.read(&node, &program).await;
         let read = read.map_err(|error| failure(&error))?;
         for problem in read.symbols.problems() {
-            terminal::say(&format!("{}: {problem}", read.path.display()));
+            terminal::eprint(&format!("{}: {problem}", read.path.display()));
         }
         let functions = read.symbols.matching(&pattern).cloned().collect();
         let done = work(node, programs, read, functions).await;

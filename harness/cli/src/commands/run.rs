@@ -1,4 +1,4 @@
-//! `harness run`: builds a `Setting` from configuration and lab, executes it, then checks and reports.
+//! `harness run`: builds a `RunSetup` from configuration and lab, executes it, then checks and reports.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -7,14 +7,14 @@ use harness_core::{
     meta::{self, Meta},
     seed::Seed,
 };
-use harness_lab::{Node, lab::Lab, provider::LabSpec, state::State, yaml::YamlError};
-use harness_nemesis::plan::{Lane, Schedule, Timing};
+use harness_lab::{Node, lab::Lab, provider::LabSpec, state::StateFolder, yaml::YamlError};
+use harness_nemesis::plan::{FaultTiming, Lane, Schedule};
 use harness_run::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     clock,
-    conduct::{self, Setting},
-    heartbeat::Pace,
-    live::Live,
+    conduct::{self, RunSetup},
+    heartbeat::HeartbeatTiming,
+    live::LiveProgress,
     store::RunFolder,
 };
 use harness_workloads::{options::Values, systems::sim};
@@ -31,30 +31,30 @@ pub use repeat::relocated;
 use end::RunEnd;
 
 use super::{
-    faults_asked::FaultsAsked,
     lab::{self, Afterwards, LabRequest},
-    sources,
+    requested_faults::RequestedFaults,
+    results,
 };
 use crate::{
     args::{LabChoice, RunArgs},
     elevate,
     failure::{Failure, chain},
     options::{RunConfig, file},
-    progress::{Bars, watch_run},
+    progress::{ProgressDisplay, watch_run},
     terminal,
-    variables::files_not_read,
+    variables::misnamed_files,
 };
 
 /// Default number of simulated nodes.
 const SIMULATED_NODES: usize = 5;
 
 /// State shared by all runs of one `--repeat`.
-struct Session {
+struct RunCommand {
     args: RunArgs,
     /// Whether a configuration file was read.
     had_file: bool,
     config: RunConfig,
-    faults: FaultsAsked,
+    faults: RequestedFaults,
     spec: Option<LabSpec>,
 }
 
@@ -65,22 +65,22 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     if let Some(document) = &document {
         file::merge(&mut values, document).map_err(usage)?;
     }
-    let (session, seed, plan) = Session::prepare(args, values.clone(), document.is_some())
+    let (session, seed, plan) = RunCommand::prepare(args, values.clone(), document.is_some())
         .map_err(|failure| file::with_origin(&values, failure))?;
     if session.args.dry_run {
-        session.tell_configuration();
+        session.print_configuration_sources();
         return Ok(session.dry_run(seed, &plan.to_plan()));
     }
     if let Some(spec) = &session.spec {
         lab::elevate_for(spec)?;
     }
-    session.tell_configuration();
-    session.all(seed)
+    session.print_configuration_sources();
+    session.run_all(seed)
 }
 
-fn on_signal(name: &str, level: Level) -> &'static str {
+fn on_signal(name: &str, level: CancelLevel) -> &'static str {
     match level {
-        Level::Leave => "harness: healing, then exiting without a verdict",
+        CancelLevel::Leave => "harness: healing, then exiting without a verdict",
         _ if name == "SIGINT" => {
             "harness: interrupted; stopping the load, healing and checking (Ctrl-C again skips the checks)"
         }
@@ -113,7 +113,7 @@ fn fresh_seed() -> Seed {
     Seed(mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40)
 }
 
-impl Session {
+impl RunCommand {
     /// Validates the configuration before anything is changed and before sudo is called.
     fn prepare(
         args: RunArgs,
@@ -121,8 +121,8 @@ impl Session {
         had_file: bool,
     ) -> Result<(Self, Seed, Schedule), Failure> {
         let config = RunConfig::new(values)?;
-        let faults = FaultsAsked::read(&config.nemesis)?;
-        faults.fit(&*config.workload)?;
+        let faults = RequestedFaults::read(&config.nemesis)?;
+        faults.check_workload(&*config.workload)?;
         let spec = spec(&config, &faults.lanes)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let session = Self {
@@ -139,14 +139,14 @@ impl Session {
     }
 
     /// Prints which file and variables applied, and warns about misnamed configuration files.
-    fn tell_configuration(&self) {
+    fn print_configuration_sources(&self) {
         if self.args.config.is_none() {
-            for ignored in files_not_read(Path::new(".")) {
-                terminal::say(&format!("warning: {ignored}"));
+            for ignored in misnamed_files(Path::new(".")) {
+                terminal::eprint(&format!("warning: {ignored}"));
             }
         }
         if let Some(applied) = file::applied(&self.config.values) {
-            terminal::say(&format!("configuration: {applied}"));
+            terminal::eprint(&format!("configuration: {applied}"));
         }
     }
 
@@ -163,7 +163,7 @@ impl Session {
     fn plan(&self, seed: Seed, names: &[String]) -> Result<Schedule, Failure> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let timing = Timing {
+        let timing = FaultTiming {
             on_ms: ms(self.config.fault_on),
             off_ms: ms(self.config.fault_off),
             load_ms: ms(self.config.time_limit),
@@ -171,10 +171,10 @@ impl Session {
         self.faults.plan(seed, &names, timing)
     }
 
-    fn all(&self, first: Seed) -> Result<Exit, Failure> {
+    fn run_all(&self, first: Seed) -> Result<Exit, Failure> {
         let Some(spec) = &self.spec else {
             return lab::interruptible(on_signal, async |cancel| {
-                self.repeated(first, None, cancel).await
+                self.run_repeats(first, None, cancel).await
             });
         };
         let request = LabRequest {
@@ -189,14 +189,14 @@ impl Session {
             on_signal,
         };
         lab::with_lab(&request, async |state, up, cancel| {
-            self.repeated(first, Some((state, up)), cancel).await
+            self.run_repeats(first, Some((state, up)), cancel).await
         })
     }
 
-    async fn repeated(
+    async fn run_repeats(
         &self,
         first: Seed,
-        lab: Option<(&State, &Lab)>,
+        lab: Option<(&StateFolder, &Lab)>,
         cancel: &Cancel,
     ) -> Result<Exit, Failure> {
         let mut worst = Exit::Valid;
@@ -205,7 +205,7 @@ impl Session {
         for number in 0..self.args.repeat {
             // Consecutive seeds, starting with the requested one.
             let seed = Seed(first.0.wrapping_add(u64::from(number)));
-            match self.once(seed, lab, cancel).await {
+            match self.run_once(seed, lab, cancel).await {
                 Ok(end) => {
                     worst = worst.worst(end.exit);
                     ends.push(end);
@@ -220,17 +220,17 @@ impl Session {
         for line in total::lines(&ends, self.args.repeat) {
             match self.args.json {
                 // With `--json`, stdout has exactly one line per run.
-                true => terminal::say(&line),
+                true => terminal::eprint(&line),
                 false => terminal::print(&line),
             }
         }
         failure.map_or(Ok(worst), Err)
     }
 
-    async fn once(
+    async fn run_once(
         &self,
         seed: Seed,
-        lab: Option<(&State, &Lab)>,
+        lab: Option<(&StateFolder, &Lab)>,
         cancel: &Cancel,
     ) -> Result<RunEnd, Failure> {
         let nodes = match lab {
@@ -246,27 +246,27 @@ impl Session {
             self.config.workload.name(),
             nemesis.join("+")
         );
-        let folder = sources::store(&self.config.results)
+        let folder = results::store(&self.config.results)
             .create(&kind, clock::wall_ns())
-            .map_err(|error| end::no_folder(&error))?;
+            .map_err(|error| end::folder_failure(&error))?;
         self.store_inputs(&folder)
-            .map_err(|error| end::no_folder(&error))?;
+            .map_err(|error| end::folder_failure(&error))?;
         let active = lab.map(|(state, _)| state.root().join("ledger.jsonl"));
         if let (Some((state, _)), Some(active)) = (lab, &active) {
             state
                 .set_active_ledger(Some(active))
                 .map_err(|error| Failure::harness(chain(&error)))?;
         }
-        let bars = Arc::new(Bars::new());
+        let bars = Arc::new(ProgressDisplay::new());
         bars.line(&format!("run {}  seed {seed}", folder.id()));
-        let live = Arc::new(Live::default());
+        let live = Arc::new(LiveProgress::default());
         let watching = watch_run(Arc::clone(&bars), Arc::clone(&live), self.config.time_limit);
-        let setting = Setting {
+        let setting = RunSetup {
             meta: self.meta(seed, nemesis, &folder, lab.map(|(_, lab)| lab), &nodes),
             system,
             sample_interval: self.config.sample_interval(nodes.len()),
             agent_heals_after: self.config.agent_heals_after,
-            pace: Pace::default(),
+            pace: HeartbeatTiming::default(),
             workload: self.config.workload.clone(),
             plan,
             seed,
@@ -297,7 +297,7 @@ impl Session {
         bars.clear();
         // Under sudo, give the files to the invoking user.
         if let Err(error) = folder.hand_over() {
-            terminal::say(&format!("harness: {}", chain(&error)));
+            terminal::eprint(&format!("harness: {}", chain(&error)));
         }
         ended
     }

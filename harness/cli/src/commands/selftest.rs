@@ -1,6 +1,6 @@
 //! `harness selftest`: prints the matrix of checkers and planted bugs. A wrong verdict exits with 255.
 
-use harness_checkers::selftest::{self, Cell, Line};
+use harness_checkers::selftest::{self, SelftestCell, SelftestLine};
 use harness_core::exit::Exit;
 use serde_json::json;
 
@@ -22,14 +22,14 @@ pub fn selftest(args: &SelftestArgs) -> Result<Exit, Failure> {
     }
     let lines = selftest::run(args.clean, args.bugs, |line| {
         if !args.json {
-            terminal::print(&shown(line));
+            terminal::print(&format_row(line));
         }
     });
     let untried = selftest::untried();
     if !args.json && !untried.is_empty() {
         terminal::print(&format!("Not tried here: {}.", untried.join(", ")));
     }
-    let wrong: Vec<&Line> = lines.iter().filter(|line| !line.is_right()).collect();
+    let wrong: Vec<&SelftestLine> = lines.iter().filter(|line| !line.is_right()).collect();
     if args.json {
         crate::json::print(
             json!({ "right": wrong.is_empty(), "lines": lines, "untried": untried }),
@@ -50,12 +50,14 @@ pub fn selftest(args: &SelftestArgs) -> Result<Exit, Failure> {
     )))
 }
 
-fn shown(line: &Line) -> String {
+fn format_row(line: &SelftestLine) -> String {
     let bug = line.bug.as_deref().unwrap_or("none");
     let folds = line.cells.len() > CELLS_MAX;
-    let told = |told: &&Cell| !folds || told.must_find || told.first_wrong.is_some();
-    let mut cells: Vec<String> = line.cells.iter().filter(told).map(cell).collect();
-    let silent: Vec<&Cell> = line.cells.iter().filter(|one| !told(one)).collect();
+    let is_listed = |is_listed: &&SelftestCell| {
+        !folds || is_listed.must_find || is_listed.first_wrong.is_some()
+    };
+    let mut cells: Vec<String> = line.cells.iter().filter(is_listed).map(cell).collect();
+    let silent: Vec<&SelftestCell> = line.cells.iter().filter(|one| !is_listed(one)).collect();
     if let Some(first) = silent.first() {
         let least = silent.iter().map(|one| one.right).min().unwrap_or(0);
         cells.push(format!(
@@ -72,7 +74,7 @@ fn shown(line: &Line) -> String {
     )
 }
 
-fn cell(cell: &Cell) -> String {
+fn cell(cell: &SelftestCell) -> String {
     let word = if cell.must_find { "found" } else { "silent" };
     let wrong = cell
         .first_wrong

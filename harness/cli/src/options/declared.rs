@@ -108,15 +108,15 @@ pub fn common_default(name: &str) -> Option<&'static str> {
 }
 
 /// An option with the name of the system or workload that declares it.
-pub type Owned = (&'static str, &'static OptionSpec);
+pub type OwnedOption = (&'static str, &'static OptionSpec);
 
-pub fn of_systems() -> impl Iterator<Item = Owned> {
+pub fn of_systems() -> impl Iterator<Item = OwnedOption> {
     systems::ALL
         .iter()
         .flat_map(|system| system.options.iter().map(|option| (system.name, option)))
 }
 
-pub fn of_workloads() -> impl Iterator<Item = Owned> {
+pub fn of_workloads() -> impl Iterator<Item = OwnedOption> {
     workload::ALL.iter().flat_map(|workload| {
         workload
             .options

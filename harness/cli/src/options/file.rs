@@ -6,7 +6,7 @@
 use std::{fmt, path::Path, sync::LazyLock};
 
 use harness_lab::yaml::{Document, YamlError};
-use harness_workloads::options::{OptionSpec, Origin, Type, Values, variable};
+use harness_workloads::options::{OptionOrigin, OptionSpec, Type, Values, variable};
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor},
@@ -32,12 +32,12 @@ pub fn read(config: Option<&Path>) -> Result<Option<Document>, YamlError> {
 
 /// Adds the file's values where flags and variables gave none.
 pub fn merge(values: &mut Values, file: &Document) -> Result<(), YamlError> {
-    let Entries(entries) = file.parse()?;
+    let ConfigEntries(entries) = file.parse()?;
     for (name, value) in entries {
         let at = file
             .position(&[name.into()])
             .unwrap_or(harness_core::text::Position { line: 1, column: 1 });
-        values.add(name, value, Origin::File(file.file().to_owned(), at));
+        values.add(name, value, OptionOrigin::File(file.file().to_owned(), at));
     }
     Ok(())
 }
@@ -48,9 +48,9 @@ pub fn applied(values: &Values) -> Option<String> {
     let mut parts = Vec::new();
     for (name, origin) in values.origins() {
         match origin {
-            Origin::File(file, at) => keys.push((at.line, name, file)),
-            Origin::Variable => parts.push(variable(name)),
-            Origin::Flag | Origin::Implied(_) => {}
+            OptionOrigin::File(file, at) => keys.push((at.line, name, file)),
+            OptionOrigin::Variable => parts.push(variable(name)),
+            OptionOrigin::Flag | OptionOrigin::Implied(_) => {}
         }
     }
     keys.sort_unstable();
@@ -65,8 +65,10 @@ pub fn applied(values: &Values) -> Option<String> {
 pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
     let name = failure.message.split(':').next().unwrap_or_default();
     let origin = match values.origin(name) {
-        Some(Origin::File(file, at)) => format!("{}:{}:{}", file.display(), at.line, at.column),
-        Some(Origin::Variable) => variable(name),
+        Some(OptionOrigin::File(file, at)) => {
+            format!("{}:{}:{}", file.display(), at.line, at.column)
+        }
+        Some(OptionOrigin::Variable) => variable(name),
         _ => return failure,
     };
     failure.message = format!("{origin}: {}", failure.message);
@@ -74,15 +76,15 @@ pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
 }
 
 /// The keys of the file that have a value.
-struct Entries(Vec<(&'static str, Value)>);
+struct ConfigEntries(Vec<(&'static str, Value)>);
 
-impl<'de> Deserialize<'de> for Entries {
+impl<'de> Deserialize<'de> for ConfigEntries {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         from.deserialize_map(Self(Vec::new()))
     }
 }
 
-impl<'de> Visitor<'de> for Entries {
+impl<'de> Visitor<'de> for ConfigEntries {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,8 +92,8 @@ impl<'de> Visitor<'de> for Entries {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(option) = map.next_key_seed(Key)? {
-            let value = map.next_value_seed(Typed(option.value))?;
+        while let Some(option) = map.next_key_seed(OptionKey)? {
+            let value = map.next_value_seed(TypedOptionValue(option.value))?;
             self.0.extend(value.map(|value| (option.name, value)));
         }
         Ok(self)
@@ -99,9 +101,9 @@ impl<'de> Visitor<'de> for Entries {
 }
 
 /// Reads the name of a declared option.
-struct Key;
+struct OptionKey;
 
-impl<'de> DeserializeSeed<'de> for Key {
+impl<'de> DeserializeSeed<'de> for OptionKey {
     type Value = &'static OptionSpec;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
@@ -109,7 +111,7 @@ impl<'de> DeserializeSeed<'de> for Key {
     }
 }
 
-impl Visitor<'_> for Key {
+impl Visitor<'_> for OptionKey {
     type Value = &'static OptionSpec;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -129,15 +131,15 @@ impl Visitor<'_> for Key {
 }
 
 /// Reads a value of that type; none for an empty one.
-struct Typed(Type);
+struct TypedOptionValue(Type);
 
-impl<'de> DeserializeSeed<'de> for Typed {
+impl<'de> DeserializeSeed<'de> for TypedOptionValue {
     type Value = Option<Value>;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
         Ok(match self.0 {
-            Type::Text(_) => from.deserialize_any(Scalar)?.map(Value::from),
-            Type::List => from.deserialize_any(List)?.map(Value::from),
+            Type::Text(_) => from.deserialize_any(ScalarAsText)?.map(Value::from),
+            Type::List => from.deserialize_any(CommaListVisitor)?.map(Value::from),
             Type::Count(_) => Option::<usize>::deserialize(from)?.map(Value::from),
             Type::Number(_) => Option::<f64>::deserialize(from)?.map(Value::from),
             Type::Switch => Option::<bool>::deserialize(from)?.map(Value::from),
@@ -147,9 +149,9 @@ impl<'de> DeserializeSeed<'de> for Typed {
 }
 
 /// Reads text or a number as text.
-struct Scalar;
+struct ScalarAsText;
 
-impl Visitor<'_> for Scalar {
+impl Visitor<'_> for ScalarAsText {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -178,9 +180,9 @@ impl Visitor<'_> for Scalar {
 }
 
 /// Reads a comma list or a sequence as a comma list; an empty sequence is `none`.
-struct List;
+struct CommaListVisitor;
 
-impl<'de> Visitor<'de> for List {
+impl<'de> Visitor<'de> for CommaListVisitor {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -197,7 +199,7 @@ impl<'de> Visitor<'de> for List {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Option<String>, A::Error> {
         let mut words = Vec::new();
-        while let Some(Word(word)) = items.next_element()? {
+        while let Some(CommaListItem(word)) = items.next_element()? {
             words.push(word);
         }
         Ok(Some(match words.is_empty() {
@@ -212,23 +214,23 @@ impl<'de> Visitor<'de> for List {
 }
 
 /// An item of a list.
-struct Word(String);
+struct CommaListItem(String);
 
-impl<'de> serde::Deserialize<'de> for Word {
+impl<'de> serde::Deserialize<'de> for CommaListItem {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Item;
         impl<'de> Visitor<'de> for Item {
-            type Value = Word;
+            type Value = CommaListItem;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a word such as kill:leader")
             }
 
-            fn visit_str<E: Error>(self, text: &str) -> Result<Word, E> {
-                Ok(Word(text.to_owned()))
+            fn visit_str<E: Error>(self, text: &str) -> Result<CommaListItem, E> {
+                Ok(CommaListItem(text.to_owned()))
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Word, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<CommaListItem, A::Error> {
                 Err(no_space(fields))
             }
         }

@@ -9,7 +9,7 @@ use clap::{
     parser::ValueSource,
 };
 use harness_workloads::{
-    options::{OptionSpec, Origin, Type, Values, variable},
+    options::{OptionOrigin, OptionSpec, Type, Values, variable},
     systems, workload,
 };
 use serde_json::Value;
@@ -59,8 +59,8 @@ impl<const RUN: bool> FromArgMatches for Flags<RUN> {
         let mut values = Values::default();
         for (option, _) in Self::options() {
             let origin = match matches.value_source(option.name) {
-                Some(ValueSource::EnvVariable) => Origin::Variable,
-                _ => Origin::Flag,
+                Some(ValueSource::EnvVariable) => OptionOrigin::Variable,
+                _ => OptionOrigin::Flag,
             };
             // A command's own flag of the same name has another type, and is not the system's.
             if let Ok(Some(value)) = matches.try_get_one::<Value>(option.name) {

@@ -2,14 +2,14 @@
 
 use harness_core::suggest::nearest;
 use harness_workloads::{
-    options::{OptionError, OptionSpec, Origin, Values},
-    systems::{self, Configured, Descriptor},
+    options::{OptionError, OptionOrigin, OptionSpec, Values},
+    systems::{self, Configured, SystemDescriptor},
     workload,
 };
 use serde_json::Value;
 
 use super::{
-    declared::{self, Owned},
+    declared::{self, OwnedOption},
     file,
     flags::SystemOptions,
 };
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 /// The system of a command other than `run`.
 #[derive(Clone)]
 pub struct ChosenSystem {
-    pub descriptor: &'static Descriptor,
+    pub descriptor: &'static SystemDescriptor,
     pub configured: Configured,
     /// The flags that reproduce this choice, including `--system`.
     pub arguments: Vec<String>,
@@ -31,7 +31,7 @@ impl SystemOptions {
         let mut values = self.0.clone();
         values.set("system", name);
         for (option, origin) in self.0.origins() {
-            if *origin == Origin::Variable && !declares(descriptor.options, option) {
+            if *origin == OptionOrigin::Variable && !declares(descriptor.options, option) {
                 values.remove(option);
             }
         }
@@ -49,7 +49,7 @@ impl SystemOptions {
 impl ChosenSystem {
     /// Whether its clusters can be saved and restored, as `sweep` and `trace --op` need.
     fn can_restore(&self) -> bool {
-        self.configured.on(&[]).fresh().is_some()
+        self.configured.on(&[]).save_restore().is_some()
     }
 
     /// Refuses a system whose clusters cannot be restored; `command` is what needs that.
@@ -75,12 +75,14 @@ fn restorable_systems() -> impl Iterator<Item = &'static str> {
     })
 }
 
-pub(super) fn find_system(name: &str) -> Result<&'static Descriptor, OptionError> {
+pub(super) fn find_system(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
     let names = systems::ALL.iter().flat_map(|system| system.names());
     systems::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
 }
 
-pub(super) fn find_workload(name: &str) -> Result<&'static workload::Descriptor, OptionError> {
+pub(super) fn find_workload(
+    name: &str,
+) -> Result<&'static workload::WorkloadDescriptor, OptionError> {
     let names = workload::ALL.iter().map(|workload| workload.name);
     workload::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
 }
@@ -103,13 +105,13 @@ pub fn default_restorable_system() -> &'static str {
 
 /// Reads a system's options, and refuses those of other systems.
 pub(super) fn configure(
-    system: &Descriptor,
+    system: &SystemDescriptor,
     values: &mut Values,
 ) -> Result<Configured, OptionError> {
     // Another system's switch is accepted if it is off.
-    let asked = declared::of_systems()
+    let enabled = declared::of_systems()
         .filter(|(_, option)| values.get(option.name) != Some(&Value::Bool(false)));
-    refuse_foreign(values, "system", system.name, system.options, asked)?;
+    refuse_foreign(values, "system", system.name, system.options, enabled)?;
     system.with_options(values)
 }
 
@@ -119,7 +121,7 @@ pub(super) fn refuse_foreign(
     flag: &str,
     chosen: &str,
     own: &[OptionSpec],
-    mut all: impl Iterator<Item = Owned>,
+    mut all: impl Iterator<Item = OwnedOption>,
 ) -> Result<(), OptionError> {
     match all.find(|(_, option)| values.get(option.name).is_some() && !declares(own, option.name)) {
         Some((owner, option)) => Err(OptionError::new(

@@ -26,7 +26,7 @@ fn flags_win_over_the_file() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_with_its_field() {
+fn invalid_values_are_rejected_with_their_field() {
     // The first field is the invalid one.
     for fields in [
         "time-limit: soon",
@@ -118,7 +118,7 @@ fn unknown_fields_of_the_file_are_named() {
 #[test]
 fn the_readme_lists_every_field_of_lxds_options() {
     let readme = include_str!("../../../../workloads/README.md");
-    let fields = serde_json::to_value(lxd::Options::default()).unwrap();
+    let fields = serde_json::to_value(lxd::LxdOptions::default()).unwrap();
     for field in fields.as_object().unwrap().keys() {
         assert!(readme.contains(&format!("`{field}`")), "{field}");
     }

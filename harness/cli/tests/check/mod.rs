@@ -39,7 +39,7 @@ fn check(arguments: &[&str]) -> std::process::Output {
 
 /// A byte-order mark is skipped with and without `--verify`. Binary input is rejected with a remedy.
 #[test]
-fn what_comes_before_a_text_is_skipped_or_told() {
+fn a_bom_is_skipped_and_gzip_is_rejected() {
     let folder = Folder::new();
     let bad = register(&folder, "bad.jsonl", 2);
     let marked = folder.path().join("marked.jsonl");
@@ -55,13 +55,13 @@ fn what_comes_before_a_text_is_skipped_or_told() {
     let zipped = zipped.to_str().expect("a plain path");
     let refused = check(&["--checker", "linearizable", zipped]);
     expect_code(&refused, 254);
-    let said = stdout(&refused) + &stderr(&refused);
-    assert!(said.contains("gunzip it first"), "{said}");
+    let message = stdout(&refused) + &stderr(&refused);
+    assert!(message.contains("gunzip it first"), "{message}");
 }
 
 /// Each target gets a line regardless of earlier errors, and the worst exit code wins.
 #[test]
-fn a_target_that_cannot_be_judged_keeps_none_from_it() {
+fn a_bad_target_does_not_stop_the_others() {
     let folder = Folder::new();
     let (good, bad) = (
         register(&folder, "good.jsonl", 1),
@@ -75,9 +75,9 @@ fn a_target_that_cannot_be_judged_keeps_none_from_it() {
     let linearizable = ["--checker", "linearizable"];
     let all = check(&[&linearizable[..], &[absent, &good, torn, &bad]].concat());
     expect_code(&all, 254);
-    let said = stdout(&all);
-    let lines: Vec<&str> = said.lines().collect();
-    assert_eq!(lines.len(), 4, "{said}");
+    let message = stdout(&all);
+    let lines: Vec<&str> = message.lines().collect();
+    assert_eq!(lines.len(), 4, "{message}");
     for (line, (word, target)) in lines.iter().zip([
         ("error", absent),
         ("valid", &good),
@@ -86,36 +86,36 @@ fn a_target_that_cannot_be_judged_keeps_none_from_it() {
     ]) {
         assert!(line.contains(word) && line.contains(target), "{line}");
     }
-    assert!(lines[0].contains("no such file"), "{said}");
-    assert!(lines[2].contains("line 2"), "{said}");
+    assert!(lines[0].contains("no such file"), "{message}");
+    assert!(lines[2].contains("line 2"), "{message}");
     let all = check(&[&linearizable[..], &["--json", absent, &bad]].concat());
     expect_code(&all, 254);
-    let told: Value = serde_json::from_slice(&all.stdout).expect("JSON");
+    let printed: Value = serde_json::from_slice(&all.stdout).expect("JSON");
     assert!(
-        told[0]["error"]
+        printed[0]["error"]
             .as_str()
             .is_some_and(|why| why.contains("no such")),
-        "{told}"
+        "{printed}"
     );
-    assert_eq!(told[1]["verdict"], "invalid", "{told}");
+    assert_eq!(printed[1]["verdict"], "invalid", "{printed}");
 }
 
 #[test]
-fn a_file_that_is_not_there_is_called_so() {
+fn a_missing_file_is_reported() {
     let folder = Folder::new();
     let results = folder.path().to_str().expect("a plain path");
-    for (target, said) in [
+    for (target, message) in [
         ("absent.jsonl", "no such file, and no such run"),
         (results, "meta.json"),
     ] {
         let output = check(&["--results", results, "--checker", "bank", target]);
         expect_code(&output, 254);
-        assert!(stderr(&output).contains(said), "{}", stderr(&output));
+        assert!(stderr(&output).contains(message), "{}", stderr(&output));
     }
     let one = check(&["--json", "--results", results, "absent.jsonl"]);
     expect_code(&one, 254);
-    let told: Value = serde_json::from_slice(&one.stdout).expect("JSON");
-    assert!(told["error"].is_string(), "{told}");
+    let printed: Value = serde_json::from_slice(&one.stdout).expect("JSON");
+    assert!(printed["error"].is_string(), "{printed}");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_model_that_takes_the_operations_is_named() {
 }
 
 #[test]
-fn an_initial_value_that_was_taken_for_granted_is_told() {
+fn an_assumed_initial_value_is_reported() {
     let folder = Folder::new();
     let events = [
         (0, "invoke", "txn", json!([["read", "x", null]])),
@@ -159,7 +159,7 @@ fn an_initial_value_that_was_taken_for_granted_is_told() {
 }
 
 #[test]
-fn other_names_of_checkers_mean_them() {
+fn aliases_select_their_checker() {
     let folder = Folder::new();
     let events = [
         (0, "invoke", "acquire", Value::Null),
@@ -175,8 +175,8 @@ fn other_names_of_checkers_mean_them() {
     ] {
         let output = check(&["--json", "--checker", name, &file]);
         expect_code(&output, 1);
-        let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-        assert_eq!(told["results"][0]["checker"], checker, "{told}");
+        let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        assert_eq!(printed["results"][0]["checker"], checker, "{printed}");
     }
     // Knossos's mutex has no owner: it cannot be acquired twice, but any process may release it.
     for (second, third, code) in [("acquire", "release", 1), ("release", "acquire", 0)] {
@@ -194,8 +194,8 @@ fn other_names_of_checkers_mean_them() {
     // Two owners can be verified from the history alone.
     let output = check(&["--verify", "--checker", "lock", &file]);
     expect_code(&output, 1);
-    let said = stdout(&output);
-    assert!(said.contains("verified: 1 of 1 witnesses"), "{said}");
+    let message = stdout(&output);
+    assert!(message.contains("verified: 1 of 1 witnesses"), "{message}");
     let made = folder.path().join("set.jsonl");
     let made = made.to_str().expect("a plain path");
     let generate = ["generate", "--workload", "set", "--output", made];
@@ -204,10 +204,10 @@ fn other_names_of_checkers_mean_them() {
 }
 
 #[test]
-fn options_that_are_none_of_a_checker_are_refused() {
+fn invalid_checker_options_are_rejected() {
     let folder = Folder::new();
     let file = history(&folder, "any.jsonl", &[(0, "invoke", "read", Value::Null)]);
-    for (arguments, said) in [
+    for (arguments, message) in [
         (
             &["--options", "[1]", "--model", "serializable"][..],
             "options: [1] is not a JSON object",
@@ -218,8 +218,8 @@ fn options_that_are_none_of_a_checker_are_refused() {
         for checker in ["list-append", "linearizable"] {
             let output = check(&[&["--checker", checker, &*file][..], arguments].concat());
             expect_code(&output, 254);
-            let told = String::from_utf8_lossy(&output.stderr);
-            assert!(told.contains(said), "{arguments:?}: {told}");
+            let printed = String::from_utf8_lossy(&output.stderr);
+            assert!(printed.contains(message), "{arguments:?}: {printed}");
         }
     }
 }
@@ -259,12 +259,12 @@ fn a_closed_pipe_does_not_change_the_verdict() {
 }
 
 #[test]
-fn what_cannot_be_generated_is_refused_and_loses_nothing() {
+fn a_failed_generate_keeps_the_output_file() {
     let folder = Folder::new();
     let kept = folder.path().join("kept.jsonl");
     std::fs::write(&kept, "kept").expect("a file");
     let kept = kept.to_str().expect("a plain path");
-    for (arguments, said) in [
+    for (arguments, message) in [
         (
             &["--keys", "18446744073709551615"][..],
             "keys must be at most",
@@ -286,15 +286,15 @@ fn what_cannot_be_generated_is_refused_and_loses_nothing() {
             .output()
             .expect("it starts");
         expect_code(&output, 254);
-        let told = stderr(&output);
-        assert!(told.contains(said), "{arguments:?}: {told}");
+        let printed = stderr(&output);
+        assert!(printed.contains(message), "{arguments:?}: {printed}");
         assert_eq!(std::fs::read_to_string(kept).expect("a file"), "kept");
     }
 }
 
 /// Exit 0 requires a checked operation. Jepsen's text format is detected, and processes may have names.
 #[test]
-fn what_jepsen_prints_is_judged_and_nothing_is_not_valid() {
+fn jepsen_text_is_checked_and_no_operations_is_unknown() {
     let folder = Folder::new();
     let text =
         "0\t:invoke\t:write\t2\n0\t:ok\t:write\t2\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t2\n";

@@ -40,7 +40,7 @@ pub fn is_killed_and_judged(folder: &Folder, arguments: &[&str]) {
     let faults = fold(&decode(&ledger).expect("lines of a ledger"));
     let killed: BTreeSet<&String> = faults
         .iter()
-        .filter(|fault| fault.took_hold() && fault.triggered.is_some())
+        .filter(|fault| fault.took_effect() && fault.triggered.is_some())
         .flat_map(|fault| &fault.nodes)
         .collect();
     assert!(!killed.is_empty(), "{faults:#?}");

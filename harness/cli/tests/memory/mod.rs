@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use harness_checkers::generate::{self, Parameters, Workload};
+use harness_checkers::generate::{self, GeneratedWorkload, Parameters};
 use harness_core::{
     format::{Format, write_events},
     meta::{FORMAT_VERSION, Meta},
@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 use crate::support::{self, Folder, expect_code, harness, stderr, stdout};
 
 /// Workload names with their history generators.
-const WORKLOADS: [(&str, Workload); 4] = [
-    ("register", Workload::Register),
-    ("set", Workload::Set),
-    ("bank", Workload::Bank),
-    ("append", Workload::ListAppend),
+const WORKLOADS: [(&str, GeneratedWorkload); 4] = [
+    ("register", GeneratedWorkload::Register),
+    ("set", GeneratedWorkload::Set),
+    ("bank", GeneratedWorkload::Bank),
+    ("append", GeneratedWorkload::ListAppend),
 ];
 /// Small enough for a debug build to check in seconds.
 const OPERATIONS: u64 = 25_000;
@@ -29,7 +29,7 @@ const OPERATIONS: u64 = 25_000;
 const OPERATION_BYTES_MAX: u64 = 1_000;
 
 /// A stored run without faults.
-fn run(folder: &Folder, name: &str, workload: Workload, operations: u64) -> PathBuf {
+fn run(folder: &Folder, name: &str, workload: GeneratedWorkload, operations: u64) -> PathBuf {
     let parameters = Parameters {
         keys: 8,
         nodes: 5,
@@ -96,9 +96,9 @@ fn memory_grows_little_with_the_history() {
         let (_, least) = with_peak_bytes(check(&small, &[]));
         let large = run(&folder, name, workload, OPERATIONS);
         let (output, peak) = with_peak_bytes(check(&large, &[]));
-        let said = stdout(&output) + &stderr(&output);
-        assert_eq!(verdict_of(&large, "stats")["verdict"], "valid", "{said}");
-        assert!(large.join("report.html").exists(), "{said}");
+        let message = stdout(&output) + &stderr(&output);
+        assert_eq!(verdict_of(&large, "stats")["verdict"], "valid", "{message}");
+        assert!(large.join("report.html").exists(), "{message}");
         assert!(
             (1..=least + OPERATIONS * OPERATION_BYTES_MAX).contains(&peak),
             "{name}: {peak} bytes, and {least} for ten operations"
@@ -107,14 +107,14 @@ fn memory_grows_little_with_the_history() {
 }
 
 /// The number before `MiB` in a refusal.
-fn needed_mib(said: &str) -> u64 {
-    let (_, rest) = said.split_once("this takes about ").expect("a need");
+fn needed_mib(message: &str) -> u64 {
+    let (_, rest) = message.split_once("this takes about ").expect("a need");
     let number = rest.split_whitespace().next().expect("a number");
     number.parse().expect("a whole number")
 }
 
 #[test]
-fn what_does_not_fit_is_unknown_and_says_what_it_takes() {
+fn exceeding_the_limit_is_unknown_with_an_estimate() {
     let folder = Folder::new();
     let own = ["linearizable", "set-full", "bank", "append"];
     for ((name, workload), own) in WORKLOADS.into_iter().zip(own) {
@@ -123,22 +123,25 @@ fn what_does_not_fit_is_unknown_and_says_what_it_takes() {
         for target in [&run, &history] {
             let one = ["--checker", own, "--memory"];
             let little = output(check(target, &[&one[..], &["4"]].concat()));
-            let said = stdout(&little) + &stderr(&little);
-            assert_eq!(little.status.code(), Some(2), "{said}");
-            assert!(said.contains("out of memory"), "{said}");
-            assert!(said.contains("--memory allows 4"), "{said}");
+            let message = stdout(&little) + &stderr(&little);
+            assert_eq!(little.status.code(), Some(2), "{message}");
+            assert!(message.contains("out of memory"), "{message}");
+            assert!(message.contains("--memory allows 4"), "{message}");
             // The estimate covers only the refused step, so a later step may need more.
-            let mut said = said;
+            let mut message = message;
             for _ in 0..3 {
-                let enough = needed_mib(&said).to_string();
+                let enough = needed_mib(&message).to_string();
                 let again = output(check(target, &[&one[..], &[&enough]].concat()));
-                said = stdout(&again) + &stderr(&again);
+                message = stdout(&again) + &stderr(&again);
                 if again.status.code() == Some(0) {
                     break;
                 }
-                assert!(said.contains("out of memory"), "--memory {enough}: {said}");
+                assert!(
+                    message.contains("out of memory"),
+                    "--memory {enough}: {message}"
+                );
             }
-            assert!(!said.contains("out of memory"), "{said}");
+            assert!(!message.contains("out of memory"), "{message}");
         }
     }
 }
@@ -146,13 +149,13 @@ fn what_does_not_fit_is_unknown_and_says_what_it_takes() {
 #[test]
 fn a_run_that_does_not_fit_gets_a_verdict_and_no_page() {
     let folder = Folder::new();
-    let run = run(&folder, "bank", Workload::Bank, OPERATIONS);
+    let run = run(&folder, "bank", GeneratedWorkload::Bank, OPERATIONS);
     let judged = output(check(&run, &["--memory", "4"]));
     expect_code(&judged, 2);
     assert_eq!(verdict_of(&run, "bank")["verdict"], "unknown");
     assert!(!run.join("report.html").exists());
-    let said = stdout(&judged);
-    assert!(said.contains("operations not read"), "{said}");
+    let message = stdout(&judged);
+    assert!(message.contains("operations not read"), "{message}");
     let summary = std::fs::read_to_string(run.join("summary.md")).expect("a summary");
     assert!(summary.contains("harness check --memory "), "{summary}");
     assert!(run.join("junit.xml").exists());
@@ -167,7 +170,10 @@ fn a_run_that_does_not_fit_gets_a_verdict_and_no_page() {
 #[test]
 fn a_limit_of_address_space_ends_in_unknown_too() {
     let folder = Folder::new();
-    for (name, workload) in [("bank", Workload::Bank), ("append", Workload::ListAppend)] {
+    for (name, workload) in [
+        ("bank", GeneratedWorkload::Bank),
+        ("append", GeneratedWorkload::ListAppend),
+    ] {
         let run = run(&folder, name, workload, 2 * OPERATIONS);
         for limit_kib in [100_000, 150_000, 200_000, 250_000] {
             let check = check(&run, &["--dry-run"]);
@@ -177,11 +183,11 @@ fn a_limit_of_address_space_ends_in_unknown_too() {
                 .arg(check.get_program())
                 .args(check.get_args());
             let limited = output(limited);
-            let said = stdout(&limited) + &stderr(&limited);
+            let message = stdout(&limited) + &stderr(&limited);
             let code = limited.status.code();
             assert!(
                 matches!(code, Some(0 | 2)),
-                "{name}, {limit_kib}: {code:?}\n{said}"
+                "{name}, {limit_kib}: {code:?}\n{message}"
             );
         }
     }

@@ -6,9 +6,9 @@ use std::process::{Child, Command};
 pub fn worker(child: &Child) -> u32 {
     let mut pid = child.id();
     loop {
-        let said = |file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}"));
-        let name = said("comm").unwrap_or_default();
-        let below = said(&format!("task/{pid}/children")).unwrap_or_default();
+        let read_proc = |file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}"));
+        let name = read_proc("comm").unwrap_or_default();
+        let below = read_proc(&format!("task/{pid}/children")).unwrap_or_default();
         let below = below.split_whitespace().next();
         match below.and_then(|pid| pid.parse().ok()) {
             Some(next) if name.trim() != "harness" => pid = next,

@@ -5,14 +5,14 @@ use crate::support::{Folder, expect_code, harness, stderr};
 /// Asserts that each command is rejected with a message that contains the given fragments.
 fn refused(cases: &[(&[&str], &[&str])]) {
     let folder = Folder::new();
-    for (arguments, said) in cases {
+    for (arguments, message) in cases {
         let output = harness()
             .args(*arguments)
             .current_dir(folder.path())
             .output()
             .expect("the binary starts");
         expect_code(&output, 254);
-        for word in *said {
+        for word in *message {
             let all = stderr(&output);
             assert!(all.contains(word), "{arguments:?} lacks {word:?}: {all}");
         }
@@ -22,7 +22,7 @@ fn refused(cases: &[(&[&str], &[&str])]) {
 
 /// Without this check, a trigger that cannot fire would be reported only after the run.
 #[test]
-fn faults_that_wait_for_what_the_workload_never_does() {
+fn triggers_on_missing_operations_are_rejected() {
     let dry = |workload, nemesis| {
         [
             "run",
@@ -56,7 +56,7 @@ fn faults_that_wait_for_what_the_workload_never_does() {
 }
 
 #[test]
-fn numbers_that_make_no_sense() {
+fn out_of_range_numbers_are_rejected() {
     refused(&[
         (&["run", "--seed", "-1", "--dry-run"], &["seed", "-1"]),
         (&["run", "--rate", "-1", "--dry-run"], &["rate", "-1"]),
@@ -77,7 +77,7 @@ fn numbers_that_make_no_sense() {
 }
 
 #[test]
-fn what_cannot_go_together_or_stand_there() {
+fn conflicting_or_invalid_options_are_rejected() {
     refused(&[
         (
             &["run", "--down", "--leave-running", "--dry-run"],
@@ -107,7 +107,7 @@ fn what_cannot_go_together_or_stand_there() {
 }
 
 #[test]
-fn a_simulation_passes_over_the_lab_of_the_environment() {
+fn a_simulation_ignores_lab_variables() {
     let output = harness()
         .args(["run", "--system", "sim", "--dry-run"])
         .env("HARNESS_LAB", "/nonexistent/lab.yaml")

@@ -16,7 +16,7 @@ const SYSTEMS: [&str; 3] = ["dqlite", "lxd", "sim"];
 const WORKLOADS: [&str; 5] = ["membership", "register", "set", "bank", "append"];
 
 #[derive(Deserialize)]
-struct Offered {
+struct ReleasedCommand {
     command: Vec<String>,
     #[serde(default)]
     subcommands: Vec<String>,
@@ -73,7 +73,7 @@ fn facts(help: &str) -> BTreeMap<String, Value> {
 #[test]
 fn nothing_that_was_offered_is_gone_and_no_default_changed() {
     let mut found = Vec::new();
-    for offered in lines::<Offered>("commands.jsonl") {
+    for offered in lines::<ReleasedCommand>("commands.jsonl") {
         let name = format!("harness {}", offered.command.join(" "));
         let mut differs = |place: String, released: Value, now: Value| {
             found.push(Difference {
@@ -86,8 +86,8 @@ fn nothing_that_was_offered_is_gone_and_no_default_changed() {
         for typed in &offered.typed {
             let output = help(&offered.command, typed);
             if output.status.code() != Some(0) {
-                let said = String::from_utf8_lossy(&output.stderr);
-                let first = said.lines().next().unwrap_or_default();
+                let message = String::from_utf8_lossy(&output.stderr);
+                let first = message.lines().next().unwrap_or_default();
                 differs(format!("{typed} --help"), "taken".into(), first.into());
             }
         }

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use crate::frozen::{CommandLine, Difference, lines, only_corrections};
 
 #[derive(Deserialize)]
-struct Exited {
+struct ReleasedExit {
     #[serde(flatten)]
     command: CommandLine,
     exit: i32,
@@ -14,7 +14,7 @@ struct Exited {
 #[test]
 fn commands_exit_as_released() {
     let mut found = Vec::new();
-    for exited in lines::<Exited>("exits.jsonl") {
+    for exited in lines::<ReleasedExit>("exits.jsonl") {
         let now = exited.command.run().status.code();
         if now != Some(exited.exit) {
             found.push(Difference {

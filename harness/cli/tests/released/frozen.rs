@@ -112,8 +112,8 @@ impl CommandLine {
     pub fn json(&self) -> Value {
         let output = self.run();
         serde_json::from_slice(&output.stdout).unwrap_or_else(|error| {
-            let said = String::from_utf8_lossy(&output.stderr);
-            panic!("{}: {error} ({said})", self.name())
+            let message = String::from_utf8_lossy(&output.stderr);
+            panic!("{}: {error} ({message})", self.name())
         })
     }
 }

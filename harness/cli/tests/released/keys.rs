@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::frozen::{CommandLine, Difference, lines, only_corrections};
 
 #[derive(Deserialize)]
-struct Printed {
+struct ReleasedKeys {
     #[serde(flatten)]
     command: CommandLine,
     /// The types of each key's values, by its path: `results[].checker`.
@@ -42,9 +42,9 @@ fn collect(value: &Value, path: &str, keys: &mut BTreeMap<String, BTreeSet<Strin
 }
 
 /// Checks the commands of a frozen file, with `environment` set for each.
-pub fn hold(frozen: &str, environment: &BTreeMap<String, String>) {
+pub fn assert_unchanged(frozen: &str, environment: &BTreeMap<String, String>) {
     let mut found = Vec::new();
-    for mut printed in lines::<Printed>(&format!("{frozen}.jsonl")) {
+    for mut printed in lines::<ReleasedKeys>(&format!("{frozen}.jsonl")) {
         let name = printed.command.name();
         printed.command.environment.extend(environment.clone());
         let mut now = BTreeMap::new();

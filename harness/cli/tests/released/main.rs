@@ -10,5 +10,5 @@ mod stored;
 
 #[test]
 fn no_key_is_gone_and_none_has_another_type() {
-    keys::hold("keys", &std::collections::BTreeMap::new());
+    keys::assert_unchanged("keys", &std::collections::BTreeMap::new());
 }

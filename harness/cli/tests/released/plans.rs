@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::frozen::{CommandLine, NewKeys, compare, lines, only_corrections};
 
 #[derive(Deserialize)]
-struct Planned {
+struct ReleasedPlan {
     #[serde(flatten)]
     command: CommandLine,
     config: Value,
@@ -17,14 +17,14 @@ struct Planned {
 #[test]
 fn a_seed_repeats_the_released_plan_and_every_value_is_merged_as_before() {
     let mut found = Vec::new();
-    for planned in lines::<Planned>("plans.jsonl") {
+    for planned in lines::<ReleasedPlan>("plans.jsonl") {
         let name = planned.command.name();
         let now = planned.command.json();
-        let mut hold = |place: &str, released, new_keys| {
-            compare(&name, place, released, &now[place], new_keys, &mut found);
+        let mut check = |key: &str, released, new_keys| {
+            compare(&name, key, released, &now[key], new_keys, &mut found);
         };
-        hold("config", &planned.config, NewKeys::Allowed);
-        hold("plan", &planned.plan, NewKeys::Refused);
+        check("config", &planned.config, NewKeys::Allowed);
+        check("plan", &planned.plan, NewKeys::Refused);
     }
     only_corrections("plans", found);
 }

@@ -18,7 +18,7 @@ use crate::frozen::{CommandLine, NewKeys, compare, copy, folder, lines, only_cor
 
 /// How the released binary judged a stored run.
 #[derive(Deserialize)]
-struct Judged {
+struct ReleasedVerdict {
     /// Its folder in `results/golden`.
     run: String,
     exit: i32,
@@ -30,7 +30,7 @@ struct Judged {
 #[test]
 fn stored_runs_are_judged_as_released() {
     let mut found = Vec::new();
-    for judged in lines::<Judged>("verdicts.jsonl") {
+    for judged in lines::<ReleasedVerdict>("verdicts.jsonl") {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         copy(
             &folder().join("..").join(&judged.run),
@@ -107,7 +107,7 @@ fn each_line_of_a_ledger_is_read_and_would_be_written_as_released() {
 
 /// The unhealed faults of a ledger, according to the released binary.
 #[derive(Deserialize)]
-struct Open {
+struct ReleasedOpenFaults {
     ledger: PathBuf,
     /// Number and label of each fault.
     open: Vec<(u32, String)>,
@@ -115,11 +115,14 @@ struct Open {
 
 #[test]
 fn the_faults_that_a_killed_controller_left_are_open_with_their_heals() {
-    for Open { ledger, open } in lines::<Open>("open.jsonl") {
+    for ReleasedOpenFaults { ledger, open } in lines::<ReleasedOpenFaults>("open.jsonl") {
         let path = folder().join(&ledger);
         let bytes = fs::read(&path).expect("a ledger");
         let records = fault::fold(&fault::decode(&bytes).expect("a ledger"));
-        let now: Vec<&FaultRecord> = records.iter().filter(|record| record.is_open()).collect();
+        let now: Vec<&FaultRecord> = records
+            .iter()
+            .filter(|record| record.needs_heal())
+            .collect();
         let labels: Vec<(u32, String)> = now
             .iter()
             .map(|record| (record.id, record.label.clone()))
@@ -136,11 +139,11 @@ fn the_faults_that_a_killed_controller_left_are_open_with_their_heals() {
         .expect("a file");
         let status = CommandLine::of(&["lab", "status", "--json"]);
         let output = status.run_in(scratch.path(), scratch.path());
-        let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(
-            told["open_faults"],
+            printed["open_faults"],
             open.len(),
-            "{}: {told}",
+            "{}: {printed}",
             ledger.display()
         );
     }
@@ -167,7 +170,7 @@ fn a_stored_sweep_is_read_and_would_be_written_as_released() {
 
 /// `harness sweep --resume` continues after the finished points.
 #[test]
-fn the_journal_of_an_interrupted_sweep_is_gone_on_with() {
+fn a_released_sweep_journal_can_be_resumed() {
     let stored = folder().join("sweep");
     let scratch = tempfile::tempdir().expect("a temporary folder");
     copy(&stored, scratch.path());
@@ -181,10 +184,10 @@ fn the_journal_of_an_interrupted_sweep_is_gone_on_with() {
         panic!("{} lines", lines.len())
     };
     let mut found = Vec::new();
-    let mut hold = |place: &str, released: &Value, now: Value| {
+    let mut check = |key: &str, released: &Value, now: Value| {
         compare(
             "sweep.jsonl",
-            place,
+            key,
             released,
             &now,
             NewKeys::Allowed,
@@ -192,16 +195,16 @@ fn the_journal_of_an_interrupted_sweep_is_gone_on_with() {
         );
     };
     let value = |part| serde_json::to_value(part).expect("JSON");
-    hold(
+    check(
         "head",
         &head["head"],
         serde_json::to_value(journal.head()).expect("JSON"),
     );
-    hold(
+    check(
         "trace",
         &trace["trace"],
         serde_json::to_value(journal.trace()).expect("JSON"),
     );
-    hold("point", &point["point"], value(&journal.results()[0]));
+    check("point", &point["point"], value(&journal.results()[0]));
     only_corrections("sweep.jsonl", found);
 }

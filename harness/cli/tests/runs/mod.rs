@@ -11,10 +11,10 @@ use serde_json::Value;
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 /// Timeout for a run's first recorded operation.
-const PATIENCE: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a simulated run and waits until it has recorded an operation.
-fn begun(folder: &Folder, time_limit: &str) -> Child {
+fn start_run(folder: &Folder, time_limit: &str) -> Child {
     let child = harness()
         .args(["run", "--system", "sim", "--workload", "set"])
         .args(["--time-limit", time_limit, "--results"])
@@ -23,7 +23,7 @@ fn begun(folder: &Folder, time_limit: &str) -> Child {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + START_TIMEOUT;
     let history = folder.path().join("runs/latest/history.jsonl");
     while !std::fs::read_to_string(&history).is_ok_and(|text| text.contains("\"type\":\"ok\"")) {
         assert!(Instant::now() < until, "nothing was recorded");
@@ -39,15 +39,18 @@ fn on(folder: &Folder, arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn a_run_that_goes_on_is_not_judged_and_a_killed_one_is_unknown() {
+fn a_running_run_is_refused_and_a_killed_one_is_unknown() {
     let folder = Folder::new();
-    let mut child = begun(&folder, "300");
+    let mut child = start_run(&folder, "300");
     for command in ["check", "report", "show"] {
         let refused = on(&folder, &[command, "latest"]);
         expect_code(&refused, 254);
-        let said = stderr(&refused);
-        assert!(said.contains("is still running"), "{command}: {said}");
-        assert!(said.contains(&child.id().to_string()), "{command}: {said}");
+        let message = stderr(&refused);
+        assert!(message.contains("is still running"), "{command}: {message}");
+        assert!(
+            message.contains(&child.id().to_string()),
+            "{command}: {message}"
+        );
     }
     for file in ["verdict.json", "report.html"] {
         assert!(!folder.latest().join(file).exists(), "{file}");
@@ -111,8 +114,11 @@ fn a_bug_is_planted_only_where_it_can_show() {
         let arguments = ["--system", "sim", "--workload", workload, "--plant", plant];
         let refused = folder.run(&arguments);
         expect_code(&refused, 254);
-        let said = stderr(&refused);
-        assert!(said.contains(&format!("--workload {instead}")), "{said}");
+        let message = stderr(&refused);
+        assert!(
+            message.contains(&format!("--workload {instead}")),
+            "{message}"
+        );
         assert!(!folder.path().join("runs").exists());
     }
     let folder = Folder::new();
@@ -163,7 +169,7 @@ fn repeated_runs_are_summed_up_with_the_failing_seeds_last() {
 
 /// If the report cannot be written, the verdict is still printed, without the path, and the exit code is 255.
 #[test]
-fn what_cannot_be_written_is_said_after_the_verdict() {
+fn write_errors_are_reported_after_the_verdict() {
     let folder = Folder::new();
     let arguments = [
         "--system",
@@ -185,9 +191,9 @@ fn what_cannot_be_written_is_said_after_the_verdict() {
         text.contains("valid  sim") && !text.contains("report.html"),
         "{text}"
     );
-    let said = stderr(&judged);
-    assert!(said.contains("not written: report.html"), "{said}");
-    assert!(said.contains("harness check "), "{said}");
+    let message = stderr(&judged);
+    assert!(message.contains("not written: report.html"), "{message}");
+    assert!(message.contains("harness check "), "{message}");
     let reported = on(&folder, &["report", "latest"]);
     expect_code(&reported, 255);
     assert_eq!(stdout(&reported), "");
@@ -215,7 +221,7 @@ fn what_cannot_be_written_is_said_after_the_verdict() {
 }
 
 #[test]
-fn results_that_standard_output_does_not_take_are_a_failure() {
+fn a_full_stdout_is_a_failure() {
     let full = std::fs::File::options().write(true).open("/dev/full");
     let output = harness()
         .args(["generate", "--operations", "10"])

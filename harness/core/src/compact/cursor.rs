@@ -1,19 +1,19 @@
 //! A byte cursor that parses integers, strings and keywords.
 
 /// Each method returns `None` on unexpected input.
-pub(super) struct Cursor<'a> {
+pub(super) struct ByteCursor<'a> {
     pub bytes: &'a [u8],
     pub at: usize,
 }
 
 /// A range of the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Piece {
+pub(super) struct ByteSpan {
     pub start: usize,
     pub len: u32,
 }
 
-impl Piece {
+impl ByteSpan {
     pub fn of(self, bytes: &[u8]) -> &[u8] {
         &bytes[self.start..self.start + self.len as usize]
     }
@@ -22,7 +22,7 @@ impl Piece {
 /// This many digits always fit in an `i64`.
 const DIGITS_LIMIT: usize = 18;
 
-impl Cursor<'_> {
+impl ByteCursor<'_> {
     #[inline]
     pub fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
@@ -80,7 +80,7 @@ impl Cursor<'_> {
 
     /// A quoted string without escapes and control characters.
     #[inline]
-    pub fn quoted(&mut self) -> Option<Piece> {
+    pub fn quoted(&mut self) -> Option<ByteSpan> {
         self.expect(b'"')?;
         let start = self.at;
         loop {
@@ -92,11 +92,11 @@ impl Cursor<'_> {
         }
         let len = u32::try_from(self.at - start).ok()?;
         self.at += 1;
-        Some(Piece { start, len })
+        Some(ByteSpan { start, len })
     }
 
     /// Parses a keyword after its colon.
-    pub fn keyword(&mut self) -> Option<Piece> {
+    pub fn keyword(&mut self) -> Option<ByteSpan> {
         let start = self.at;
         while self.peek().is_some_and(|byte| {
             byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'?' | b'!')
@@ -107,6 +107,6 @@ impl Cursor<'_> {
         let ends = self
             .peek()
             .is_none_or(|byte| matches!(byte, b',' | b']' | b'}' | b' ' | b'\t' | b'\r' | b'\n'));
-        (len > 0 && ends).then_some(Piece { start, len })
+        (len > 0 && ends).then_some(ByteSpan { start, len })
     }
 }

@@ -8,8 +8,8 @@ use std::ops::Range;
 use serde::de::IgnoredAny;
 
 use super::{
-    Atom, Reading, Shape, TAG_BITS, TAG_TEXT,
-    cursor::{Cursor, Piece},
+    Atom, AtomShape, CompactOptions, TAG_BITS, TAG_TEXT,
+    cursor::{ByteCursor, ByteSpan},
 };
 use crate::{
     event::{EventType, OpError},
@@ -26,13 +26,13 @@ const LENGTH_BITS: u32 = 26;
 
 /// A parsed event. Strings are ranges of the input.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Raw {
+pub(super) struct RawEvent {
     pub process: u64,
     pub index: u64,
     pub kind: EventType,
     pub has_time: bool,
-    pub f: Piece,
-    pub shape: Shape,
+    pub f: ByteSpan,
+    pub shape: AtomShape,
     pub atoms: [Atom; 3],
     /// It failed with a kind of error that is an observation.
     pub observed: bool,
@@ -41,16 +41,16 @@ pub(super) struct Raw {
     pub end: usize,
 }
 
-impl Raw {
+impl RawEvent {
     /// An empty event that starts at this offset.
-    fn begins(start: usize) -> Self {
+    fn starting_at(start: usize) -> Self {
         Self {
             process: NEMESIS,
             index: NO_INDEX,
             kind: EventType::Info,
             has_time: false,
-            f: Piece::default(),
-            shape: Shape::Single,
+            f: ByteSpan::default(),
+            shape: AtomShape::Single,
             atoms: [Atom::NULL; 3],
             observed: false,
             start,
@@ -60,22 +60,22 @@ impl Raw {
 }
 
 /// Encodes a string that is not interned yet.
-fn unnumbered(piece: Piece) -> Option<Atom> {
+fn uninterned(piece: ByteSpan) -> Option<Atom> {
     let place = (piece.start as u64) << LENGTH_BITS | u64::from(piece.len);
     let fits = piece.start < 1 << (64 - TAG_BITS - LENGTH_BITS) && piece.len < 1 << LENGTH_BITS;
     fits.then_some(Atom(place << TAG_BITS | TAG_TEXT))
 }
 
 /// The input range of a string that is not interned yet.
-pub(super) fn piece(atom: Atom) -> Option<Piece> {
-    (atom.0 & 3 == TAG_TEXT).then_some(Piece {
+pub(super) fn piece(atom: Atom) -> Option<ByteSpan> {
+    (atom.0 & 3 == TAG_TEXT).then_some(ByteSpan {
         start: (atom.0 >> (TAG_BITS + LENGTH_BITS)) as usize,
         len: (atom.0 >> TAG_BITS) as u32 & ((1 << LENGTH_BITS) - 1),
     })
 }
 
 /// All lines of a history.
-pub(super) struct Lines<'a> {
+pub(super) struct EventLines<'a> {
     bytes: &'a [u8],
     format: Format,
     observing: &'a [String],
@@ -84,9 +84,9 @@ pub(super) struct Lines<'a> {
     remark: Option<String>,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> EventLines<'a> {
     /// Takes the header and a torn last line off.
-    pub fn new(bytes: &'a [u8], format: Format, reading: &Reading<'a>) -> Option<Self> {
+    pub fn new(bytes: &'a [u8], format: Format, reading: &CompactOptions<'a>) -> Option<Self> {
         let mut range = 0..bytes.len();
         let mut remark = None;
         if format == Format::Ours {
@@ -132,9 +132,9 @@ impl<'a> Lines<'a> {
     pub fn each(
         &self,
         piece: Range<usize>,
-        take: &mut impl FnMut(Raw) -> Option<()>,
+        take: &mut impl FnMut(RawEvent) -> Option<()>,
     ) -> Option<()> {
-        let mut cursor = Cursor {
+        let mut cursor = ByteCursor {
             bytes: &self.bytes[..piece.end],
             at: piece.start,
         };
@@ -149,7 +149,7 @@ impl<'a> Lines<'a> {
             if cursor.peek().is_none() {
                 return Some(());
             }
-            let mut raw = Raw::begins(cursor.at);
+            let mut raw = RawEvent::starting_at(cursor.at);
             match self.format {
                 Format::Ours => {
                     let start = cursor.at;
@@ -167,7 +167,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    fn json(&self, cursor: &mut Cursor<'_>, raw: &mut Raw, ours: bool) -> Option<()> {
+    fn json(&self, cursor: &mut ByteCursor<'_>, raw: &mut RawEvent, ours: bool) -> Option<()> {
         cursor.expect(b'{')?;
         let mut key = None;
         let mut error: Option<OpError> = None;
@@ -220,7 +220,7 @@ impl<'a> Lines<'a> {
                     let start = cursor.at;
                     if json_value(cursor, raw).is_none() {
                         cursor.at = start;
-                        raw.shape = Shape::Odd;
+                        raw.shape = AtomShape::Odd;
                         skip_json::<IgnoredAny>(cursor)?;
                     }
                 }
@@ -270,15 +270,15 @@ impl<'a> Lines<'a> {
         self.finish(raw, key, error.or(exception))
     }
 
-    fn finish(&self, raw: &mut Raw, key: Option<Atom>, error: Option<OpError>) -> Option<()> {
+    fn finish(&self, raw: &mut RawEvent, key: Option<Atom>, error: Option<OpError>) -> Option<()> {
         raw.observed = raw.kind == EventType::Fail
             && error.is_some_and(|error| self.observing.contains(&error.kind));
         if let Some(key) = key {
             let [first, second, _] = raw.atoms;
             (raw.shape, raw.atoms) = match raw.shape {
-                Shape::Single => (Shape::Pair, [key, first, Atom::NULL]),
-                Shape::Pair => (Shape::Nested, [key, first, second]),
-                Shape::Nested | Shape::Odd => (Shape::Odd, [Atom::NULL; 3]),
+                AtomShape::Single => (AtomShape::Pair, [key, first, Atom::NULL]),
+                AtomShape::Pair => (AtomShape::Nested, [key, first, second]),
+                AtomShape::Nested | AtomShape::Odd => (AtomShape::Odd, [Atom::NULL; 3]),
             };
         }
         Some(())
@@ -286,7 +286,7 @@ impl<'a> Lines<'a> {
 }
 
 /// Checks that the event at `start` fills exactly one line. The last line may lack its newline.
-fn one_line(cursor: &Cursor<'_>, start: usize) -> Option<()> {
+fn one_line(cursor: &ByteCursor<'_>, start: usize) -> Option<()> {
     let rest = &cursor.bytes[cursor.at..];
     let newline = rest.iter().position(|byte| *byte == b'\n');
     let end = newline.unwrap_or(rest.len());
@@ -307,15 +307,15 @@ fn event_type(word: &[u8]) -> Option<EventType> {
     })
 }
 
-fn json_atom(cursor: &mut Cursor<'_>) -> Option<Atom> {
+fn json_atom(cursor: &mut ByteCursor<'_>) -> Option<Atom> {
     match cursor.peek()? {
-        b'"' => unnumbered(cursor.quoted()?),
+        b'"' => uninterned(cursor.quoted()?),
         b'n' => cursor.take(b"null").then_some(Atom::NULL),
         _ => Atom::integer(cursor.integer()?),
     }
 }
 
-fn json_value(cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
+fn json_value(cursor: &mut ByteCursor<'_>, raw: &mut RawEvent) -> Option<()> {
     value(
         cursor,
         raw,
@@ -332,18 +332,18 @@ fn json_value(cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
 
 /// `a`, `[a, b]` or `[a, [b, c]]`.
 fn value(
-    cursor: &mut Cursor<'_>,
-    raw: &mut Raw,
-    atom: impl Fn(&mut Cursor<'_>) -> Option<Atom>,
-    between: impl Fn(&mut Cursor<'_>) -> Option<()>,
+    cursor: &mut ByteCursor<'_>,
+    raw: &mut RawEvent,
+    atom: impl Fn(&mut ByteCursor<'_>) -> Option<Atom>,
+    between: impl Fn(&mut ByteCursor<'_>) -> Option<()>,
     commas: bool,
 ) -> Option<()> {
     if !cursor.take(b"[") {
         raw.atoms[0] = atom(cursor)?;
-        raw.shape = Shape::Single;
+        raw.shape = AtomShape::Single;
         return Some(());
     }
-    let close = |cursor: &mut Cursor<'_>| {
+    let close = |cursor: &mut ByteCursor<'_>| {
         cursor.skip_space(commas);
         cursor.expect(b']')
     };
@@ -356,16 +356,16 @@ fn value(
         between(cursor)?;
         raw.atoms[2] = atom(cursor)?;
         close(cursor)?;
-        raw.shape = Shape::Nested;
+        raw.shape = AtomShape::Nested;
     } else {
         raw.atoms[1] = atom(cursor)?;
-        raw.shape = Shape::Pair;
+        raw.shape = AtomShape::Pair;
     }
     close(cursor)
 }
 
 /// Consumes any JSON value.
-fn skip_json<T: serde::de::DeserializeOwned>(cursor: &mut Cursor<'_>) -> Option<T> {
+fn skip_json<T: serde::de::DeserializeOwned>(cursor: &mut ByteCursor<'_>) -> Option<T> {
     let rest = &cursor.bytes[cursor.at..];
     let mut stream = serde_json::Deserializer::from_slice(rest).into_iter::<T>();
     let value = stream.next()?.ok()?;

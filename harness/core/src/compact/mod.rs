@@ -7,7 +7,7 @@
 //!   which reports errors with line and column. Both readers agree on every history that both accept.
 //! - Positions count events in file order, from 1.
 //! - Strings are interned without copying.
-//! - Input is read sequentially, so consumed pages can be released ([`Reading::release`]).
+//! - Input is read sequentially, so consumed pages can be released ([`CompactOptions::release`]).
 //!
 //! ```text
 //! {"index":7,…,"process":3,"type":"invoke","f":"write","value":[4,9]}   row: call 8, ret 12, f write,
@@ -29,7 +29,7 @@ use crate::{
 
 pub use select::select;
 
-use line::{Lines, Raw};
+use line::{EventLines, RawEvent};
 use pair::Pairer;
 
 /// Approximate size of an event in our format.
@@ -80,7 +80,7 @@ impl Atom {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum AtomShape {
     /// `a`.
     Single,
     /// `[a, b]`.
@@ -93,7 +93,7 @@ pub enum Shape {
 
 /// One client's operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct CompactRow {
     /// Position of its invocation.
     pub call: u32,
     /// Position of its completion, ok or fail; [`NEVER`] for an outcome that is not known.
@@ -102,21 +102,21 @@ pub struct Row {
     pub f: u8,
     pub outcome: Outcome,
     /// The shape of `atoms`.
-    pub shape: Shape,
-    /// Flags: [`Row::PAIR`], [`Row::ASKS`], [`Row::OTHER_KEY`], [`Row::OBSERVED`].
+    pub shape: AtomShape,
+    /// Flags: [`CompactRow::PAIR`], [`CompactRow::NULL_VALUE`], [`CompactRow::OTHER_KEY`], [`CompactRow::OBSERVED`].
     pub bits: u8,
-    /// The argument, or the result if the operation is `ok` and in [`Reading::observers`].
+    /// The argument, or the result if the operation is `ok` and in [`CompactOptions::observers`].
     pub atoms: [Atom; 3],
 }
 
-impl Row {
+impl CompactRow {
     /// Its argument was an array of two.
     pub const PAIR: u8 = 1;
     /// The second element of the argument was null.
-    pub const ASKS: u8 = 2;
+    pub const NULL_VALUE: u8 = 2;
     /// The result is not `[key, …]` with the argument's key.
     pub const OTHER_KEY: u8 = 4;
-    /// It failed with one of [`Reading::observing`].
+    /// It failed with one of [`CompactOptions::observing`].
     pub const OBSERVED: u8 = 8;
 
     #[must_use]
@@ -128,7 +128,7 @@ impl Row {
 #[derive(Debug)]
 pub struct Compact<'a> {
     /// Operations in the order of their invocations.
-    pub rows: Vec<Row>,
+    pub rows: Vec<CompactRow>,
     /// Kinds of operations.
     pub names: Vec<&'a str>,
     /// Interned strings by id.
@@ -139,7 +139,7 @@ pub struct Compact<'a> {
     pub remarks: Vec<String>,
 }
 
-pub struct Reading<'a> {
+pub struct CompactOptions<'a> {
     /// Kinds of operations that are left out.
     pub ignore: &'a [String],
     /// Kinds of operations whose result counts, not their argument.
@@ -154,10 +154,14 @@ pub struct Reading<'a> {
 
 /// Reads a history of simple values. Returns `None` for unsupported or malformed input.
 #[must_use]
-pub fn read<'a>(bytes: &'a [u8], format: Format, reading: &Reading<'_>) -> Option<Compact<'a>> {
-    let lines = Lines::new(bytes, format, reading)?;
+pub fn read<'a>(
+    bytes: &'a [u8],
+    format: Format,
+    reading: &CompactOptions<'_>,
+) -> Option<Compact<'a>> {
+    let lines = EventLines::new(bytes, format, reading)?;
     let mut pairer = Pairer::new(bytes, reading);
-    let mut released = Released::new(reading);
+    let mut released = PageReleaser::new(reading);
     if reading.threads == 0 || bytes.len() < PARALLEL_FROM_BYTES {
         for number in 0..lines.piece_count(PIECE_BYTES) {
             let piece = lines.piece(number, PIECE_BYTES);
@@ -173,13 +177,13 @@ pub fn read<'a>(bytes: &'a [u8], format: Format, reading: &Reading<'_>) -> Optio
 }
 
 /// Releases consumed input in batches.
-struct Released<'a, 'r> {
-    reading: &'a Reading<'r>,
+struct PageReleaser<'a, 'r> {
+    reading: &'a CompactOptions<'r>,
     from: usize,
 }
 
-impl<'a, 'r> Released<'a, 'r> {
-    fn new(reading: &'a Reading<'r>) -> Self {
+impl<'a, 'r> PageReleaser<'a, 'r> {
+    fn new(reading: &'a CompactOptions<'r>) -> Self {
         Self { reading, from: 0 }
     }
 
@@ -194,10 +198,10 @@ impl<'a, 'r> Released<'a, 'r> {
 
 /// Parses pieces on several threads and pairs their events in file order.
 fn parallel(
-    lines: &Lines<'_>,
-    reading: &Reading<'_>,
+    lines: &EventLines<'_>,
+    reading: &CompactOptions<'_>,
     pairer: &mut Pairer<'_>,
-    released: &mut Released<'_, '_>,
+    released: &mut PageReleaser<'_, '_>,
 ) -> Option<()> {
     let make = |number| {
         let piece = lines.piece(number, PIECE_BYTES);
@@ -208,12 +212,12 @@ fn parallel(
         });
         whole.map(|()| (found, piece.end))
     };
-    let mut pair = |made: Option<(Vec<Raw>, usize)>| {
+    let mut pair = |made: Option<(Vec<RawEvent>, usize)>| {
         let (raws, end) = made?;
         raws.iter().try_for_each(|raw| pairer.push(raw))?;
         released.until(end);
         Some(())
     };
     let pieces = lines.piece_count(PIECE_BYTES);
-    pieces::in_turn(pieces, reading.threads, make, |made| pair(made).ok_or(())).ok()
+    pieces::map_ordered(pieces, reading.threads, make, |made| pair(made).ok_or(())).ok()
 }

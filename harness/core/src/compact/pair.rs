@@ -3,24 +3,24 @@
 use std::collections::HashMap;
 
 use super::{
-    Atom, Compact, NEVER, Reading, Row, Shape,
-    cursor::Piece,
-    line::{NEMESIS, NO_INDEX, Raw, piece},
+    Atom, AtomShape, Compact, CompactOptions, CompactRow, NEVER,
+    cursor::ByteSpan,
+    line::{NEMESIS, NO_INDEX, RawEvent, piece},
 };
 use crate::{event::EventType, fast::FastMap, history::Outcome};
 
 /// Processes below this number are stored in a vector, others in a map.
 const LISTED_PROCESSES: u64 = 1 << 22;
 const NAMES_LIMIT: usize = 250;
-const NOBODY: u32 = u32::MAX;
+const NO_ROW: u32 = u32::MAX;
 /// Marks a process whose pending operation is ignored.
-const LEFT_OUT: u32 = u32::MAX - 1;
+const IGNORED: u32 = u32::MAX - 1;
 
 pub(super) struct Pairer<'a> {
     bytes: &'a [u8],
     ignore: Vec<Vec<u8>>,
     observers: Vec<Vec<u8>>,
-    rows: Vec<Row>,
+    rows: Vec<CompactRow>,
     names: Vec<&'a str>,
     observer: Vec<bool>,
     texts: Vec<&'a str>,
@@ -33,7 +33,7 @@ pub(super) struct Pairer<'a> {
 }
 
 impl<'a> Pairer<'a> {
-    pub fn new(bytes: &'a [u8], reading: &Reading<'_>) -> Self {
+    pub fn new(bytes: &'a [u8], reading: &CompactOptions<'_>) -> Self {
         Self {
             bytes,
             ignore: reading
@@ -61,11 +61,11 @@ impl<'a> Pairer<'a> {
     }
 
     /// The next event. None if it does not pair up or its index does not grow.
-    pub fn push(&mut self, raw: &Raw) -> Option<()> {
+    pub fn push(&mut self, raw: &RawEvent) -> Option<()> {
         self.events = self
             .events
             .checked_add(1)
-            .filter(|events| *events < LEFT_OUT)?;
+            .filter(|events| *events < IGNORED)?;
         let after = self.last_index.map_or(0, |last| last + 1);
         let index = if raw.index == NO_INDEX {
             after
@@ -85,26 +85,26 @@ impl<'a> Pairer<'a> {
         }
     }
 
-    fn invoke(&mut self, raw: &Raw) -> Option<()> {
+    fn invoke(&mut self, raw: &RawEvent) -> Option<()> {
         let row = u32::try_from(self.rows.len()).ok()?;
         let ignored = self.ignore.iter().any(|name| name == raw.f.of(self.bytes));
         let open = self.open(raw.process);
-        if *open != NOBODY {
+        if *open != NO_ROW {
             return None;
         }
         if ignored {
-            *open = LEFT_OUT;
+            *open = IGNORED;
             return Some(());
         }
         *open = row;
         let atoms = self.numbered(raw)?;
         let bits = match raw.shape {
-            Shape::Pair if atoms[1] == Atom::NULL => Row::PAIR | Row::ASKS,
-            Shape::Pair | Shape::Nested => Row::PAIR,
-            Shape::Single | Shape::Odd => 0,
+            AtomShape::Pair if atoms[1] == Atom::NULL => CompactRow::PAIR | CompactRow::NULL_VALUE,
+            AtomShape::Pair | AtomShape::Nested => CompactRow::PAIR,
+            AtomShape::Single | AtomShape::Odd => 0,
         };
         let f = self.name(raw.f)?;
-        self.rows.push(Row {
+        self.rows.push(CompactRow {
             call: self.events,
             ret: NEVER,
             f,
@@ -116,19 +116,19 @@ impl<'a> Pairer<'a> {
         Some(())
     }
 
-    fn complete(&mut self, raw: &Raw) -> Option<()> {
-        let row = std::mem::replace(self.open(raw.process), NOBODY);
-        if row == LEFT_OUT {
+    fn complete(&mut self, raw: &RawEvent) -> Option<()> {
+        let row = std::mem::replace(self.open(raw.process), NO_ROW);
+        if row == IGNORED {
             return Some(());
         }
-        let place = row as usize;
-        let observes = self.observer[self.rows.get(place)?.f as usize];
+        let index = row as usize;
+        let observes = self.observer[self.rows.get(index)?.f as usize];
         let result = if observes && raw.kind == EventType::Ok {
             Some(self.numbered(raw)?)
         } else {
             None
         };
-        let row = &mut self.rows[place];
+        let row = &mut self.rows[index];
         match raw.kind {
             EventType::Ok => row.outcome = Outcome::Ok,
             EventType::Fail => row.outcome = Outcome::Fail,
@@ -137,14 +137,14 @@ impl<'a> Pairer<'a> {
         }
         row.ret = self.events;
         if raw.observed {
-            row.bits |= Row::OBSERVED;
+            row.bits |= CompactRow::OBSERVED;
         }
         if let Some(result) = result {
-            let same = row.has(Row::PAIR)
-                && matches!(raw.shape, Shape::Pair | Shape::Nested)
+            let same = row.has(CompactRow::PAIR)
+                && matches!(raw.shape, AtomShape::Pair | AtomShape::Nested)
                 && row.atoms[0] == result[0];
             if !same {
-                row.bits |= Row::OTHER_KEY;
+                row.bits |= CompactRow::OTHER_KEY;
             }
             row.shape = raw.shape;
             row.atoms = result;
@@ -154,16 +154,16 @@ impl<'a> Pairer<'a> {
 
     fn open(&mut self, process: u64) -> &mut u32 {
         if process >= LISTED_PROCESSES {
-            return self.others.entry(process).or_insert(NOBODY);
+            return self.others.entry(process).or_insert(NO_ROW);
         }
-        let place = process as usize;
-        if place >= self.listed.len() {
-            self.listed.resize(place + 1, NOBODY);
+        let index = process as usize;
+        if index >= self.listed.len() {
+            self.listed.resize(index + 1, NO_ROW);
         }
-        &mut self.listed[place]
+        &mut self.listed[index]
     }
 
-    fn name(&mut self, name: Piece) -> Option<u8> {
+    fn name(&mut self, name: ByteSpan) -> Option<u8> {
         let bytes = name.of(self.bytes);
         let known = self
             .names
@@ -182,7 +182,7 @@ impl<'a> Pairer<'a> {
         u8::try_from(number).ok()
     }
 
-    fn numbered(&mut self, raw: &Raw) -> Option<[Atom; 3]> {
+    fn numbered(&mut self, raw: &RawEvent) -> Option<[Atom; 3]> {
         let mut atoms = raw.atoms;
         for atom in &mut atoms {
             if let Some(piece) = piece(*atom) {

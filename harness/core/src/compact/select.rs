@@ -1,9 +1,9 @@
 //! Reads selected operations of a large history in full, to explain a violation.
 
 use super::{
-    Reading,
-    cursor::Piece,
-    line::{Lines, NEMESIS, NO_INDEX, Raw},
+    CompactOptions,
+    cursor::ByteSpan,
+    line::{EventLines, NEMESIS, NO_INDEX, RawEvent},
 };
 use crate::{
     event::EventType,
@@ -19,10 +19,10 @@ use crate::{
 pub fn select(
     bytes: &[u8],
     format: Format,
-    reading: &Reading<'_>,
+    reading: &CompactOptions<'_>,
     rows: &[u32],
 ) -> Option<History> {
-    let lines = Lines::new(bytes, format, reading)?;
+    let lines = EventLines::new(bytes, format, reading)?;
     let mut wanted = rows.iter().copied().peekable();
     let mut open: FastMap<u64, bool> = FastMap::default();
     let mut text: Vec<u8> = Vec::new();
@@ -31,20 +31,20 @@ pub fn select(
     }
     // For each selected event: index, position, and whether it has a time.
     let mut chosen: Vec<(u64, u64, bool)> = Vec::new();
-    let (mut place, mut last_index, mut row) = (0_u64, None, 0_u32);
-    let ignored = |f: Piece| {
+    let (mut position, mut last_index, mut row) = (0_u64, None, 0_u32);
+    let ignored = |f: ByteSpan| {
         reading
             .ignore
             .iter()
             .any(|name| name.as_bytes() == f.of(bytes))
     };
-    let mut each = |raw: Raw| {
+    let mut each = |raw: RawEvent| {
         let index = match raw.index {
             NO_INDEX => last_index.map_or(0, |last: u64| last + 1),
             index => index,
         };
         last_index = Some(index);
-        place += 1;
+        position += 1;
         if raw.process == NEMESIS {
             return Some(());
         }
@@ -63,11 +63,11 @@ pub fn select(
         if take {
             text.extend_from_slice(&bytes[raw.start..raw.end]);
             text.push(b'\n');
-            chosen.push((index, place - 1, raw.has_time));
+            chosen.push((index, position - 1, raw.has_time));
         }
         Some(())
     };
-    let mut released = super::Released::new(reading);
+    let mut released = super::PageReleaser::new(reading);
     for number in 0..lines.piece_count(super::PIECE_BYTES) {
         let piece = lines.piece(number, super::PIECE_BYTES);
         lines.each(piece.clone(), &mut each)?;
@@ -80,10 +80,10 @@ pub fn select(
     if events.len() != chosen.len() {
         return None;
     }
-    for (event, (index, place, has_time)) in events.iter_mut().zip(chosen) {
+    for (event, (index, position, has_time)) in events.iter_mut().zip(chosen) {
         event.index = index;
         if !has_time {
-            event.time_ns = place;
+            event.time_ns = position;
         }
     }
     history::pair(events).ok()

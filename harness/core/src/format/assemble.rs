@@ -7,13 +7,13 @@ use std::{
 
 use serde_json::{Number, Value};
 
-use super::nameless::Nameless;
+use super::nameless::ValueMatcher;
 use crate::event::{Event, EventType, OpError, Process};
 
 /// Maximum number of non-client process names in a remark.
-const NAMES_TOLD: usize = 5;
+const LISTED_NAMES_LIMIT: usize = 5;
 /// Maximum number of client names in a remark.
-const CLIENTS_TOLD: usize = 20;
+const LISTED_CLIENTS_LIMIT: usize = 20;
 
 /// The fields of one operation map, as found.
 #[derive(Debug, Default)]
@@ -57,17 +57,17 @@ pub(super) struct Stamp {
 /// Assigns unused numbers to named clients. A later client whose own number may already be assigned is
 /// renumbered too.
 #[derive(Default)]
-struct Clients {
+struct ClientNumbers {
     /// The first number that no client had.
     free: u64,
     /// The first number assigned to a name.
     given_from: u64,
     given: HashMap<String, u64>,
     /// Names in the order of their numbers, the first few.
-    told: Vec<String>,
+    listed: Vec<String>,
 }
 
-impl Clients {
+impl ClientNumbers {
     fn numbered(&mut self, number: u64) -> u64 {
         if self.given.is_empty() {
             self.free = self.free.max(number.saturating_add(1));
@@ -86,8 +86,8 @@ impl Clients {
         if let Some(known) = self.given.get(&name) {
             return *known;
         }
-        if self.told.len() < CLIENTS_TOLD {
-            self.told.push(name.clone());
+        if self.listed.len() < LISTED_CLIENTS_LIMIT {
+            self.listed.push(name.clone());
         }
         self.given.insert(name, self.free);
         self.free = self.free.saturating_add(1);
@@ -96,7 +96,7 @@ impl Clients {
 
     fn remark(&self) -> Option<String> {
         let shown: Vec<String> = (self.given_from..)
-            .zip(&self.told)
+            .zip(&self.listed)
             .map(|(number, name)| format!("{name} is process {number}"))
             .collect();
         let more = match self.given.len() > shown.len() {
@@ -119,8 +119,8 @@ pub(super) struct Assembler {
     odd_times: u64,
     odd_time: Option<Value>,
     without_process: u64,
-    nameless: Nameless,
-    clients: Clients,
+    nameless: ValueMatcher,
+    clients: ClientNumbers,
     /// Named processes that have only `info` events, and the count of those events.
     others: BTreeSet<String>,
     of_others: u64,
@@ -149,7 +149,7 @@ impl Assembler {
 
     /// Returns the next event's index and time, filling in missing ones.
     pub fn stamp(&mut self, index: Option<u64>, time_ns: Option<u64>) -> Stamp {
-        let place = self.count;
+        let position = self.count;
         self.count += 1;
         let next = self.last_index.map_or(0, |last| last + 1);
         let index = match index {
@@ -164,7 +164,7 @@ impl Assembler {
         self.without_time += u64::from(time_ns.is_none());
         Stamp {
             index,
-            time_ns: time_ns.unwrap_or(place),
+            time_ns: time_ns.unwrap_or(position),
         }
     }
 
@@ -189,7 +189,7 @@ impl Assembler {
             None => fields.value,
         };
         let process = match fields.process {
-            Some(Value::Null) | None => self.stand_in(event_type, &f, &value)?,
+            Some(Value::Null) | None => self.infer_process(event_type, &f, &value)?,
             Some(process) => self.process(process, event_type)?,
         };
         let time = match fields.time {
@@ -286,7 +286,7 @@ impl Assembler {
             },
             Value::String(name) if is_info && !self.clients.given.contains_key(&name) => {
                 self.of_others += 1;
-                if self.others.len() <= NAMES_TOLD {
+                if self.others.len() <= LISTED_NAMES_LIMIT {
                     self.others.insert(name);
                 }
                 Ok(Process::Nemesis)
@@ -297,7 +297,7 @@ impl Assembler {
         }
     }
 
-    fn stand_in(
+    fn infer_process(
         &mut self,
         event_type: EventType,
         f: &Arc<str>,
@@ -368,15 +368,19 @@ fn without_process(without: u64, ambiguous: u64) -> String {
 
 /// The remark about events of non-client processes.
 fn of_others(events: u64, names: &BTreeSet<String>) -> String {
-    let told: Vec<&str> = names.iter().take(NAMES_TOLD).map(String::as_str).collect();
-    let more = if names.len() > NAMES_TOLD {
+    let listed: Vec<&str> = names
+        .iter()
+        .take(LISTED_NAMES_LIMIT)
+        .map(String::as_str)
+        .collect();
+    let more = if names.len() > LISTED_NAMES_LIMIT {
         " and others"
     } else {
         ""
     };
     format!(
         "{events} events are of {}{more}: all of type info, so they are treated as nemesis events and not checked",
-        told.join(", ")
+        listed.join(", ")
     )
 }
 

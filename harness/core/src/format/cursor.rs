@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::edn::Reader;
+use super::edn::EdnReader;
 use crate::huge;
 
 /// This many digits always fit in an `i64`.
@@ -113,8 +113,12 @@ impl<'a> Cursor<'a> {
 
     /// Whether a token ends here.
     fn ended(&self) -> bool {
-        self.peek()
-            .is_none_or(|byte| matches!(CLASSES[usize::from(byte)], Class::Space | Class::Close))
+        self.peek().is_none_or(|byte| {
+            matches!(
+                CLASSES[usize::from(byte)],
+                ByteClass::Space | ByteClass::Close
+            )
+        })
     }
 
     /// The text of a plain keyword or string: letters, digits, and `-`, `_`, `.`, `/` within.
@@ -156,7 +160,7 @@ impl<'a> Cursor<'a> {
     pub fn value(&mut self) -> Option<Value> {
         match self.syntax {
             Syntax::Edn => {
-                let mut reader = Reader::starting_at(self.bytes, self.at);
+                let mut reader = EdnReader::starting_at(self.bytes, self.at);
                 let value = reader.next_value().ok()??;
                 self.at = reader.offset();
                 Some(value)
@@ -164,7 +168,7 @@ impl<'a> Cursor<'a> {
             Syntax::Json => {
                 let start = self.at;
                 let value: Value = self.json()?;
-                Some(huge::kept(&self.bytes[start..self.at], value))
+                Some(huge::preserve_integers(&self.bytes[start..self.at], value))
             }
         }
     }
@@ -181,7 +185,7 @@ impl<'a> Cursor<'a> {
 
 /// Byte classes for [`value_end`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Class {
+enum ByteClass {
     Plain,
     /// Ends a token.
     Space,
@@ -192,19 +196,19 @@ enum Class {
     Odd,
 }
 
-static CLASSES: [Class; 256] = {
-    let mut classes = [Class::Plain; 256];
+static CLASSES: [ByteClass; 256] = {
+    let mut classes = [ByteClass::Plain; 256];
     let mut at = 0;
     while at < 256 {
         #[expect(clippy::cast_possible_truncation, reason = "below 256")]
         let byte = at as u8;
         classes[at] = match byte {
-            b' ' | b',' | b'\n' | b'\r' | b'\t' => Class::Space,
-            b'[' | b'{' | b'(' => Class::Open,
-            b']' | b'}' | b')' => Class::Close,
-            b'"' => Class::Quote,
-            b';' | b'\\' | b'#' | b'^' => Class::Odd,
-            _ => Class::Plain,
+            b' ' | b',' | b'\n' | b'\r' | b'\t' => ByteClass::Space,
+            b'[' | b'{' | b'(' => ByteClass::Open,
+            b']' | b'}' | b')' => ByteClass::Close,
+            b'"' => ByteClass::Quote,
+            b';' | b'\\' | b'#' | b'^' => ByteClass::Odd,
+            _ => ByteClass::Plain,
         };
         at += 1;
     }
@@ -215,13 +219,13 @@ static CLASSES: [Class; 256] = {
 pub(super) fn value_end(cursor: &mut Cursor<'_>) -> Option<usize> {
     let first = CLASSES[usize::from(cursor.peek()?)];
     match first {
-        Class::Open => {}
-        Class::Quote => {
+        ByteClass::Open => {}
+        ByteClass::Quote => {
             string_end(cursor)?;
             cursor.at += 1;
             return cursor.ended().then_some(cursor.at);
         }
-        Class::Plain => {
+        ByteClass::Plain => {
             while !cursor.ended() {
                 cursor.at += 1;
                 if cursor.peek().is_some_and(|byte| b"\"[({;".contains(&byte)) {
@@ -230,22 +234,22 @@ pub(super) fn value_end(cursor: &mut Cursor<'_>) -> Option<usize> {
             }
             return Some(cursor.at);
         }
-        Class::Space | Class::Close | Class::Odd => return None,
+        ByteClass::Space | ByteClass::Close | ByteClass::Odd => return None,
     }
     let mut depth = 0_usize;
     loop {
         match CLASSES[usize::from(cursor.peek()?)] {
-            Class::Plain | Class::Space => {}
-            Class::Open => depth += 1,
-            Class::Close => {
+            ByteClass::Plain | ByteClass::Space => {}
+            ByteClass::Open => depth += 1,
+            ByteClass::Close => {
                 depth -= 1;
                 if depth == 0 {
                     cursor.at += 1;
                     return Some(cursor.at);
                 }
             }
-            Class::Quote => string_end(cursor)?,
-            Class::Odd => return None,
+            ByteClass::Quote => string_end(cursor)?,
+            ByteClass::Odd => return None,
         }
         cursor.at += 1;
     }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{
     FormatError,
     sessions::WITHOUT_TIMES,
-    write::{NO_NUMBER, Sessions, Unsayable, transactions, unsayable},
+    write::{NO_NUMBER, SessionTexts, Unrepresentable, transactions, unrepresentable},
 };
 use crate::event::{Event, EventType, Process};
 
@@ -44,7 +44,7 @@ fn is_key(byte: u8) -> bool {
 pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatError> {
     let mut events = Vec::new();
     let mut session = 0;
-    let mut text = Text { bytes, at: 0 };
+    let mut text = DbcopParser { bytes, at: 0 };
     let f: Arc<str> = Arc::from("txn");
     // Comments and session separators are allowed only at the start of a line.
     let mut fresh = true;
@@ -68,7 +68,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
             }
             b'[' => {
                 fresh = false;
-                let (asked, told) = text.transaction()?;
+                let (input, output) = text.transaction()?;
                 let committed = text.peek() != Some(b'!');
                 text.at += usize::from(!committed);
                 let end = if committed {
@@ -76,11 +76,11 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
                 } else {
                     EventType::Fail
                 };
-                for (event_type, value) in [(EventType::Invoke, asked), (end, told)] {
-                    let place = events.len() as u64;
+                for (event_type, value) in [(EventType::Invoke, input), (end, output)] {
+                    let position = events.len() as u64;
                     events.push(Event {
-                        index: place,
-                        time_ns: place,
+                        index: position,
+                        time_ns: position,
                         process: Process::Client(session),
                         node: None,
                         event_type,
@@ -96,12 +96,12 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
     Ok((events, vec![WITHOUT_TIMES.to_owned()]))
 }
 
-struct Text<'a> {
+struct DbcopParser<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-impl Text<'_> {
+impl DbcopParser<'_> {
     fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
     }
@@ -124,15 +124,15 @@ impl Text<'_> {
 
     /// Returns the micro-operations of the invocation and of the completion.
     fn transaction(&mut self) -> Result<(Vec<Value>, Vec<Value>), FormatError> {
-        let (mut asked, mut told) = (Vec::new(), Vec::new());
+        let (mut input, mut output) = (Vec::new(), Vec::new());
         self.at += 1;
         loop {
             while matches!(self.peek(), Some(b' ' | b'\t')) {
                 self.at += 1;
             }
-            if self.peek() == Some(b']') && !told.is_empty() {
+            if self.peek() == Some(b']') && !output.is_empty() {
                 self.at += 1;
-                return Ok((asked, told));
+                return Ok((input, output));
             }
             let key = self.key()?;
             let operator = self.bytes.get(self.at..self.at + 2);
@@ -152,12 +152,12 @@ impl Text<'_> {
                 return Err(self.wrong("expected a space or the end of the transaction"));
             }
             let name = if write { "w" } else { "r" };
-            asked.push(json!([
+            input.push(json!([
                 name,
                 key,
                 if write { &value } else { &Value::Null }
             ]));
-            told.push(json!([name, key, value]));
+            output.push(json!([name, key, value]));
         }
     }
 
@@ -196,14 +196,14 @@ impl Text<'_> {
 ///
 /// # Errors
 /// If the format cannot represent the history.
-pub fn write(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
-    let mut sessions = Sessions::default();
+pub fn write(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
+    let mut sessions = SessionTexts::default();
     for (event, committed) in transactions(events)? {
         let mut steps = Vec::new();
         for step in event.value.as_array().into_iter().flatten() {
-            match said(step, committed) {
-                Some(said) => steps.extend(said),
-                None => return unsayable(event, NO_NUMBER),
+            match encode_step(step, committed) {
+                Some(expected_text) => steps.extend(expected_text),
+                None => return unrepresentable(event, NO_NUMBER),
             }
         }
         if steps.is_empty() {
@@ -217,7 +217,7 @@ pub fn write(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
 }
 
 /// Encodes a micro-operation. `Some(None)`: an uncommitted read, which is omitted. `None`: not representable.
-fn said(step: &Value, committed: bool) -> Option<Option<String>> {
+fn encode_step(step: &Value, committed: bool) -> Option<Option<String>> {
     let [name, key, value] = step.as_array().map_or(&[][..], Vec::as_slice) else {
         return None;
     };
@@ -240,7 +240,7 @@ mod tests {
     use crate::format::{Format, read_events};
 
     #[test]
-    fn there_and_back() {
+    fn round_trip() {
         let text = "[x:=1 3:=2]\n[x==1 y==?]\n[x:=3]!\n---\n[3==2 _a1==7]\n";
         let loose = "// one\n[x:=1  3:=2 ][x==1 y==?]\n\n [x:=3]! \n--\t\n// two\n[3==2 _a1==7]";
         for given in [text, loose] {
@@ -259,8 +259,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_located() {
-        for (text, said) in [
+    fn errors_have_line_and_column() {
+        for (text, expected_text) in [
             ("[x:=1]\n[x=2]\n", "line 2, column 3: expected := or =="),
             ("[]\n", "line 1, column 2: expected a key"),
             ("[x==?1]\n", "line 1, column 6: expected a space"),
@@ -270,16 +270,16 @@ mod tests {
             ("[x:=1", "line 1, column 6: expected a space"),
             ("// nothing\n", "no operation found"),
         ] {
-            let told = read_events(text.as_bytes(), Format::Dbcop)
+            let output = read_events(text.as_bytes(), Format::Dbcop)
                 .map_err(|error| error.to_string())
                 .err()
                 .unwrap_or_default();
-            assert!(told.starts_with(said), "{text:?}: {told}");
+            assert!(output.starts_with(expected_text), "{text:?}: {output}");
         }
     }
 
     #[test]
-    fn what_cannot_be_said_is_refused() {
+    fn unrepresentable_events_are_refused() {
         let event = |event_type, f: &str, value: Value| Event {
             index: 7,
             time_ns: 0,
@@ -299,8 +299,8 @@ mod tests {
             event(EventType::Ok, "txn", json!([["w", "a b", 2]])),
             event(EventType::Ok, "txn", json!([["w", 1, -2]])),
         ] {
-            let told = write(&[one], &mut Vec::new());
-            assert_eq!(told.map_err(|error| error.index), Err(7));
+            let output = write(&[one], &mut Vec::new());
+            assert_eq!(output.map_err(|error| error.index), Err(7));
         }
     }
 }

@@ -16,7 +16,7 @@ use super::{Format, dbcop, sessions, text};
 use crate::history;
 
 /// The UTF-8 byte order mark.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+const BOM: &[u8] = b"\xef\xbb\xbf";
 /// Size of the prefix that is searched for keywords.
 const HEAD_BYTES: usize = 4096;
 /// Bytes of other lines that may come before the first operation in a log.
@@ -27,12 +27,12 @@ const LOG_WORD: &str = "jepsen.util - ";
 
 /// Strips a UTF-8 byte order mark.
 #[must_use]
-pub fn without_mark(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(MARK).unwrap_or(bytes)
+pub fn strip_bom(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix(BOM).unwrap_or(bytes)
 }
 
 /// Recognizes compressed and UTF-16 input. Returns a description and a remedy.
-pub(crate) fn no_text(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
+pub(crate) fn detect_non_utf8(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     Some(match bytes {
         [0x1f, 0x8b, ..] => ("compressed by gzip", "gunzip it first"),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => ("compressed by zstd", "unzstd it first"),
@@ -48,14 +48,14 @@ pub(crate) fn no_text(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
 
 /// See [`Format::detect`].
 pub(super) fn detect(bytes: &[u8]) -> Format {
-    let start = without_mark(bytes).trim_ascii_start();
+    let start = strip_bom(bytes).trim_ascii_start();
     let head = &start[..start.len().min(HEAD_BYTES)];
     let contains = |text: &str| holds(head, text);
-    let telling = behind_rules(start);
-    if let Some(plume) = sessions::detect(telling) {
+    let content = skip_separators(start);
+    if let Some(plume) = sessions::detect(content) {
         return if plume { Format::Plume } else { Format::Awdit };
     }
-    if dbcop::detect(telling) {
+    if dbcop::detect(content) {
         return Format::Dbcop;
     }
     if is_header(first_line(head)) {
@@ -106,7 +106,7 @@ fn is_header(line: &[u8]) -> bool {
 }
 
 /// Skips leading separator lines and comments.
-fn behind_rules(text: &[u8]) -> &[u8] {
+fn skip_separators(text: &[u8]) -> &[u8] {
     let mut rest = text;
     // Other lines may be as long as the text.
     while let Some(b'-' | b'=' | b'/') = rest.first() {
@@ -137,8 +137,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_text_is_told_with_its_mend() {
-        for (bytes, told) in [
+    fn non_utf8_input_is_reported_with_a_remedy() {
+        for (bytes, expected) in [
             (
                 &b"\x1f\x8b\x08"[..],
                 "this is compressed by gzip, not a text in UTF-8: gunzip it first",
@@ -150,10 +150,10 @@ mod tests {
         ] {
             for (format, _) in Format::ALL {
                 let error = super::super::read_events(bytes, format).unwrap_err();
-                assert!(error.to_string().starts_with(told), "{error}");
+                assert!(error.to_string().starts_with(expected), "{error}");
             }
         }
-        assert_eq!(no_text(b"{:process 0}"), None);
+        assert_eq!(detect_non_utf8(b"{:process 0}"), None);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::{DEPTH_LIMIT, FormatError};
 
 /// Reads forms one after another.
 #[derive(Clone, Debug)]
-pub struct Reader<'a> {
+pub struct EdnReader<'a> {
     bytes: &'a [u8],
     at: usize,
     /// Nesting depth of discarded forms and metadata.
@@ -45,7 +45,7 @@ impl EdnError {
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> EdnReader<'a> {
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self::starting_at(bytes, 0)
@@ -109,7 +109,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Takes the byte that [`Reader::peek`] gave.
+    /// Takes the byte that [`EdnReader::peek`] gave.
     pub fn skip_byte(&mut self) {
         self.at += 1;
     }
@@ -488,17 +488,17 @@ mod tests {
             ("true", json!(true)),
         ];
         for (text, expected) in table {
-            let got = Reader::new(text.as_bytes()).next_value();
+            let got = EdnReader::new(text.as_bytes()).next_value();
             assert_eq!(got, Ok(Some(expected)), "{text}");
         }
     }
 
     #[test]
     fn errors_are_located_and_torn_text_is_told_apart() {
-        let torn = Reader::new(b"{:a [1 2").next_value().unwrap_err();
+        let torn = EdnReader::new(b"{:a [1 2").next_value().unwrap_err();
         assert!(torn.torn);
         let bytes = b"{:a 1}\n  ]";
-        let mut reader = Reader::new(bytes);
+        let mut reader = EdnReader::new(bytes);
         reader.next_value().unwrap();
         let wrong = reader.next_value().unwrap_err();
         assert!(!wrong.torn);
@@ -508,11 +508,11 @@ mod tests {
         );
         for opening in ["[", "#_", "^", "^[#_"] {
             let deep = opening.repeat(100_000);
-            let error = Reader::new(deep.as_bytes()).next_value().unwrap_err();
+            let error = EdnReader::new(deep.as_bytes()).next_value().unwrap_err();
             assert!(!error.torn, "{opening}: {}", error.detail);
         }
         for odd in ["5b464ce8", "0x", "0x+1", "[#object[a] 5b]"] {
-            let told = Reader::new(odd.as_bytes()).next_value().unwrap_err();
+            let told = EdnReader::new(odd.as_bytes()).next_value().unwrap_err();
             assert_eq!(told.detail, "not a number", "{odd}");
         }
     }

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use super::{
     FormatError,
     assemble::{Assembler, Fields},
-    edn::{EdnError, Reader},
+    edn::{EdnError, EdnReader},
 };
 use crate::{
     event::{Event, OpError, Process},
-    history::without_place,
+    history::without_position,
     huge,
 };
 
@@ -18,10 +18,10 @@ pub(super) const TORN: &str = "the text ends within a form; what was torn was le
 
 /// Reads maps, bare or within one vector or list.
 pub(super) fn read_edn(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = EdnReader::new(bytes);
     let mut assembler = Assembler::default();
     let mut torn = false;
-    let mut around = Around::default();
+    let mut around = EnclosingBrackets::default();
     loop {
         let found = around
             .find(&mut reader)
@@ -50,11 +50,11 @@ pub(super) fn read_edn(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), Format
 
 /// The closing brackets of the vectors and lists that enclose the operations.
 #[derive(Default)]
-pub(super) struct Around(Vec<u8>);
+pub(super) struct EnclosingBrackets(Vec<u8>);
 
-impl Around {
+impl EnclosingBrackets {
     /// To the next operation's opening brace; false at the end.
-    pub fn find(&mut self, reader: &mut Reader<'_>) -> Result<bool, EdnError> {
+    pub fn find(&mut self, reader: &mut EdnReader<'_>) -> Result<bool, EdnError> {
         let open = &mut self.0;
         loop {
             reader.skip_tags()?;
@@ -82,7 +82,7 @@ impl Around {
 }
 
 /// The fields of the operation at the reader.
-pub(super) fn operation(reader: &mut Reader<'_>) -> Result<Fields, EdnError> {
+pub(super) fn operation(reader: &mut EdnReader<'_>) -> Result<Fields, EdnError> {
     reader.skip_byte();
     let mut fields = Fields::default();
     loop {
@@ -190,7 +190,7 @@ pub(super) fn object(bytes: &[u8], at: usize) -> Result<Option<(Fields, usize)>,
         None => Ok(None),
         Some(Ok(item)) => {
             let end = at + one.byte_offset();
-            let item = huge::kept(&bytes[at..end], item);
+            let item = huge::preserve_integers(&bytes[at..end], item);
             Ok(Some((json_fields(item), end)))
         }
         Some(Err(error)) if error.is_eof() => Ok(None),
@@ -206,7 +206,7 @@ fn located(bytes: &[u8], at: usize, error: &serde_json::Error) -> FormatError {
         .map(<[u8]>::len)
         .sum();
     let offset = at + before + error.column().saturating_sub(1);
-    FormatError::at(bytes, offset, without_place(error))
+    FormatError::at(bytes, offset, without_position(error))
 }
 
 fn json_fields(item: Value) -> Fields {
@@ -283,19 +283,19 @@ pub fn encode_edn_event(event: &Event, into: &mut Vec<u8>) {
 /// `[[:append 1 2] [:r 1 nil]]`: the heads are keywords.
 pub(super) fn steps(items: &[Value], into: &mut Vec<u8>) {
     into.push(b'[');
-    for (place, item) in items.iter().enumerate() {
-        if place > 0 {
+    for (index, item) in items.iter().enumerate() {
+        if index > 0 {
             into.push(b' ');
         }
         match item {
             Value::Array(parts) => {
                 into.push(b'[');
-                for (place, part) in parts.iter().enumerate() {
-                    if place > 0 {
+                for (index, part) in parts.iter().enumerate() {
+                    if index > 0 {
                         into.push(b' ');
                     }
                     match part {
-                        Value::String(head) if place == 0 => name(head, into),
+                        Value::String(head) if index == 0 => name(head, into),
                         other => form(other, into),
                     }
                 }
@@ -321,8 +321,8 @@ pub(super) fn form(value: &Value, into: &mut Vec<u8>) {
         Value::String(text) => string(text, into),
         Value::Array(items) => {
             into.push(b'[');
-            for (place, item) in items.iter().enumerate() {
-                if place > 0 {
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
                     into.push(b' ');
                 }
                 form(item, into);
@@ -331,8 +331,8 @@ pub(super) fn form(value: &Value, into: &mut Vec<u8>) {
         }
         Value::Object(map) => {
             into.push(b'{');
-            for (place, (key, item)) in map.iter().enumerate() {
-                if place > 0 {
+            for (index, (key, item)) in map.iter().enumerate() {
+                if index > 0 {
                     into.extend_from_slice(b", ");
                 }
                 if key
@@ -402,21 +402,22 @@ mod tests {
     fn a_torn_array_keeps_what_is_whole() {
         let (count, remarks) = read(WHOLE).unwrap_or_default();
         assert_eq!(count, 2);
-        let said = |remarks: &[String]| remarks.iter().any(|remark| remark.contains("torn"));
-        assert!(!said(&remarks));
+        let reports_torn =
+            |remarks: &[String]| remarks.iter().any(|remark| remark.contains("torn"));
+        assert!(!reports_torn(&remarks));
         let ends: Vec<usize> = WHOLE.match_indices('}').map(|(at, _)| at + 1).collect();
         let closed = WHOLE.rfind(']').map_or(0, |at| at + 1);
         for end in 2..closed {
             let (count, remarks) = read(&WHOLE[..end]).unwrap_or((9, Vec::new()));
             let whole = ends.iter().filter(|at| **at <= end).count();
             assert_eq!(count, whole, "{:?}", &WHOLE[..end]);
-            assert!(said(&remarks), "{:?}", &WHOLE[..end]);
+            assert!(reports_torn(&remarks), "{:?}", &WHOLE[..end]);
         }
         assert_eq!(read("[]").map(|(count, _)| count), Ok(0));
     }
 
     #[test]
-    fn what_is_wrong_in_an_array_is_located() {
+    fn array_errors_have_line_and_column() {
         let ok = WHOLE.replace("\"ok\"", "\"oops\"");
         for (text, error) in [
             (
@@ -431,10 +432,10 @@ mod tests {
             ("[{},]", "line 1, column "),
             (&*ok, "line 3, column 3: "),
         ] {
-            let told = read(text).unwrap_err();
+            let message = read(text).unwrap_err();
             assert!(
-                told.contains(error) && !told.contains(" at line "),
-                "{text}: {told}"
+                message.contains(error) && !message.contains(" at line "),
+                "{text}: {message}"
             );
         }
     }

@@ -49,13 +49,13 @@ use crate::{
     verdict::{Budget, Exhausted, Unlimited},
 };
 
-pub use crate::pieces::lines_about;
+pub use crate::pieces::estimate_lines;
 pub use cursor::{Cursor, Syntax};
-pub(crate) use detect::no_text;
-pub use detect::without_mark;
+pub(crate) use detect::detect_non_utf8;
+pub use detect::strip_bom;
 pub use jepsen::{encode_edn_event, encode_json_event};
 pub use porcupine::MISMATCH;
-pub use write::{Unsayable, write};
+pub use write::{Unrepresentable, write};
 
 /// Maximum nesting depth.
 pub const DEPTH_LIMIT: usize = 64;
@@ -165,7 +165,7 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
 }
 
 /// Line and column of an offset, from 1.
-fn place(bytes: &[u8], offset: usize) -> (usize, usize) {
+fn line_and_column(bytes: &[u8], offset: usize) -> (usize, usize) {
     let before = &bytes[..offset.min(bytes.len())];
     let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
     let column = 1 + before
@@ -179,7 +179,7 @@ fn place(bytes: &[u8], offset: usize) -> (usize, usize) {
 impl FormatError {
     /// A syntax error at a byte offset.
     pub(crate) fn at(bytes: &[u8], offset: usize, detail: impl Into<String>) -> Self {
-        let (line, column) = place(bytes, offset);
+        let (line, column) = line_and_column(bytes, offset);
         Self::Syntax {
             line,
             column,
@@ -200,14 +200,14 @@ pub fn spend_for_events(
     text: &[u8],
 ) -> Result<(), Exhausted> {
     budget.spend(memory_bytes).inspect_err(|_| {
-        let share = lines_about(text) as f64 / events.max(1) as f64;
+        let share = estimate_lines(text) as f64 / events.max(1) as f64;
         let pages = text.len().min(raw::CONSUMED_EVERY_BYTES) as u64;
         let _ = budget.spend((memory_bytes as f64 * share.max(1.0)) as u64 + pages);
     })
 }
 
 fn refuse_no_text(bytes: &[u8]) -> Result<(), FormatError> {
-    match no_text(bytes) {
+    match detect_non_utf8(bytes) {
         Some((what, mend)) => Err(FormatError::NoText { what, mend }),
         None => Ok(()),
     }
@@ -216,7 +216,7 @@ fn refuse_no_text(bytes: &[u8]) -> Result<(), FormatError> {
 /// Returns the events in order, and remarks for the user. Ignores a byte order mark.
 pub fn read_events(bytes: &[u8], format: Format) -> Result<(Vec<Event>, Vec<String>), FormatError> {
     refuse_no_text(bytes)?;
-    let bytes = without_mark(bytes);
+    let bytes = strip_bom(bytes);
     let (events, remarks) = match format {
         Format::Ours => history::decode_events(bytes)?,
         Format::Edn | Format::PorcupineKv => jepsen::read_edn(bytes)?,

@@ -26,20 +26,20 @@ use crate::event::EventType;
 
 /// Invocations without a process that are still open.
 #[derive(Default)]
-pub(super) struct Nameless {
+pub(super) struct ValueMatcher {
     next: u64,
     /// By kind of operation, by the text of the argument.
-    open: HashMap<Arc<str>, HashMap<String, Group>>,
+    open: HashMap<Arc<str>, HashMap<String, EqualInvocations>>,
     ambiguous: u64,
 }
 
 /// Invocations with equal arguments, oldest first.
-struct Group {
+struct EqualInvocations {
     value: Value,
     processes: VecDeque<u64>,
 }
 
-impl Nameless {
+impl ValueMatcher {
     /// Completions that may have ended another invocation.
     pub fn ambiguous(&self) -> u64 {
         self.ambiguous
@@ -50,10 +50,12 @@ impl Nameless {
         let process = self.next;
         self.next += 1;
         let open = self.open.entry(Arc::clone(f)).or_default();
-        let group = open.entry(value.to_string()).or_insert_with(|| Group {
-            value: value.clone(),
-            processes: VecDeque::new(),
-        });
+        let group = open
+            .entry(value.to_string())
+            .or_insert_with(|| EqualInvocations {
+                value: value.clone(),
+                processes: VecDeque::new(),
+            });
         group.processes.push_back(process);
         process
     }
@@ -76,13 +78,14 @@ impl Nameless {
 }
 
 /// Returns the group that a completion belongs to, and whether the match is ambiguous.
-fn choose(open: &HashMap<String, Group>, value: &Value) -> Option<(String, bool)> {
-    let uncertain = |group: &Group| group.processes.len() > 1 && asks(&group.value);
+fn choose(open: &HashMap<String, EqualInvocations>, value: &Value) -> Option<(String, bool)> {
+    let uncertain =
+        |group: &EqualInvocations| group.processes.len() > 1 && contains_null(&group.value);
     let same = value.to_string();
     if let Some(group) = open.get(&same) {
         return Some((same, uncertain(group)));
     }
-    let youngest = |fits: &dyn Fn(&Group) -> bool| {
+    let youngest = |fits: &dyn Fn(&EqualInvocations) -> bool| {
         let mut fitting = open.iter().filter(|(_, group)| fits(group));
         let first = fitting.next()?;
         let mut chosen = first;
@@ -95,30 +98,30 @@ fn choose(open: &HashMap<String, Group>, value: &Value) -> Option<(String, bool)
         }
         Some((chosen.0.clone(), many || uncertain(chosen.1)))
     };
-    youngest(&|group| answers(&group.value, value)).or_else(|| youngest(&|_| true))
+    youngest(&|group| fills_in(&group.value, value)).or_else(|| youngest(&|_| true))
 }
 
 /// Whether an argument contains a null for the result to fill in.
-fn asks(value: &Value) -> bool {
+fn contains_null(value: &Value) -> bool {
     match value {
         Value::Null => true,
-        Value::Array(items) => items.iter().any(asks),
+        Value::Array(items) => items.iter().any(contains_null),
         _ => false,
     }
 }
 
 /// Whether a result is the argument with its nulls filled in.
-fn answers(asked: &Value, told: &Value) -> bool {
-    match (asked, told) {
+fn fills_in(input: &Value, output: &Value) -> bool {
+    match (input, output) {
         (Value::Null, _) => true,
-        (Value::Array(asked), Value::Array(told)) => {
-            asked.len() == told.len()
-                && asked
+        (Value::Array(input), Value::Array(output)) => {
+            input.len() == output.len()
+                && input
                     .iter()
-                    .zip(told)
-                    .all(|(one, other)| answers(one, other))
+                    .zip(output)
+                    .all(|(one, other)| fills_in(one, other))
         }
-        _ => asked == told,
+        _ => input == output,
     }
 }
 
@@ -129,13 +132,13 @@ mod tests {
     use super::*;
 
     /// Invokes and completes the values in order. Returns the matched processes and the ambiguous count.
-    fn ended(asked: &[Value], told: &[(EventType, Value)]) -> (Vec<Option<u64>>, u64) {
-        let mut nameless = Nameless::default();
+    fn ended(input: &[Value], output: &[(EventType, Value)]) -> (Vec<Option<u64>>, u64) {
+        let mut nameless = ValueMatcher::default();
         let f: Arc<str> = Arc::from("f");
-        for value in asked {
+        for value in input {
             nameless.invoke(&f, value);
         }
-        let ended = told
+        let ended = output
             .iter()
             .map(|(kind, value)| nameless.complete(*kind, "f", value))
             .collect();
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn values_tell_what_is_ended() {
+    fn completions_match_by_value() {
         use EventType::{Fail, Info, Ok};
         let txn = |key: u32, read: Value| json!([["append", 1, 2], ["r", key, read]]);
         let table = [
@@ -219,12 +222,12 @@ mod tests {
                 1,
             ),
         ];
-        for (asked, told, expected, uncertain) in table {
+        for (input, output, expected, uncertain) in table {
             let expected = expected.into_iter().map(Some).collect();
             assert_eq!(
-                ended(&asked, &told),
+                ended(&input, &output),
                 (expected, uncertain),
-                "{asked:?} {told:?}"
+                "{input:?} {output:?}"
             );
         }
         assert_eq!(ended(&[], &[(Ok, json!(1))]), (vec![None], 0));

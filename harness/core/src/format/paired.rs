@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use super::{
     Format, FormatError,
-    edn::Reader,
-    jepsen::{Around, each_object, object, operation},
+    edn::EdnReader,
+    jepsen::{EnclosingBrackets, each_object, object, operation},
     porcupine,
     raw::{Head, Payload, each_event, each_event_ahead},
     spend_for_events, text,
@@ -39,13 +39,13 @@ pub(super) fn read(
         remarks,
         Err(FormatError::History(HistoryError::Pairing { .. }))
     );
-    if unpaired && !pass.begins && !begins_any(text)? {
+    if unpaired && !pass.saw_invocation && !has_invocation(text)? {
         pass = Pass::new(text, budget);
-        pass.answers_alone = true;
+        pass.completions_only = true;
         remarks = pass.read(threads);
     }
     let mut remarks = remarks.map_err(|error| pass.located(error))?;
-    if pass.answers_alone {
+    if pass.completions_only {
         remarks.push(format!(
             "none of {} events is an invocation: each is treated as an instantaneous operation, with new indices. Nothing is concurrent then, so a real-time violation may be false",
             pass.event_count
@@ -57,14 +57,14 @@ pub(super) fn read(
 }
 
 /// Whether there is any client invocation.
-fn begins_any(text: &HistoryText) -> Result<bool, FormatError> {
+fn has_invocation(text: &HistoryText) -> Result<bool, FormatError> {
     let mut begins = false;
-    let mut look = |head: Head, _: Payload<'_>| {
+    let mut visit = |head: Head, _: Payload<'_>| {
         begins |= head.process != Process::Nemesis && head.event_type == EventType::Invoke;
         Ok(())
     };
     let mut release = |end| text.release(0..end);
-    each_event(text.bytes(), text.format(), &mut look, &mut release)?;
+    each_event(text.bytes(), text.format(), &mut visit, &mut release)?;
     Ok(begins)
 }
 
@@ -73,9 +73,9 @@ struct Pass<'a> {
     text: &'a Arc<HistoryText>,
     budget: &'a dyn Budget,
     /// There are no invocations, so one is synthesized for each completion.
-    answers_alone: bool,
+    completions_only: bool,
     /// Whether a client invocation was read.
-    begins: bool,
+    saw_invocation: bool,
     event_count: usize,
     next_index: u64,
     pairing: Pairing,
@@ -86,8 +86,8 @@ impl<'a> Pass<'a> {
         Self {
             text,
             budget,
-            answers_alone: false,
-            begins: false,
+            completions_only: false,
+            saw_invocation: false,
             event_count: 0,
             next_index: 0,
             pairing: Pairing::default(),
@@ -122,8 +122,8 @@ impl<'a> Pass<'a> {
     fn push(&mut self, head: Head, value: LazyValue) -> Result<(), HistoryError> {
         self.event_count += 1;
         let is_client = head.process != Process::Nemesis;
-        self.begins |= is_client && head.event_type == EventType::Invoke;
-        if !self.answers_alone {
+        self.saw_invocation |= is_client && head.event_type == EventType::Invoke;
+        if !self.completions_only {
             return self.pairing.push(head, value);
         }
         if is_client {
@@ -192,7 +192,7 @@ fn of_lines(bytes: &[u8], number: usize) -> Option<usize> {
 }
 
 fn of_forms(bytes: &[u8], number: usize) -> Option<usize> {
-    let (mut reader, mut around) = (Reader::new(bytes), Around::default());
+    let (mut reader, mut around) = (EdnReader::new(bytes), EnclosingBrackets::default());
     for _ in 0..number {
         around.find(&mut reader).ok()?.then_some(())?;
         operation(&mut reader).ok()?;
@@ -270,7 +270,7 @@ mod tests {
             {:type :info, :process :nemesis, :f :kill}
             {:type :fail, :process 0, :f :read, :value nil, :error :busy}";
         let history = read(text.as_bytes(), Format::Edn).unwrap();
-        let told: Vec<_> = history
+        let actual: Vec<_> = history
             .operations
             .iter()
             .map(|one| {
@@ -282,11 +282,11 @@ mod tests {
                 )
             })
             .collect();
-        assert_eq!(told, [(0, 9, Some(1), "ok"), (3, 2, Some(4), "fail")]);
+        assert_eq!(actual, [(0, 9, Some(1), "ok"), (3, 2, Some(4), "fail")]);
         assert_eq!(history.operations[0].input, history.operations[0].output);
         assert_eq!(history.nemesis.len(), 1);
-        let said = |remark: &String| remark.contains("Nothing is concurrent");
-        assert!(history.remarks.iter().any(said), "{:?}", history.remarks);
+        let warns = |remark: &String| remark.contains("Nothing is concurrent");
+        assert!(history.remarks.iter().any(warns), "{:?}", history.remarks);
         // One invocation is enough: the others are missing then.
         let one = format!("{{:type :invoke, :process 7, :f :write, :value 1}}\n{text}");
         let error = read(one.as_bytes(), Format::Edn).unwrap_err().to_string();

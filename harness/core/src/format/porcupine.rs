@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{
     FormatError,
     assemble::{Assembler, Fields},
-    edn::Reader,
+    edn::EdnReader,
     lines,
 };
 use crate::event::Event;
@@ -37,7 +37,7 @@ pub(super) fn read_etcd(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), Forma
             continue;
         };
         let form = |column: &str| -> Result<Value, FormatError> {
-            Reader::new(column.as_bytes())
+            EdnReader::new(column.as_bytes())
                 .next_value()
                 .map(Option::unwrap_or_default)
                 .map_err(|error| FormatError::at(bytes, start + body, error.detail))

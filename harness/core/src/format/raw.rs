@@ -13,16 +13,16 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-pub use ahead::{EachAhead, Usual, each_event_ahead};
-pub use payload::{Payload, Text};
-use usual::{Fields, Words, usual};
+pub use ahead::{EachAhead, FastPathLine, each_event_ahead};
+pub use payload::{Payload, ValueText};
+use usual::{BorrowedFields, FieldNames, parse_fast};
 
 use super::{
     Format, FormatError,
     assemble::{Assembler, Stamp},
     cursor::{Cursor, Syntax},
-    edn::{EdnError, Reader},
-    jepsen::{Around, each_object, json_remarks, object, operation},
+    edn::{EdnError, EdnReader},
+    jepsen::{EnclosingBrackets, each_object, json_remarks, object, operation},
 };
 use crate::{
     event::{Event, EventType, OpError, Process},
@@ -64,18 +64,24 @@ pub fn each_event<'a>(
     each: &mut Each<'_, 'a>,
     consumed: &mut dyn FnMut(usize),
 ) -> Result<Vec<String>, FormatError> {
-    let (mut names, mut assembler) = (Names::default(), Assembler::default());
+    let (mut names, mut assembler) = (NameCache::default(), Assembler::default());
     match format {
         Format::Ours => {
             let from = header_end(bytes)?;
-            ours(bytes, from, &mut names, each, &mut Progress::new(consumed))
+            ours(
+                bytes,
+                from,
+                &mut names,
+                each,
+                &mut ReadProgress::new(consumed),
+            )
         }
         Format::Edn => {
-            let mut progress = Progress::new(consumed);
+            let mut progress = ReadProgress::new(consumed);
             edn(bytes, 0, (&mut assembler, &mut names), each, &mut progress)
         }
         Format::JepsenJson => {
-            let mut progress = Progress::new(consumed);
+            let mut progress = ReadProgress::new(consumed);
             json(bytes, (&mut assembler, &mut names), each, &mut progress)
         }
         other => {
@@ -103,12 +109,12 @@ pub(crate) fn parts(event: Event) -> (Head, Value) {
 }
 
 /// Reports the current offset periodically.
-struct Progress<'p> {
+struct ReadProgress<'p> {
     consumed: &'p mut dyn FnMut(usize),
     next: usize,
 }
 
-impl<'p> Progress<'p> {
+impl<'p> ReadProgress<'p> {
     fn new(consumed: &'p mut dyn FnMut(usize)) -> Self {
         Self {
             consumed,
@@ -126,11 +132,11 @@ impl<'p> Progress<'p> {
 
 /// Interns names; most events share a few.
 #[derive(Default)]
-struct Names(Vec<Arc<str>>);
+struct NameCache(Vec<Arc<str>>);
 
 const NAMES_LIMIT: usize = 32;
 
-impl Names {
+impl NameCache {
     fn shared(&mut self, name: &[u8]) -> Arc<str> {
         if let Some(known) = self.0.iter().find(|known| known.as_bytes() == name) {
             return Arc::clone(known);
@@ -148,12 +154,12 @@ impl Names {
 fn edn<'a>(
     bytes: &'a [u8],
     from: usize,
-    (assembler, names): (&mut Assembler, &mut Names),
+    (assembler, names): (&mut Assembler, &mut NameCache),
     each: &mut Each<'_, 'a>,
-    progress: &mut Progress<'_>,
+    progress: &mut ReadProgress<'_>,
 ) -> Result<Vec<String>, FormatError> {
-    let mut around = Around::default();
-    let mut reader = Reader::starting_at(bytes, from);
+    let mut around = EnclosingBrackets::default();
+    let mut reader = EdnReader::starting_at(bytes, from);
     let mut torn = false;
     loop {
         // Usually the next line starts with its operation.
@@ -174,10 +180,12 @@ fn edn<'a>(
         let start = reader.offset();
         progress.at(start);
         let mut cursor = Cursor::new(bytes, start, Syntax::Edn);
-        if let Some((head, text)) = usual(&mut cursor, Words::Jepsens).and_then(|fields| {
-            let text = text(bytes, &fields, Syntax::Edn)?;
-            Some((stamped(&fields, assembler, names)?, text))
-        }) {
+        if let Some((head, text)) =
+            parse_fast(&mut cursor, FieldNames::Jepsens).and_then(|fields| {
+                let text = text(bytes, &fields, Syntax::Edn)?;
+                Some((stamped(&fields, assembler, names)?, text))
+            })
+        {
             reader.seek(cursor.at());
             each(head, Payload::Text(text))?;
             continue;
@@ -188,7 +196,7 @@ fn edn<'a>(
                     .make(fields)
                     .map_err(|detail| FormatError::at(bytes, start, detail))?;
                 let (head, value) = parts(event);
-                let of = Text::at(bytes, start, Syntax::Edn);
+                let of = ValueText::at(bytes, start, Syntax::Edn);
                 each(head, Payload::Value(value, Some(of)))?;
             }
             Err(EdnError { torn: true, .. }) => {
@@ -213,17 +221,19 @@ fn edn<'a>(
 /// Reads Jepsen's JSON objects, bare or in one array.
 fn json<'a>(
     bytes: &'a [u8],
-    (assembler, names): (&mut Assembler, &mut Names),
+    (assembler, names): (&mut Assembler, &mut NameCache),
     each: &mut Each<'_, 'a>,
-    progress: &mut Progress<'_>,
+    progress: &mut ReadProgress<'_>,
 ) -> Result<Vec<String>, FormatError> {
     let torn = each_object(bytes, &mut |at| {
         progress.at(at);
         let mut cursor = Cursor::new(bytes, at, Syntax::Json);
-        if let Some((head, text)) = usual(&mut cursor, Words::Jepsens).and_then(|fields| {
-            let text = text(bytes, &fields, Syntax::Json)?;
-            Some((stamped(&fields, assembler, names)?, text))
-        }) {
+        if let Some((head, text)) =
+            parse_fast(&mut cursor, FieldNames::Jepsens).and_then(|fields| {
+                let text = text(bytes, &fields, Syntax::Json)?;
+                Some((stamped(&fields, assembler, names)?, text))
+            })
+        {
             each(head, Payload::Text(text))?;
             return Ok(Some(cursor.at()));
         }
@@ -234,7 +244,7 @@ fn json<'a>(
             .make(fields)
             .map_err(|detail| FormatError::at(bytes, at, detail))?;
         let (head, value) = parts(event);
-        let of = Text::at(bytes, at, Syntax::Json);
+        let of = ValueText::at(bytes, at, Syntax::Json);
         each(head, Payload::Value(value, Some(of)))?;
         Ok(Some(end))
     })?;
@@ -247,9 +257,9 @@ fn json<'a>(
 }
 
 /// The value of a line.
-fn text<'a>(bytes: &'a [u8], fields: &Fields<'a>, syntax: Syntax) -> Option<Text<'a>> {
+fn text<'a>(bytes: &'a [u8], fields: &BorrowedFields<'a>, syntax: Syntax) -> Option<ValueText<'a>> {
     let (start, end) = fields.value?;
-    Some(Text {
+    Some(ValueText {
         bytes,
         start,
         end,
@@ -257,7 +267,11 @@ fn text<'a>(bytes: &'a [u8], fields: &Fields<'a>, syntax: Syntax) -> Option<Text
     })
 }
 
-fn stamped(fields: &Fields<'_>, assembler: &mut Assembler, names: &mut Names) -> Option<Head> {
+fn stamped(
+    fields: &BorrowedFields<'_>,
+    assembler: &mut Assembler,
+    names: &mut NameCache,
+) -> Option<Head> {
     let (process, event_type, f) = (fields.process?, fields.event_type?, fields.f?);
     let process = match process {
         Process::Client(number) => assembler.client(number)?,
@@ -294,9 +308,9 @@ fn header_end(bytes: &[u8]) -> Result<usize, FormatError> {
 fn ours<'a>(
     bytes: &'a [u8],
     from: usize,
-    names: &mut Names,
+    names: &mut NameCache,
     each: &mut Each<'_, 'a>,
-    progress: &mut Progress<'_>,
+    progress: &mut ReadProgress<'_>,
 ) -> Result<Vec<String>, FormatError> {
     let mut remarks = Vec::new();
     let mut at = from;
@@ -308,7 +322,7 @@ fn ours<'a>(
             cursor.peek().is_none_or(|byte| byte == b'\n')
                 && !bytes[at..cursor.at()].contains(&b'\n')
         };
-        let fields = usual(&mut cursor, Words::Ours).filter(|_| one_line(&cursor));
+        let fields = parse_fast(&mut cursor, FieldNames::Ours).filter(|_| one_line(&cursor));
         if let Some((head, text)) = fields.and_then(|fields| {
             let text = text(bytes, &fields, Syntax::Json)?;
             Some((complete(&fields, names)?, text))
@@ -334,14 +348,14 @@ fn ours<'a>(
             Err(_) => history::event_of_line(line, number())?,
         };
         let (head, value) = parts(event);
-        let of = Text::at(bytes, at, Syntax::Json);
+        let of = ValueText::at(bytes, at, Syntax::Json);
         each(head, Payload::Value(value, Some(of)))?;
         at = end;
     }
     Ok(remarks)
 }
 
-fn complete(fields: &Fields<'_>, names: &mut Names) -> Option<Head> {
+fn complete(fields: &BorrowedFields<'_>, names: &mut NameCache) -> Option<Head> {
     Some(Head {
         index: fields.index?,
         time_ns: fields.time_ns?,
@@ -418,7 +432,7 @@ mod tests {
     ];
 
     #[test]
-    fn as_the_general_reader_says() {
+    fn agrees_with_general_reader() {
         let header = history::encode_header();
         for (lines, format, head) in [
             (EDN, Format::Edn, ""),
@@ -427,14 +441,14 @@ mod tests {
         ] {
             let mut both = vec![head.to_owned() + &lines.concat()];
             assert!(general(both[0].as_bytes(), format).is_ok());
-            for (place, line) in lines.iter().enumerate() {
+            for (index, line) in lines.iter().enumerate() {
                 both.push(format!("{head}{line}"));
                 // Every torn or damaged variant of a line among others.
                 for cut in 0..line.len() {
                     if !line.is_char_boundary(cut) {
                         continue;
                     }
-                    let before = lines[..place].concat();
+                    let before = lines[..index].concat();
                     both.push(format!("{head}{before}{}", &line[..cut]));
                     for odd in ["x", "]", "}", "\"", ",", " ", "9", "\n"] {
                         let (left, right) = line.split_at(cut);
@@ -482,7 +496,7 @@ mod tests {
         for (line, format) in [(EDN[0], Format::Edn), (JSON[0], Format::JepsenJson)] {
             let text = line.repeat(3);
             let mut texts = 0;
-            let told = each_event(
+            let result = each_event(
                 text.as_bytes(),
                 format,
                 &mut |_, payload| {
@@ -491,7 +505,7 @@ mod tests {
                 },
                 &mut |_| {},
             );
-            assert!(told.is_ok());
+            assert!(result.is_ok());
             assert_eq!(texts, 3);
         }
     }

@@ -70,10 +70,10 @@ pub fn each_transaction(
         }
         return Ok(remarks);
     }
-    let mut lines = Lines::new(bytes, 0);
+    let mut lines = SessionParser::new(bytes, 0);
     let mut next = super::raw::CONSUMED_EVERY_BYTES;
     let mut accesses = Vec::new();
-    let mut tell = |session, accesses: &mut Vec<Access>| {
+    let mut emit = |session, accesses: &mut Vec<Access>| {
         if !accesses.is_empty() {
             each(Transaction {
                 session,
@@ -92,11 +92,11 @@ pub fn each_transaction(
         match first {
             b'-' => {
                 lines.rule(b'-')?;
-                tell(session, &mut accesses);
+                emit(session, &mut accesses);
             }
             b'=' => {
                 lines.rule(b'=')?;
-                tell(session, &mut accesses);
+                emit(session, &mut accesses);
                 session += 1;
             }
             b'w' | b'r' => match lines.access(first == b'w') {
@@ -115,7 +115,7 @@ pub fn each_transaction(
             _ => return Err(lines.wrong("expected an operation that reads or writes")),
         }
     }
-    tell(session, &mut accesses);
+    emit(session, &mut accesses);
     Ok(remarks)
 }
 
@@ -128,11 +128,11 @@ pub(super) fn read(bytes: &[u8], plume: bool) -> Result<(Vec<Event>, Vec<String>
             json!([if access.write { "w" } else { "r" }, access.key, value])
         };
         let accesses = transaction.accesses;
-        let asked = accesses.iter().map(|access| match access.write {
+        let input = accesses.iter().map(|access| match access.write {
             true => step(access, json!(access.value)),
             false => step(access, Value::Null),
         });
-        let told = accesses
+        let output = accesses
             .iter()
             .map(|access| step(access, json!(access.value)));
         let end = if transaction.committed {
@@ -141,13 +141,13 @@ pub(super) fn read(bytes: &[u8], plume: bool) -> Result<(Vec<Event>, Vec<String>
             EventType::Fail
         };
         for (event_type, value) in [
-            (EventType::Invoke, asked.collect::<Vec<_>>()),
-            (end, told.collect()),
+            (EventType::Invoke, input.collect::<Vec<_>>()),
+            (end, output.collect()),
         ] {
-            let place = events.len() as u64;
+            let position = events.len() as u64;
             events.push(Event {
-                index: place,
-                time_ns: place,
+                index: position,
+                time_ns: position,
                 process: Process::Client(transaction.session),
                 node: None,
                 event_type,
@@ -193,7 +193,7 @@ pub fn encode_plume(event: &Event, number: u64, into: &mut Vec<u8>) {
 /// This many digits cannot overflow.
 const DIGITS_SURE: usize = 18;
 
-struct Lines<'a> {
+struct SessionParser<'a> {
     bytes: &'a [u8],
     at: usize,
     /// Offset of the current line.
@@ -202,7 +202,7 @@ struct Lines<'a> {
     torn: bool,
 }
 
-impl<'a> Lines<'a> {
+impl<'a> SessionParser<'a> {
     fn new(bytes: &'a [u8], at: usize) -> Self {
         Self {
             bytes,
@@ -310,9 +310,9 @@ mod tests {
     use super::*;
 
     /// Session, whether it took effect, and what it did.
-    type Told = Vec<(u64, bool, Vec<Access>)>;
+    type ParsedTransactions = Vec<(u64, bool, Vec<Access>)>;
 
-    fn told(text: &str, plume: bool) -> Result<Told, String> {
+    fn parse_all(text: &str, plume: bool) -> Result<ParsedTransactions, String> {
         let mut all = Vec::new();
         each_transaction(
             text.as_bytes(),
@@ -341,10 +341,10 @@ mod tests {
             (1, true, vec![access(false, 0, Some(3))]),
         ];
         let awdit = "w 0 1\nr 5 2\n---\nw 0 3\n=====\n\nr 0 3";
-        assert_eq!(told(awdit, false), Ok(expected.clone()));
+        assert_eq!(parse_all(awdit, false), Ok(expected.clone()));
         let plume = "w(0,1,0,7)\nr(5,2,0,7)\nw(0,3,0,8)\nr(0,3,1,9)\n";
-        assert_eq!(told(plume, true), Ok(expected));
-        let failed = told("r(1,0,4,0)\nw(1,2,4,-1)\nr(1,0,4,1)\n", true);
+        assert_eq!(parse_all(plume, true), Ok(expected));
+        let failed = parse_all("r(1,0,4,0)\nw(1,2,4,-1)\nr(1,0,4,1)\n", true);
         let nothing = vec![access(false, 1, None)];
         assert_eq!(
             failed,
@@ -357,7 +357,7 @@ mod tests {
     }
 
     /// Returns the transactions and the error when reading with `threads` threads.
-    fn by_threads(text: &str, threads: usize) -> (Told, Option<String>) {
+    fn by_threads(text: &str, threads: usize) -> (ParsedTransactions, Option<String>) {
         let mut all = Vec::new();
         let error = each_transaction(
             text.as_bytes(),
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_tell_the_same() {
+    fn parallel_read_equals_sequential_read() {
         use std::fmt::Write;
         let mut text = String::new();
         for number in 0..60_000_u64 {
@@ -404,17 +404,18 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_last_line_is_left_out_and_said() {
+    fn torn_last_line_is_dropped_with_a_remark() {
         let remarks = |text: &str, plume| {
             let mut count = 0;
-            let told = each_transaction(
+            let output = each_transaction(
                 text.as_bytes(),
                 plume,
                 0,
                 &mut |txn| count += txn.accesses.len(),
                 &mut |_| {},
             );
-            told.map(|remarks| (count, remarks[1..].to_vec()))
+            output
+                .map(|remarks| (count, remarks[1..].to_vec()))
                 .map_err(|error| error.to_string())
         };
         for (text, plume) in [
@@ -449,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_located() {
+    fn errors_have_line_and_column() {
         for (text, plume, error) in [
             (
                 "w 0 1\nq 1 2\n",
@@ -472,8 +473,8 @@ mod tests {
             ),
             ("w 0 99999999999999999999999\n", false, "beyond 64 bits"),
         ] {
-            let told = told(text, plume).unwrap_err();
-            assert!(told.contains(error), "{text:?}: {told}");
+            let output = parse_all(text, plume).unwrap_err();
+            assert!(output.contains(error), "{text:?}: {output}");
         }
     }
 }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{
     FormatError,
     assemble::{Assembler, Fields},
-    edn::{EdnError, Reader},
+    edn::{EdnError, EdnReader},
     jepsen::{TORN, form, name, steps},
     lines,
 };
@@ -28,12 +28,12 @@ const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
 /// Whether a line is an operation by itself. It may be cut off.
 pub(super) fn is_operation(line: &[u8]) -> bool {
-    begins(readable(line)) == Some(0)
+    columns_offset(readable(line)) == Some(0)
 }
 
 /// Whether some line of a log is an operation. The last one may be cut off.
 pub(super) fn is_log(text: &[u8]) -> bool {
-    lines(text).any(|(_, line)| begins(readable(line)).is_some_and(|begin| begin > 0))
+    lines(text).any(|(_, line)| columns_offset(readable(line)).is_some_and(|begin| begin > 0))
 }
 
 /// The longest prefix that is valid UTF-8.
@@ -48,7 +48,7 @@ fn is_process(word: &str) -> bool {
 }
 
 /// Whether a line may be an operation that is cut off before the end of its type.
-fn is_begun(line: &str) -> bool {
+fn is_truncated_operation(line: &str) -> bool {
     let mut columns = line.split_ascii_whitespace();
     let begins_type = |word: &str| TYPES.iter().any(|known| known.starts_with(word));
     columns.next().is_some_and(is_process)
@@ -57,7 +57,7 @@ fn is_begun(line: &str) -> bool {
 }
 
 /// The offset of the first column, if the line is an operation.
-fn begins(line: &str) -> Option<usize> {
+fn columns_offset(line: &str) -> Option<usize> {
     let typed = |from: usize| {
         let mut columns = line[from..].split_ascii_whitespace();
         columns.next().is_some_and(is_process)
@@ -81,9 +81,9 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
             .map_err(|_| FormatError::at(bytes, start, "a line that is not UTF-8"))?
             .trim_end();
         let is_cut = !line.ends_with(b"\n") && !line.ends_with(b"\r");
-        let Some(begin) = begins(text).filter(|begin| !logged || *begin > 0) else {
+        let Some(begin) = columns_offset(text).filter(|begin| !logged || *begin > 0) else {
             let fits = text.is_empty() || explained || logged || assembler.count() == 0;
-            if !fits && is_cut && is_begun(text) {
+            if !fits && is_cut && is_truncated_operation(text) {
                 torn = true;
                 break;
             }
@@ -125,7 +125,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatErro
 
 /// The columns of an operation.
 fn columns(text: &str) -> Result<Fields, EdnError> {
-    let mut reader = Reader::new(text.as_bytes());
+    let mut reader = EdnReader::new(text.as_bytes());
     let mut column = || match reader.next_value()? {
         Some(value) => Ok(value),
         None => Err(reader.error("a column is missing")),
@@ -145,7 +145,7 @@ fn columns(text: &str) -> Result<Fields, EdnError> {
 
 /// Parses the error column as EDN, or else keeps it as text.
 fn error(text: &str) -> Value {
-    let mut reader = Reader::new(text.as_bytes());
+    let mut reader = EdnReader::new(text.as_bytes());
     match (reader.next_value(), reader.peek()) {
         (Ok(Some(form)), Ok(None)) => form,
         _ => json!(["other", text]),
@@ -155,7 +155,7 @@ fn error(text: &str) -> Value {
 /// The line offset of the operation with this number.
 pub(super) fn offset(bytes: &[u8], number: usize) -> Option<usize> {
     let logged = is_log(bytes);
-    let is_one = |line| begins(readable(line)).is_some_and(|begin| begin > 0 || !logged);
+    let is_one = |line| columns_offset(readable(line)).is_some_and(|begin| begin > 0 || !logged);
     lines(bytes)
         .filter(|(_, line)| is_one(line))
         .map(|(start, _)| start)
@@ -240,11 +240,11 @@ mod tests {
 
     #[test]
     fn an_error_of_several_lines_is_passed_over_and_a_damaged_line_is_not() {
-        let told = "0\t:invoke\t:read\tnil\n0\t:info\t:read\tnil\tno route to host (n1)\n  at Socket.connect\n";
-        let history = read(told.as_bytes(), Format::JepsenText).unwrap();
+        let input = "0\t:invoke\t:read\tnil\n0\t:info\t:read\tnil\tno route to host (n1)\n  at Socket.connect\n";
+        let history = read(input.as_bytes(), Format::JepsenText).unwrap();
         let error = history.operations[0].error.as_ref().unwrap();
         assert_eq!(error.message, "no route to host (n1)");
-        for (line, place) in [
+        for (line, expected) in [
             ("0\t:okay\t:read\t5", "line 2, column 1: expected process"),
             ("0\t:ok\t:read\t[5", "line 2, column 15: "),
             ("0\t:ok\t:read", "line 2, column 12: a column is missing"),
@@ -252,7 +252,7 @@ mod tests {
         ] {
             let text = format!("0\t:invoke\t:read\tnil\n{line}\n");
             let error = read(text.as_bytes(), Format::JepsenText).unwrap_err();
-            assert!(error.to_string().starts_with(place), "{error}");
+            assert!(error.to_string().starts_with(expected), "{error}");
         }
         for line in [
             "0\t:ok\t:read\t[5",

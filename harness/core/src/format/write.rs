@@ -21,7 +21,7 @@ use crate::event::{Event, EventType, Process};
 /// An event that the format cannot represent.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("event {index}: {detail}")]
-pub struct Unsayable {
+pub struct Unrepresentable {
     pub index: u64,
     pub detail: &'static str,
 }
@@ -44,7 +44,7 @@ const ZERO: &str = "it reads or writes 0, which stands for the initial value";
 ///
 /// # Errors
 /// If the format cannot represent an event. `into` may then contain partial output.
-pub fn write(events: &[Event], format: Format, into: &mut Vec<u8>) -> Result<(), Unsayable> {
+pub fn write(events: &[Event], format: Format, into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
     match format {
         Format::Ours | Format::Edn | Format::JepsenJson | Format::JepsenText => {
             write_events(events, format, into);
@@ -58,8 +58,11 @@ pub fn write(events: &[Event], format: Format, into: &mut Vec<u8>) -> Result<(),
     }
 }
 
-pub(super) fn unsayable<T>(event: &Event, detail: &'static str) -> Result<T, Unsayable> {
-    Err(Unsayable {
+pub(super) fn unrepresentable<T>(
+    event: &Event,
+    detail: &'static str,
+) -> Result<T, Unrepresentable> {
+    Err(Unrepresentable {
         index: event.index,
         detail,
     })
@@ -74,24 +77,24 @@ fn of_clients(events: &[Event]) -> impl Iterator<Item = &Event> {
 fn without(events: &[Event], nothing: impl Fn(&Event, Option<&Event>) -> bool) -> Vec<&Event> {
     let events: Vec<&Event> = of_clients(events).collect();
     let mut open: HashMap<Process, usize> = HashMap::new();
-    let mut told = vec![true; events.len()];
-    for (place, event) in events.iter().enumerate() {
+    let mut output = vec![true; events.len()];
+    for (position, event) in events.iter().enumerate() {
         if event.event_type == EventType::Invoke {
-            open.insert(event.process, place);
+            open.insert(event.process, position);
         } else if let Some(invocation) = open.remove(&event.process)
             && nothing(events[invocation], Some(event))
         {
-            (told[invocation], told[place]) = (false, false);
+            (output[invocation], output[position]) = (false, false);
         }
     }
-    for place in open.into_values() {
-        told[place] = !nothing(events[place], None);
+    for position in open.into_values() {
+        output[position] = !nothing(events[position], None);
     }
-    let kept = events.into_iter().zip(told).filter(|(_, told)| *told);
+    let kept = events.into_iter().zip(output).filter(|(_, output)| *output);
     kept.map(|(event, _)| event).collect()
 }
 
-fn etcd(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
+fn etcd(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
     let mismatch = |event: &Event| {
         let error = event.error.as_ref();
         error.is_some_and(|error| error.kind == MISMATCH)
@@ -103,7 +106,7 @@ fn etcd(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
     for event in without(events, nothing) {
         let (f, value) = (&*event.f, &event.value);
         let pair = value.as_array().map(Vec::as_slice);
-        let told = match (event.event_type, f, pair) {
+        let output = match (event.event_type, f, pair) {
             (EventType::Invoke, "read", _) => "nil".to_owned(),
             (EventType::Info, "read" | "write" | "cas", _) => ":timed-out".to_owned(),
             (_, "read", None) if value.is_null() => "nil".to_owned(),
@@ -111,20 +114,20 @@ fn etcd(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
             (_, "cas", Some([old, new])) if old.is_u64() && new.is_u64() => {
                 format!("[{old} {new}]")
             }
-            _ => return unsayable(event, NO_REGISTER),
+            _ => return unrepresentable(event, NO_REGISTER),
         };
         let Process::Client(process) = event.process else {
             continue;
         };
         let kind = event.event_type.as_str();
         into.extend_from_slice(
-            format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{told}\n").as_bytes(),
+            format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{output}\n").as_bytes(),
         );
     }
     Ok(())
 }
 
-fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
+fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
     let nothing = |invocation: &Event, end: Option<&Event>| match end.map(|end| end.event_type) {
         Some(EventType::Fail) => true,
         Some(EventType::Info) | None => matches!(&*invocation.f, "get" | "read"),
@@ -135,7 +138,7 @@ fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
         .iter()
         .find(|event| event.event_type == EventType::Info)
     {
-        return unsayable(event, UNKNOWN);
+        return unrepresentable(event, UNKNOWN);
     }
     ended(events.iter().copied())?;
     for event in events {
@@ -143,10 +146,10 @@ fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
             "get" | "read" => "get",
             "put" | "write" => "put",
             "append" => "append",
-            _ => return unsayable(event, NO_KEY_VALUE),
+            _ => return unrepresentable(event, NO_KEY_VALUE),
         };
         let Some([key, value]) = event.value.as_array().map(Vec::as_slice) else {
-            return unsayable(event, NO_KEY_VALUE);
+            return unrepresentable(event, NO_KEY_VALUE);
         };
         let unanswered = event.event_type == EventType::Invoke && f == "get";
         let (key, value) = match (text(key), text(value)) {
@@ -154,11 +157,11 @@ fn key_value(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
             (Some(key), Some(value)) if !quoted(&value) => (key, format!("\"{value}\"")),
             // A key's initial value is the empty string.
             (Some(key), None) if value.is_null() && f == "get" => (key, "\"\"".to_owned()),
-            (Some(_), Some(_)) => return unsayable(event, QUOTED),
-            _ => return unsayable(event, NO_KEY_VALUE),
+            (Some(_), Some(_)) => return unrepresentable(event, QUOTED),
+            _ => return unrepresentable(event, NO_KEY_VALUE),
         };
         if quoted(&key) {
-            return unsayable(event, QUOTED);
+            return unrepresentable(event, QUOTED);
         }
         let (Process::Client(process), kind) = (event.process, event.event_type.as_str()) else {
             continue;
@@ -186,7 +189,7 @@ fn quoted(text: &str) -> bool {
 }
 
 /// Refuses operations that never ended.
-fn ended<'a>(events: impl IntoIterator<Item = &'a Event>) -> Result<(), Unsayable> {
+fn ended<'a>(events: impl IntoIterator<Item = &'a Event>) -> Result<(), Unrepresentable> {
     let mut open: HashMap<Process, &Event> = HashMap::new();
     for event in events {
         if event.event_type == EventType::Invoke {
@@ -196,20 +199,20 @@ fn ended<'a>(events: impl IntoIterator<Item = &'a Event>) -> Result<(), Unsayabl
         }
     }
     match open.values().min_by_key(|event| event.index) {
-        Some(event) => unsayable(event, NEVER_ENDED),
+        Some(event) => unrepresentable(event, NEVER_ENDED),
         None => Ok(()),
     }
 }
 
 /// Returns the completions in order, each with whether it committed.
-pub(super) fn transactions(events: &[Event]) -> Result<Vec<(&Event, bool)>, Unsayable> {
+pub(super) fn transactions(events: &[Event]) -> Result<Vec<(&Event, bool)>, Unrepresentable> {
     let mut transactions = Vec::new();
     for event in of_clients(events) {
         match event.event_type {
             EventType::Invoke => continue,
-            EventType::Info => return unsayable(event, UNKNOWN),
+            EventType::Info => return unrepresentable(event, UNKNOWN),
             EventType::Ok | EventType::Fail if &*event.f != "txn" => {
-                return unsayable(event, NO_TRANSACTION);
+                return unrepresentable(event, NO_TRANSACTION);
             }
             kind => transactions.push((event, kind == EventType::Ok)),
         }
@@ -220,19 +223,19 @@ pub(super) fn transactions(events: &[Event]) -> Result<Vec<(&Event, bool)>, Unsa
 
 /// Texts of sessions, in the order of their first transactions.
 #[derive(Default)]
-pub(super) struct Sessions {
+pub(super) struct SessionTexts {
     texts: Vec<String>,
-    places: HashMap<Process, usize>,
+    indices: HashMap<Process, usize>,
 }
 
-impl Sessions {
+impl SessionTexts {
     /// Adds to a session's text.
     pub(super) fn push(&mut self, session: Process, text: &str) {
-        let place = *self.places.entry(session).or_insert(self.texts.len());
-        if place == self.texts.len() {
+        let position = *self.indices.entry(session).or_insert(self.texts.len());
+        if position == self.texts.len() {
             self.texts.push(String::new());
         }
-        self.texts[place].push_str(text);
+        self.texts[position].push_str(text);
     }
 
     /// Appends them one after the other, with that text between.
@@ -255,25 +258,25 @@ fn step(step: &Value) -> Option<(bool, u64, Option<u64>)> {
 }
 
 /// A transaction's micro-operations. Omits the reads of a failed one, which have no results.
-fn steps(event: &Event, committed: bool) -> Result<Vec<(bool, u64, Option<u64>)>, Unsayable> {
+fn steps(event: &Event, committed: bool) -> Result<Vec<(bool, u64, Option<u64>)>, Unrepresentable> {
     let all = event.value.as_array().into_iter().flatten();
     let steps: Option<Vec<_>> = all.map(step).collect();
-    let mut steps = steps.map_or_else(|| unsayable(event, NO_NUMBER), Ok)?;
+    let mut steps = steps.map_or_else(|| unrepresentable(event, NO_NUMBER), Ok)?;
     steps.retain(|(write, ..)| committed || *write);
     Ok(steps)
 }
 
-fn awdit(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
-    let mut sessions = Sessions::default();
+fn awdit(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
+    let mut sessions = SessionTexts::default();
     for (event, committed) in transactions(events)? {
         let steps = steps(event, committed)?;
         if !committed && !steps.is_empty() {
-            return unsayable(event, ABORTED);
+            return unrepresentable(event, ABORTED);
         }
         let mut lines = String::new();
         for (write, key, value) in &steps {
             let Some(value) = value else {
-                return unsayable(event, INITIAL);
+                return unrepresentable(event, INITIAL);
             };
             let name = if *write { "w" } else { "r" };
             lines.push_str(&format!("{name} {key} {value}\n"));
@@ -286,11 +289,11 @@ fn awdit(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
     Ok(())
 }
 
-fn plume(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unsayable> {
+fn plume(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
     for (event, committed) in transactions(events)? {
         let zero = |(_, _, value): (bool, u64, Option<u64>)| value == Some(0);
         if steps(event, committed)?.into_iter().any(zero) {
-            return unsayable(event, ZERO);
+            return unrepresentable(event, ZERO);
         }
         super::sessions::encode_plume(event, event.index, into);
     }
@@ -303,7 +306,7 @@ mod tests {
     use crate::format::read_events;
 
     /// Text of a format as events, and events as text of another.
-    fn converted(text: &str, from: Format, to: Format) -> Result<String, Unsayable> {
+    fn converted(text: &str, from: Format, to: Format) -> Result<String, Unrepresentable> {
         let (events, _) = read_events(text.as_bytes(), from).expect("a history");
         let mut written = Vec::new();
         write(&events, to, &mut written)?;
@@ -341,7 +344,7 @@ mod tests {
 
     /// To Porcupine a compare-and-set that failed has seen another value.
     #[test]
-    fn what_never_happened_is_not_in_a_log_of_etcd() {
+    fn etcd_log_omits_rejected_operations() {
         let text = "{:process 0, :type :invoke, :f :cas, :value [1 2]}\n\
             {:process 0, :type :fail, :f :cas, :value [1 2], :error :refused}\n\
             {:process 1, :type :invoke, :f :write, :value 5}\n\
@@ -376,15 +379,15 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_said_is_refused() {
-        let two = |f: &str, asked: &str, kind: &str, told: &str| {
+    fn unrepresentable_events_are_refused() {
+        let two = |f: &str, input: &str, kind: &str, output: &str| {
             format!(
-                "{{:index 0, :process 0, :type :invoke, :f {f}, :value {asked}}}\n\
-                 {{:index 1, :process 0, :type {kind}, :f {f}, :value {told}}}\n"
+                "{{:index 0, :process 0, :type :invoke, :f {f}, :value {input}}}\n\
+                 {{:index 1, :process 0, :type {kind}, :f {f}, :value {output}}}\n"
             )
         };
         use Format::{Awdit, Plume, PorcupineEtcd, PorcupineKv};
-        for (to, f, asked, kind, told, index, detail) in [
+        for (to, f, input, kind, output, index, detail) in [
             (
                 PorcupineEtcd,
                 ":write",
@@ -473,13 +476,13 @@ mod tests {
             (Plume, ":txn", "[[:w 1 0]]", ":ok", "[[:w 1 0]]", 1, ZERO),
             (Plume, ":txn", "[[:r 1 nil]]", ":ok", "[[:r 1 0]]", 1, ZERO),
         ] {
-            let text = two(f, asked, kind, told);
-            let refused = Unsayable { index, detail };
+            let text = two(f, input, kind, output);
+            let refused = Unrepresentable { index, detail };
             assert_eq!(converted(&text, Format::Edn, to), Err(refused), "{text}");
         }
         for (to, f) in [(PorcupineKv, ":put"), (Awdit, ":txn"), (Plume, ":txn")] {
             let text = format!("{{:index 0, :process 0, :type :invoke, :f {f}, :value [1 2]}}\n");
-            let refused = Unsayable {
+            let refused = Unrepresentable {
                 index: 0,
                 detail: NEVER_ENDED,
             };

@@ -76,7 +76,10 @@ pub enum Request {
     /// Calls `lstat`; ends with [`End::Stat`].
     Stat { path: String },
     /// Connects; then [`super::Kind::Opened`] and data both ways; ends with [`End::Closed`].
-    Connect { target: Target, timeout_ms: u64 },
+    Connect {
+        target: ConnectTarget,
+        timeout_ms: u64,
+    },
     /// Reads the clocks; ends with [`End::Clock`].
     Clock,
     /// Watches functions of a program until the controller sends `Eof`; ends with [`End::Probed`]. See
@@ -126,7 +129,7 @@ pub struct SpawnRequest {
 /// Something on the node to connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Target {
+pub enum ConnectTarget {
     /// A TCP address.
     Tcp(SocketAddr),
     /// A unix socket by path.
@@ -170,7 +173,7 @@ pub enum End {
     /// A connection was closed by both sides.
     Closed,
     /// The clocks were read.
-    Clock(Clock),
+    Clock(ClockReading),
     /// Probes were detached.
     Probed(ProbeEnd),
     /// The guard was updated.
@@ -210,7 +213,7 @@ pub struct Stat {
 
 /// The node's clocks, read one right after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Clock {
+pub struct ClockReading {
     /// `CLOCK_REALTIME` in nanoseconds.
     pub wall_ns: i64,
     /// `CLOCK_MONOTONIC` in nanoseconds.

@@ -9,7 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::message::Clock;
+use super::message::ClockReading;
 
 /// How far in the future a signal may be scheduled.
 pub const MAX_AHEAD_MS: u64 = 10_000;
@@ -47,7 +47,7 @@ pub struct SignalEnd {
     /// Its error number; 0 if it was sent.
     pub errno: i32,
     /// The node's clocks right before the call.
-    pub before: Clock,
+    pub before: ClockReading,
     /// The node's clocks right after its return.
-    pub after: Clock,
+    pub after: ClockReading,
 }

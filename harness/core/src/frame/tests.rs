@@ -3,24 +3,24 @@
 use proptest::prelude::*;
 
 use super::{
-    CHUNK_BYTES, Decoder, Frame, FrameError, HEAD_BYTES, Kind, MAGIC, MAX_PAYLOAD_BYTES,
+    CHUNK_BYTES, Decoder, Frame, FrameError, FrameKind, HEAD_BYTES, MAGIC, MAX_PAYLOAD_BYTES,
     MagicFinder, encode,
-    message::{End, ExecEnd, ExecRequest, Failure, Request, Target},
+    message::{ConnectTarget, End, ExecEnd, ExecRequest, Failure, Request},
     window::{GRANT_BYTES, INITIAL_WINDOW_BYTES, ReceiveWindow, SendWindow, WindowError},
 };
 
-const KINDS: [Kind; 11] = [
-    Kind::Hello,
-    Kind::Open,
-    Kind::Opened,
-    Kind::Data,
-    Kind::DataError,
-    Kind::Credit,
-    Kind::Eof,
-    Kind::Cancel,
-    Kind::End,
-    Kind::Ping,
-    Kind::Pong,
+const KINDS: [FrameKind; 11] = [
+    FrameKind::Hello,
+    FrameKind::Open,
+    FrameKind::Opened,
+    FrameKind::Data,
+    FrameKind::DataError,
+    FrameKind::Credit,
+    FrameKind::Eof,
+    FrameKind::Cancel,
+    FrameKind::End,
+    FrameKind::Ping,
+    FrameKind::Pong,
 ];
 
 fn head(length: u32, stream: u32, kind: u8) -> Vec<u8> {
@@ -52,7 +52,7 @@ fn any_frame() -> impl Strategy<Value = Frame> {
 fn the_documented_example_is_what_is_written() {
     let frame = Frame {
         stream: 7,
-        kind: Kind::Data,
+        kind: FrameKind::Data,
         payload: b"hello".to_vec(),
     };
     let expected = [0, 0, 0, 5, 0, 0, 0, 7, 3, 0x68, 0x65, 0x6c, 0x6c, 0x6f];
@@ -62,7 +62,7 @@ fn the_documented_example_is_what_is_written() {
 #[test]
 fn kinds_and_numbers_are_one_to_one() {
     for number in 0..=u8::MAX {
-        match Kind::from_number(number) {
+        match FrameKind::from_number(number) {
             Some(kind) => assert_eq!(kind as u8, number),
             None => assert!(usize::from(number) >= KINDS.len()),
         }
@@ -76,7 +76,7 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         (
             head(too_long, 1, 3),
             FrameError::TooLong {
-                kind: Kind::Data,
+                kind: FrameKind::Data,
                 length_bytes: MAX_PAYLOAD_BYTES + 1,
                 limit_bytes: MAX_PAYLOAD_BYTES,
             },
@@ -84,7 +84,7 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         (
             head(u32::MAX, 1, 8),
             FrameError::TooLong {
-                kind: Kind::End,
+                kind: FrameKind::End,
                 length_bytes: u32::MAX as usize,
                 limit_bytes: MAX_PAYLOAD_BYTES,
             },
@@ -92,7 +92,7 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         (
             head(1, 1, 7),
             FrameError::TooLong {
-                kind: Kind::Cancel,
+                kind: FrameKind::Cancel,
                 length_bytes: 1,
                 limit_bytes: 0,
             },
@@ -102,14 +102,14 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         (
             head(0, 0, 3),
             FrameError::WrongStream {
-                kind: Kind::Data,
+                kind: FrameKind::Data,
                 stream: 0,
             },
         ),
         (
             head(0, 5, 9),
             FrameError::WrongStream {
-                kind: Kind::Ping,
+                kind: FrameKind::Ping,
                 stream: 5,
             },
         ),
@@ -122,7 +122,7 @@ fn hostile_heads_are_refused_before_their_payload_comes() {
         decoder.push(
             &Frame {
                 stream: 1,
-                kind: Kind::Eof,
+                kind: FrameKind::Eof,
                 payload: vec![],
             }
             .encode()
@@ -152,16 +152,24 @@ fn an_error_says_where_it_is_and_shows_the_head() {
 #[test]
 fn a_payload_too_long_is_not_encoded() {
     let mut out = vec![1];
-    assert!(encode(1, Kind::Data, &vec![0; MAX_PAYLOAD_BYTES + 1], &mut out).is_err());
+    assert!(
+        encode(
+            1,
+            FrameKind::Data,
+            &vec![0; MAX_PAYLOAD_BYTES + 1],
+            &mut out
+        )
+        .is_err()
+    );
     assert_eq!(out, [1]);
-    assert!(encode(1, Kind::Data, &vec![0; MAX_PAYLOAD_BYTES], &mut out).is_ok());
+    assert!(encode(1, FrameKind::Data, &vec![0; MAX_PAYLOAD_BYTES], &mut out).is_ok());
 }
 
 #[test]
 fn credit_frames_hold_exactly_a_number() {
     let frame = |payload: &[u8]| Frame {
         stream: 1,
-        kind: Kind::Credit,
+        kind: FrameKind::Credit,
         payload: payload.to_vec(),
     };
     assert_eq!(frame(&[0, 0, 1, 0]).credit(), Ok(256));
@@ -242,7 +250,7 @@ fn messages_look_as_documented() {
         })
     ));
     let connect = Request::Connect {
-        target: Target::Abstract("dqlite".into()),
+        target: ConnectTarget::Abstract("dqlite".into()),
         timeout_ms: 5,
     };
     let text = serde_json::to_string(&connect).unwrap();

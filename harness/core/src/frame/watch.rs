@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// Only this prefix of a log line is matched.
 pub const MAX_LINE_BYTES: usize = 64 * 1024;
 /// Reported lines and paths are truncated to this length.
-pub const MAX_TOLD_CHARS: usize = 300;
+pub const MAX_REPORTED_CHARS: usize = 300;
 /// Maximum number of files followed at once.
 pub const MAX_PATHS: usize = 64;
 /// Maximum number of directories that a glob may traverse.

@@ -85,7 +85,7 @@ pub fn any(children: impl IntoIterator<Item = BoxGenerator>) -> Any {
 }
 
 impl Any {
-    fn ask(&self, context: &Context<'_>) -> (Option<usize>, Next) {
+    fn choose_child(&self, context: &Context<'_>) -> (Option<usize>, Next) {
         let mut soonest = Soonest::new();
         for step in 0..self.children.len() {
             let child = (self.count + step) % self.children.len();
@@ -106,11 +106,11 @@ impl Generator for Any {
     }
 
     fn peek(&self, context: &Context<'_>) -> Next {
-        self.ask(context).1
+        self.choose_child(context).1
     }
 
     fn commit(&mut self, context: &Context<'_>, op: &Op) {
-        if let (Some(child), _) = self.ask(context) {
+        if let (Some(child), _) = self.choose_child(context) {
             self.children[child].commit(context, op);
             self.count = child + 1;
         }
@@ -144,20 +144,20 @@ pub fn mix(stream: Stream, children: impl IntoIterator<Item = (u32, BoxGenerator
 }
 
 impl Mix {
-    fn ask(&self, context: &Context<'_>) -> (Option<usize>, Next) {
+    fn choose_child(&self, context: &Context<'_>) -> (Option<usize>, Next) {
         let mut rng = self.stream.draw(self.count);
         let mut soonest = Soonest::new();
         let mut left: Vec<usize> = (0..self.children.len()).collect();
         while !left.is_empty() {
             let total: u64 = left.iter().map(|at| u64::from(self.children[*at].0)).sum();
             let mut drawn = rng.random_range(0..total);
-            let place = left.iter().position(|at| {
+            let index = left.iter().position(|at| {
                 let weight = u64::from(self.children[*at].0);
                 let hit = drawn < weight;
                 drawn = drawn.saturating_sub(weight);
                 hit
             });
-            let child = left.swap_remove(place.unwrap_or(0));
+            let child = left.swap_remove(index.unwrap_or(0));
             let next = self.children[child].1.peek(context);
             let found = matches!(next, Next::Op(_));
             soonest.take(child, next);
@@ -177,11 +177,11 @@ impl Generator for Mix {
     }
 
     fn peek(&self, context: &Context<'_>) -> Next {
-        self.ask(context).1
+        self.choose_child(context).1
     }
 
     fn commit(&mut self, context: &Context<'_>, op: &Op) {
-        if let (Some(child), _) = self.ask(context) {
+        if let (Some(child), _) = self.choose_child(context) {
             self.children[child].1.commit(context, op);
         }
         self.count += 1;

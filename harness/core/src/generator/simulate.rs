@@ -13,7 +13,7 @@ use crate::event::{Event, EventType, Process};
 
 /// How a simulated system answers.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Response {
+pub struct SimulatedResponse {
     pub latency_ns: u64,
     /// How it ends; not `Invoke`.
     pub event_type: EventType,
@@ -22,7 +22,7 @@ pub struct Response {
 }
 
 /// Consecutive fruitless peeks at one instant after which a generator counts as stuck.
-pub const VAIN_LIMIT: usize = 20;
+pub const SPIN_LIMIT: usize = 20;
 
 /// Consecutive time steps without an event after which a generator counts as stuck. `cycle_times` can wait
 /// forever if its children have no threads or no operations.
@@ -45,18 +45,18 @@ pub struct Simulated {
 pub type Inspect<'a> = &'a mut dyn FnMut(&dyn Generator, &Context<'_>, &Next);
 
 /// A pending operation, ordered by completion time, then by invocation order.
-type Open = Reverse<(u64, usize, usize)>;
+type PendingCompletion = Reverse<(u64, usize, usize)>;
 
 /// Runs a generator until it is done and all operations have completed, or until `event_limit` events.
 pub fn simulate(
     generator: &mut dyn Generator,
     threads: usize,
     event_limit: usize,
-    respond: &mut dyn FnMut(&Op, u64) -> Response,
+    respond: &mut dyn FnMut(&Op, u64) -> SimulatedResponse,
     inspect: Inspect<'_>,
 ) -> Simulated {
     let all = ThreadSet::first(threads);
-    let mut machine = Machine {
+    let mut machine = GeneratorSimulator {
         free: all.clone(),
         threads: all,
         turn: 0,
@@ -66,16 +66,16 @@ pub fn simulate(
         sequence: 0,
         out: Simulated::default(),
     };
-    let (mut vain, mut idle) = (0, 0);
+    let (mut spins, mut idle) = (0, 0);
     loop {
-        let wake_ns = match machine.ask(generator, inspect) {
+        let wake_ns = match machine.poll(generator, inspect) {
             _ if machine.out.events.len() >= event_limit => {
                 machine.out.cut = true;
                 return machine.out;
             }
             Next::Op(op) if op.time_ns <= machine.out.end_ns => {
                 machine.invoke(generator, op, respond);
-                (vain, idle) = (0, 0);
+                (spins, idle) = (0, 0);
                 continue;
             }
             Next::Op(op) => Some(op.time_ns),
@@ -87,14 +87,14 @@ pub fn simulate(
         match (end_ns, wake_ns) {
             (Some(end_ns), wake_ns) if wake_ns.is_none_or(|wake_ns| end_ns <= wake_ns) => {
                 machine.complete(generator);
-                (vain, idle) = (0, 0);
+                (spins, idle) = (0, 0);
             }
             (_, Some(wake_ns)) if wake_ns > machine.out.end_ns && idle < IDLE_LIMIT => {
                 machine.out.end_ns = wake_ns;
                 idle += 1;
-                vain = 0;
+                spins = 0;
             }
-            (_, Some(wake_ns)) if wake_ns <= machine.out.end_ns && vain < VAIN_LIMIT => vain += 1,
+            (_, Some(wake_ns)) if wake_ns <= machine.out.end_ns && spins < SPIN_LIMIT => spins += 1,
             (_, _) => {
                 machine.out.stuck = true;
                 return machine.out;
@@ -103,18 +103,18 @@ pub fn simulate(
     }
 }
 
-struct Machine {
+struct GeneratorSimulator {
     threads: ThreadSet,
     free: ThreadSet,
     turn: usize,
     processes: Vec<u64>,
-    open: BinaryHeap<Open>,
-    answers: Vec<Option<(Response, Op)>>,
+    open: BinaryHeap<PendingCompletion>,
+    answers: Vec<Option<(SimulatedResponse, Op)>>,
     sequence: usize,
     out: Simulated,
 }
 
-impl Machine {
+impl GeneratorSimulator {
     fn context(&self) -> Context<'_> {
         Context {
             time_ns: self.out.end_ns,
@@ -125,7 +125,7 @@ impl Machine {
         }
     }
 
-    fn ask(&self, generator: &mut dyn Generator, inspect: Inspect<'_>) -> Next {
+    fn poll(&self, generator: &mut dyn Generator, inspect: Inspect<'_>) -> Next {
         let context = self.context();
         generator.advance(&context);
         let next = generator.peek(&context);
@@ -137,7 +137,7 @@ impl Machine {
         &mut self,
         generator: &mut dyn Generator,
         op: Op,
-        respond: &mut dyn FnMut(&Op, u64) -> Response,
+        respond: &mut dyn FnMut(&Op, u64) -> SimulatedResponse,
     ) {
         generator.commit(&self.context(), &op);
         let thread = op.thread;

@@ -179,7 +179,7 @@ where
         })
     }
 
-    fn ask(&self, context: &Context<'_>, thread: usize) -> Next {
+    fn peek_thread(&self, context: &Context<'_>, thread: usize) -> Next {
         match self.children.get(thread) {
             Some(Some((set, child))) => context.within(set, |context| child.peek(context)),
             _ => {
@@ -214,7 +214,7 @@ where
             .iter()
             .filter(|thread| !free.contains(*thread));
         for thread in late.into_iter().chain(early).chain(busy) {
-            soonest.take(thread, self.ask(context, thread));
+            soonest.take(thread, self.peek_thread(context, thread));
             if soonest.is_due(context) {
                 break;
             }

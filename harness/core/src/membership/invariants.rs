@@ -1,11 +1,11 @@
 //! The invariants of membership. Checkers judge each under its name, and the report explains it with its
 //! sentence.
 
-use Group::{Liveness, Operation, Quiescence, Safety};
+use InvariantGroup::{Liveness, Operation, Quiescence, Safety};
 
 /// When an invariant must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Group {
+pub enum InvariantGroup {
     /// At all times.
     Safety,
     /// After an operation: the sources match its outcome.
@@ -16,7 +16,7 @@ pub enum Group {
     Liveness,
 }
 
-impl Group {
+impl InvariantGroup {
     /// All, in the order in which they are shown.
     pub const ALL: [Self; 4] = [
         Self::Safety,
@@ -55,7 +55,7 @@ pub struct Invariant {
     pub id: InvariantId,
     /// Also the name of its checker.
     pub name: &'static str,
-    pub group: Group,
+    pub group: InvariantGroup,
     /// The rule in one sentence.
     pub says: &'static str,
 }

@@ -21,7 +21,7 @@ const FOREIGN_CHARS: usize = 60;
 pub type Id = usize;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Person {
+struct RosterEntry {
     name: String,
     foreign: bool,
 }
@@ -29,11 +29,11 @@ struct Person {
 /// Nodes of the lab first, in their order, then members that operations name, then foreign members.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
-    people: Vec<Person>,
+    members: Vec<RosterEntry>,
     by_name: HashMap<String, Id>,
     by_host: HashMap<String, Id>,
     by_fingerprint: HashMap<String, Id>,
-    by_stranger: HashMap<String, Id>,
+    by_foreign_name: HashMap<String, Id>,
 }
 
 impl Roster {
@@ -88,8 +88,8 @@ impl Roster {
         if let Some(id) = self.by_name.get(name) {
             return *id;
         }
-        let id = self.people.len();
-        self.people.push(Person {
+        let id = self.members.len();
+        self.members.push(RosterEntry {
             name: name.to_owned(),
             foreign: false,
         });
@@ -114,7 +114,7 @@ impl Roster {
     }
 
     /// Like `known`, but adds a foreign member to the roster.
-    pub fn who(&mut self, member: &Member) -> Id {
+    pub fn resolve(&mut self, member: &Member) -> Id {
         if let Some(id) = self.known(member) {
             return id;
         }
@@ -129,15 +129,15 @@ impl Roster {
             .or_else(certificate)
             .or_else(|| member.raft_id.map(|id| format!("raft id {id}")))
             .unwrap_or_else(|| "without a name".to_owned());
-        if let Some(id) = self.by_stranger.get(&called) {
+        if let Some(id) = self.by_foreign_name.get(&called) {
             return *id;
         }
-        let id = self.people.len();
-        self.people.push(Person {
+        let id = self.members.len();
+        self.members.push(RosterEntry {
             name: format!("foreign {}", cut(&called)),
             foreign: true,
         });
-        self.by_stranger.insert(called, id);
+        self.by_foreign_name.insert(called, id);
         id
     }
 
@@ -150,7 +150,7 @@ impl Roster {
     /// The name of a foreign member starts with `foreign `.
     #[must_use]
     pub fn name(&self, id: Id) -> &str {
-        self.people
+        self.members
             .get(id)
             .map_or("unknown member", |person| person.name.as_str())
     }
@@ -158,12 +158,12 @@ impl Roster {
     /// Whether it matches no node of the lab, and no operation names it.
     #[must_use]
     pub fn is_foreign(&self, id: Id) -> bool {
-        self.people.get(id).is_none_or(|person| person.foreign)
+        self.members.get(id).is_none_or(|person| person.foreign)
     }
 
     #[must_use]
     pub fn ids(&self) -> std::ops::Range<Id> {
-        0..self.people.len()
+        0..self.members.len()
     }
 }
 
@@ -239,14 +239,14 @@ mod tests {
             (member(Some("n1"), Some("[fd00::2]:8443"), None), 0),
             (member(Some("n9"), None, None), 2),
         ] {
-            assert_eq!(roster.who(&entry), id, "{entry:?}");
+            assert_eq!(roster.resolve(&entry), id, "{entry:?}");
         }
         assert_eq!(roster.named("n9"), Some(2));
         let stranger = member(None, Some("10.0.0.7:9000"), None);
         assert_eq!(roster.known(&stranger), None);
-        let id = roster.who(&stranger);
+        let id = roster.resolve(&stranger);
         assert!(roster.is_foreign(id));
-        assert_eq!(roster.who(&stranger), id);
+        assert_eq!(roster.resolve(&stranger), id);
         assert_eq!(roster.name(id), "foreign 10.0.0.7:9000");
     }
 }

@@ -52,17 +52,17 @@ impl Change<'_> {
 
 /// Whether a node is a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum MemberStatus {
     In,
     Out,
     /// The operations alone do not decide it.
-    Open,
+    Indeterminate,
 }
 
 /// A member's status, and what led to it.
 #[derive(Clone, Copy, Debug)]
-pub struct Standing<'a> {
-    pub status: Status,
+pub struct StatusWithCause<'a> {
+    pub status: MemberStatus,
     /// The last operation, if it overlaps no other. For an indeterminate status, the latest undecided one.
     pub cause: Option<Change<'a>>,
     /// The last operation that was ok.
@@ -139,7 +139,7 @@ impl<'a> Changes<'a> {
 
     /// The member's status at `at_ns`. Operations invoked later are ignored.
     #[must_use]
-    pub fn standing(&self, member: Id, at_ns: u64) -> Standing<'a> {
+    pub fn status_at(&self, member: Id, at_ns: u64) -> StatusWithCause<'a> {
         let past: Vec<&Change<'a>> = self
             .of(member)
             .filter(|change| change.operation.invoked_ns <= at_ns)
@@ -154,15 +154,15 @@ impl<'a> Changes<'a> {
             .filter(|one| !oks.iter().any(|other| one.is_before(other)));
         let base = match lasts.next() {
             None => match self.was_first(member) {
-                Some(true) => Status::In,
-                Some(false) => Status::Out,
-                None => Status::Open,
+                Some(true) => MemberStatus::In,
+                Some(false) => MemberStatus::Out,
+                None => MemberStatus::Indeterminate,
             },
             Some(first) if lasts.all(|other| other.kind == first.kind) => match first.kind {
-                ChangeKind::Join => Status::In,
-                ChangeKind::Remove => Status::Out,
+                ChangeKind::Join => MemberStatus::In,
+                ChangeKind::Remove => MemberStatus::Out,
             },
-            Some(_) => Status::Open,
+            Some(_) => MemberStatus::Indeterminate,
         };
         let last_ok = oks
             .iter()
@@ -171,8 +171,8 @@ impl<'a> Changes<'a> {
         let doubt = past.iter().rev().find(|change| {
             let undecided = change.operation.outcome == Outcome::Info || change.end_ns() > at_ns;
             let agrees = match change.kind {
-                ChangeKind::Join => base == Status::In,
-                ChangeKind::Remove => base == Status::Out,
+                ChangeKind::Join => base == MemberStatus::In,
+                ChangeKind::Remove => base == MemberStatus::Out,
             };
             undecided
                 && change.operation.outcome != Outcome::Fail
@@ -180,8 +180,8 @@ impl<'a> Changes<'a> {
                 && !oks.iter().any(|ok| change.is_before(ok))
         });
         if let Some(doubt) = doubt {
-            return Standing {
-                status: Status::Open,
+            return StatusWithCause {
+                status: MemberStatus::Indeterminate,
                 cause: Some(**doubt),
                 last_ok,
             };
@@ -191,7 +191,7 @@ impl<'a> Changes<'a> {
             past.iter()
                 .all(|other| other.operation.index == last.operation.index || other.is_before(last))
         });
-        Standing {
+        StatusWithCause {
             status: base,
             cause: alone.map(|change| **change),
             last_ok,
@@ -201,7 +201,7 @@ impl<'a> Changes<'a> {
     /// Whether a node was certainly a member throughout.
     #[must_use]
     pub fn stayed(&self, node: Id, from_ns: u64, until_ns: u64) -> bool {
-        self.standing(node, from_ns).status == Status::In
+        self.status_at(node, from_ns).status == MemberStatus::In
             && self
                 .of(node)
                 .all(|change| change.operation.invoked_ns > until_ns || change.end_ns() <= from_ns)
@@ -212,7 +212,7 @@ impl<'a> Changes<'a> {
     /// A node is certainly a member from the end of its ok join until the start of a remove that is not
     /// refused. Its own views during a join, or after a join that ended `info`, do not count.
     #[must_use]
-    pub fn certain(&self, member: Id) -> Vec<(u64, bool)> {
+    pub fn certain_transitions(&self, member: Id) -> Vec<(u64, bool)> {
         let Some(first) = self.was_first(member) else {
             return vec![(0, true)];
         };
@@ -227,13 +227,16 @@ impl<'a> Changes<'a> {
             })
             .collect();
         moments.sort_unstable();
-        let mut turns = vec![(0, first)];
+        let mut transitions = vec![(0, first)];
         for (at_ns, is_member) in moments {
-            if turns.last().is_none_or(|(_, last)| *last != is_member) {
-                turns.push((at_ns, is_member));
+            if transitions
+                .last()
+                .is_none_or(|(_, last)| *last != is_member)
+            {
+                transitions.push((at_ns, is_member));
             }
         }
-        turns
+        transitions
     }
 }
 
@@ -288,12 +291,12 @@ mod tests {
     fn with<T>(
         first: bool,
         events: &[(u64, EventType, &str)],
-        look: impl FnOnce(&Changes<'_>) -> T,
+        inspect: impl FnOnce(&Changes<'_>) -> T,
     ) -> T {
         let history = history(events);
         let roster = Roster::new([("n1", "")], [], &[]);
         let first: &[String] = if first { &["n1".to_owned()] } else { &[] };
-        look(&Changes::new(
+        inspect(&Changes::new(
             &history.operations,
             Some(first),
             &roster,
@@ -302,35 +305,43 @@ mod tests {
     }
 
     #[test]
-    fn what_operations_prove() {
+    fn status_follows_from_operations() {
         let (join, remove) = ("join", "remove");
         for (first, operations, status) in [
-            (false, vec![], Status::Out),
-            (true, vec![], Status::In),
-            (false, vec![(join, Ok)], Status::In),
-            (false, vec![(join, Fail)], Status::Out),
-            (false, vec![(join, Info)], Status::Open),
-            (true, vec![(remove, Info)], Status::Open),
+            (false, vec![], MemberStatus::Out),
+            (true, vec![], MemberStatus::In),
+            (false, vec![(join, Ok)], MemberStatus::In),
+            (false, vec![(join, Fail)], MemberStatus::Out),
+            (false, vec![(join, Info)], MemberStatus::Indeterminate),
+            (true, vec![(remove, Info)], MemberStatus::Indeterminate),
             // A later ok operation supersedes an indeterminate one.
-            (false, vec![(join, Info), (join, Ok)], Status::In),
-            (false, vec![(join, Info), (remove, Ok)], Status::Out),
+            (false, vec![(join, Info), (join, Ok)], MemberStatus::In),
+            (false, vec![(join, Info), (remove, Ok)], MemberStatus::Out),
             (
                 false,
                 vec![(join, Info), (join, Ok), (remove, Ok)],
-                Status::Out,
+                MemberStatus::Out,
             ),
-            (true, vec![(remove, Info), (join, Ok)], Status::In),
+            (true, vec![(remove, Info), (join, Ok)], MemberStatus::In),
             // A refused operation does not.
-            (false, vec![(join, Info), (remove, Fail)], Status::Open),
-            (false, vec![(join, Ok), (remove, Info)], Status::Open),
+            (
+                false,
+                vec![(join, Info), (remove, Fail)],
+                MemberStatus::Indeterminate,
+            ),
+            (
+                false,
+                vec![(join, Ok), (remove, Info)],
+                MemberStatus::Indeterminate,
+            ),
             (
                 false,
                 vec![(join, Info), (remove, Ok), (join, Info)],
-                Status::Open,
+                MemberStatus::Indeterminate,
             ),
         ] {
             let events = in_a_row(&operations);
-            let found = with(first, &events, |changes| changes.standing(0, 100).status);
+            let found = with(first, &events, |changes| changes.status_at(0, 100).status);
             assert_eq!(found, status, "{first} {operations:?}");
         }
         // A join and a remove overlap.
@@ -340,8 +351,8 @@ mod tests {
             (0, Ok, join),
             (1, Ok, remove),
         ];
-        let found = with(false, &both, |changes| changes.standing(0, 100).status);
-        assert_eq!(found, Status::Open);
+        let found = with(false, &both, |changes| changes.status_at(0, 100).status);
+        assert_eq!(found, MemberStatus::Indeterminate);
         // The join was abandoned after the remove started, so it may still take effect.
         let late = [
             (0, Invoke, join),
@@ -349,14 +360,14 @@ mod tests {
             (0, Info, join),
             (1, Ok, remove),
         ];
-        let found = with(false, &late, |changes| changes.standing(0, 100).status);
-        assert_eq!(found, Status::Open);
+        let found = with(false, &late, |changes| changes.status_at(0, 100).status);
+        assert_eq!(found, MemberStatus::Indeterminate);
     }
 
     #[test]
     fn a_node_counts_while_it_is_certainly_a_member() {
         let (join, remove) = ("join", "remove");
-        for (operations, turns) in [
+        for (operations, transitions) in [
             (vec![], vec![(0, false)]),
             (vec![(join, Ok)], vec![(0, false), (1, true)]),
             (vec![(join, Info)], vec![(0, false)]),
@@ -370,12 +381,12 @@ mod tests {
             ),
         ] {
             let events = in_a_row(&operations);
-            let found = with(false, &events, |changes| changes.certain(0));
-            assert_eq!(found, turns, "{operations:?}");
+            let found = with(false, &events, |changes| changes.certain_transitions(0));
+            assert_eq!(found, transitions, "{operations:?}");
         }
         let history = history(&[]);
         let roster = Roster::new([("n1", "")], [], &[]);
         let unknown = Changes::new(&history.operations, None, &roster, &[]);
-        assert_eq!(unknown.certain(0), [(0, true)]);
+        assert_eq!(unknown.certain_transitions(0), [(0, true)]);
     }
 }

@@ -53,12 +53,12 @@ impl Presence {
 
 /// An interval with a constant value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stretch<T> {
+pub struct ValueInterval<T> {
     pub from_ns: u64,
     pub to_ns: u64,
-    pub what: T,
+    pub value: T,
     /// Names the nodes that disagree or could not be read.
-    pub words: Option<String>,
+    pub detail: Option<String>,
 }
 
 /// One source of one member.
@@ -66,44 +66,44 @@ pub struct Stretch<T> {
 pub struct Stripe {
     pub source: Source,
     /// From the first reading to the last.
-    pub stretches: Vec<Stretch<Presence>>,
+    pub intervals: Vec<ValueInterval<Presence>>,
 }
 
 impl Stripe {
     /// The interval that contains `at_ns`.
     #[must_use]
-    pub fn at(&self, at_ns: u64) -> Option<&Stretch<Presence>> {
-        self.stretches.get(place_at(&self.stretches, at_ns)?)
+    pub fn at(&self, at_ns: u64) -> Option<&ValueInterval<Presence>> {
+        self.intervals.get(index_at(&self.intervals, at_ns)?)
     }
 
     /// When the state at `at_ns` started. Intervals in which no copy was read do not interrupt a state.
     #[must_use]
     pub fn since(&self, at_ns: u64) -> Option<u64> {
-        let place = place_at(&self.stretches, at_ns)?;
-        let now = self.stretches[place].what;
-        let mut since_ns = self.stretches[place].from_ns;
-        for stretch in self.stretches[..place].iter().rev() {
-            if stretch.what == Presence::Unread(None) {
+        let index = index_at(&self.intervals, at_ns)?;
+        let now = self.intervals[index].value;
+        let mut since_ns = self.intervals[index].from_ns;
+        for interval in self.intervals[..index].iter().rev() {
+            if interval.value == Presence::Unread(None) {
                 continue;
             }
-            if stretch.what.lists() != now.lists() {
+            if interval.value.lists() != now.lists() {
                 break;
             }
-            since_ns = stretch.from_ns;
+            since_ns = interval.from_ns;
         }
         Some(since_ns)
     }
 }
 
 /// Index of the last interval that starts at or before `at_ns`.
-fn place_at<T>(stretches: &[Stretch<T>], at_ns: u64) -> Option<usize> {
-    let place = stretches.partition_point(|stretch| stretch.from_ns <= at_ns);
-    place.checked_sub(1)
+fn index_at<T>(intervals: &[ValueInterval<T>], at_ns: u64) -> Option<usize> {
+    let index = intervals.partition_point(|interval| interval.from_ns <= at_ns);
+    index.checked_sub(1)
 }
 
 /// A member's role, combined across sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RoleSaid {
+pub enum CombinedRole {
     /// No source gives one.
     None,
     /// All sources that have a role agree.
@@ -114,7 +114,7 @@ pub enum RoleSaid {
     Differ,
 }
 
-impl RoleSaid {
+impl CombinedRole {
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -132,15 +132,15 @@ pub struct Stripes {
     /// By source, in the order of [`Source::ALL`].
     pub sources: Vec<Stripe>,
     /// Ignores caches, and omits intervals without a role.
-    pub roles: Vec<Stretch<RoleSaid>>,
+    pub roles: Vec<ValueInterval<CombinedRole>>,
 }
 
 impl Stripes {
     /// The role interval that contains `at_ns`, if any.
     #[must_use]
-    pub fn role_at(&self, at_ns: u64) -> Option<&Stretch<RoleSaid>> {
-        let stretch = self.roles.get(place_at(&self.roles, at_ns)?)?;
-        (at_ns <= stretch.to_ns).then_some(stretch)
+    pub fn role_at(&self, at_ns: u64) -> Option<&ValueInterval<CombinedRole>> {
+        let interval = self.roles.get(index_at(&self.roles, at_ns)?)?;
+        (at_ns <= interval.to_ns).then_some(interval)
     }
 }
 
@@ -148,20 +148,20 @@ impl Stripes {
 mod tests {
     use super::*;
 
-    pub(super) fn stretch(from_ns: u64, to_ns: u64, what: Presence) -> Stretch<Presence> {
-        Stretch {
+    pub(super) fn stretch(from_ns: u64, to_ns: u64, what: Presence) -> ValueInterval<Presence> {
+        ValueInterval {
             from_ns,
             to_ns,
-            what,
-            words: None,
+            value: what,
+            detail: None,
         }
     }
 
     #[test]
-    fn since_passes_over_what_was_unread_and_stops_at_what_was_otherwise() {
+    fn since_skips_unread_intervals_and_stops_at_a_change() {
         let stripe = Stripe {
             source: Source::Database,
-            stretches: vec![
+            intervals: vec![
                 stretch(0, 5, Presence::Everywhere),
                 stretch(5, 8, Presence::Nowhere),
                 stretch(8, 12, Presence::Pending),
@@ -173,7 +173,7 @@ mod tests {
             assert_eq!(stripe.since(at_ns), Some(since_ns), "{at_ns}");
         }
         assert_eq!(
-            stripe.at(9).map(|stretch| stretch.what),
+            stripe.at(9).map(|interval| interval.value),
             Some(Presence::Pending)
         );
     }

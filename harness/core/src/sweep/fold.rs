@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{MendKind, PointResult};
+use super::{PointResult, RepairKind};
 
 /// The comparable part of a point's result, without details that vary between runs (ports, pids).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Came {
+pub struct PointSummary {
     /// Whether the function was entered and the fault took effect.
     pub struck: bool,
     /// `ok`, `fail` or `info`.
@@ -18,10 +18,10 @@ pub struct Came {
     /// Describes the node's own sources.
     pub own: String,
     /// The repair that worked, if any.
-    pub mended_by: Option<MendKind>,
+    pub mended_by: Option<RepairKind>,
 }
 
-impl Came {
+impl PointSummary {
     #[must_use]
     pub fn of(result: &PointResult) -> Self {
         Self {
@@ -29,14 +29,14 @@ impl Came {
             outcome: result.outcome.end.clone(),
             left: result.left.words(),
             own: result.left.own_words(),
-            mended_by: result.mended_by(),
+            mended_by: result.repaired_by(),
         }
     }
 }
 
 /// Consecutive points with the same result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Range {
+pub struct PointRange {
     /// Number of the first.
     pub first: u32,
     /// Number of the last.
@@ -48,17 +48,17 @@ pub struct Range {
     /// The last one's.
     pub to: String,
     /// Their common result.
-    pub came: Came,
+    pub came: PointSummary,
     /// Invariants that did not hold in one of them.
     pub invalid: Vec<String>,
 }
 
 /// Groups results sorted by number. Unfinished points do not split a range.
 #[must_use]
-pub fn fold(results: &[PointResult]) -> Vec<Range> {
-    let mut ranges: Vec<Range> = Vec::new();
+pub fn fold(results: &[PointResult]) -> Vec<PointRange> {
+    let mut ranges: Vec<PointRange> = Vec::new();
     for result in results {
-        let came = Came::of(result);
+        let came = PointSummary::of(result);
         match ranges.last_mut() {
             Some(range) if range.came == came => {
                 range.last = result.point.number;
@@ -71,7 +71,7 @@ pub fn fold(results: &[PointResult]) -> Vec<Range> {
                     .collect();
                 range.invalid = both.into_iter().collect();
             }
-            _ => ranges.push(Range {
+            _ => ranges.push(PointRange {
                 first: result.point.number,
                 last: result.point.number,
                 count: 1,
@@ -89,11 +89,11 @@ pub fn fold(results: &[PointResult]) -> Vec<Range> {
 mod tests {
     use super::*;
     use crate::{
-        sweep::{CrashPoint, Mend, OpEnd, Remains},
+        sweep::{CrashPoint, OpEnd, Remains, RepairAttempt},
         verdict::Verdict,
     };
 
-    fn point(number: u32, end: &str, mended: Option<MendKind>) -> PointResult {
+    fn point(number: u32, end: &str, mended: Option<RepairKind>) -> PointResult {
         PointResult {
             point: CrashPoint {
                 number,
@@ -118,7 +118,7 @@ mod tests {
             invalid: vec![format!("i{}", number % 2)],
             mends: mended
                 .into_iter()
-                .map(|kind| Mend {
+                .map(|kind| RepairAttempt {
                     kind,
                     outcome: None,
                     agrees: true,
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_that_came_to_the_same_are_one() {
-        let retry = Some(MendKind::Retry);
+    fn adjacent_equal_results_form_one_range() {
+        let retry = Some(RepairKind::Retry);
         let results = [
             point(1, "info", retry),
             point(2, "info", retry),
@@ -158,13 +158,15 @@ mod tests {
     #[test]
     fn a_torn_journal_is_read_up_to_its_last_whole_line() {
         let lines = [
-            serde_json::to_string(&super::super::Line::Point(Box::new(point(3, "ok", None))))
-                .unwrap(),
+            serde_json::to_string(&super::super::SweepLine::Point(Box::new(point(
+                3, "ok", None,
+            ))))
+            .unwrap(),
             "{\"point\":{\"num".to_owned(),
         ];
         let head = r#"{"head":{"format_version":1,"system":"lxd","op":"failed-join","victim":"joiner","fault":"pause+partition","members":3}}"#;
         let text = format!("{head}\n{}", lines.join("\n"));
-        let read = super::super::Journalled::decode(text.as_bytes())
+        let read = super::super::JournalContents::decode(text.as_bytes())
             .unwrap()
             .unwrap();
         let (head, trace, points) = (read.head, read.trace, read.results);
@@ -174,11 +176,11 @@ mod tests {
         );
         assert_eq!(points, [point(3, "ok", None)]);
         assert_eq!(
-            super::super::Journalled::decode(b"{\"nonsense\":1}\n")
+            super::super::JournalContents::decode(b"{\"nonsense\":1}\n")
                 .unwrap_err()
                 .0,
             1
         );
-        assert_eq!(super::super::Journalled::decode(b"").unwrap(), None);
+        assert_eq!(super::super::JournalContents::decode(b"").unwrap(), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Sweep results. A sweep tries each crash point on a fresh cluster and records the membership state left.
 //!
 //! `sweep.jsonl` is the journal: the head, the trace, then one line per finished point. `sweep.json` also
-//! groups consecutive points with the same result into a [`Range`]. Times within an operation are nanoseconds
+//! groups consecutive points with the same result into a [`PointRange`]. Times within an operation are nanoseconds
 //! since its invocation.
 //!
 //! ```json
@@ -20,8 +20,10 @@ use crate::{history::Outcome, named::words, verdict::Verdict};
 mod fold;
 mod remains;
 
-pub use fold::{Came, Range, fold};
-pub use remains::{Held, Holds, Place, Remains, Standing, Who, remains};
+pub use fold::{PointRange, PointSummary, fold};
+pub use remains::{
+    LabelledSource, ListedOn, Remains, SubjectEntry, SubjectStatus, SweepNode, remains,
+};
 
 /// The version of `sweep.jsonl` and `sweep.json`.
 pub const FORMAT_VERSION: u32 = 1;
@@ -56,7 +58,7 @@ words! {
 
 words! {
     /// The fault injected at the crash point.
-    Strike {
+    SweepFault {
         /// SIGKILL at the instruction.
         Kill = "kill",
         /// SIGSTOP at the instruction, the node is cut off from all others, SIGCONT.
@@ -66,7 +68,7 @@ words! {
 
 words! {
     /// Repairs, in the order in which they are tried. Every point includes the restart.
-    MendKind {
+    RepairKind {
         /// Only restart the victim or heal its partition.
         Restart = "restart",
         /// Retry the operation without any cleanup.
@@ -80,7 +82,7 @@ words! {
 
 /// The parameters of a sweep.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Head {
+pub struct SweepHead {
     /// [`FORMAT_VERSION`].
     pub format_version: u32,
     /// The system under test.
@@ -103,7 +105,7 @@ pub struct Head {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
     pub victim: Victim,
-    pub fault: Strike,
+    pub fault: SweepFault,
     /// Initial cluster size.
     pub members: usize,
     /// The filter on function names, if given.
@@ -120,7 +122,7 @@ pub struct Head {
     pub unchanged_ms: u64,
 }
 
-impl Head {
+impl SweepHead {
     /// How the join is made to fail; `None` for other operations.
     #[must_use]
     pub fn fails_by(&self) -> Option<FailBy> {
@@ -146,18 +148,18 @@ pub struct CrashPoint {
     pub nth: u64,
     /// `None` for explicitly named points, and in older files with a single trace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub traced: Option<Traced>,
+    pub traced: Option<TraceCoverage>,
 }
 
 /// How many traces entered a point. A point missing from some traces is nondeterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Traced {
+pub struct TraceCoverage {
     pub entered: u32,
     /// Total number of traces.
     pub of: u32,
 }
 
-impl Traced {
+impl TraceCoverage {
     /// Whether each trace has it.
     #[must_use]
     pub fn always(self) -> bool {
@@ -165,7 +167,7 @@ impl Traced {
     }
 }
 
-impl fmt::Display for Traced {
+impl fmt::Display for TraceCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.entered, self.of)
     }
@@ -216,7 +218,7 @@ impl Trace {
         let of = u32::try_from(traces.len()).unwrap_or(u32::MAX);
         let mut traces = traces.into_iter();
         let mut whole = traces.next()?;
-        let once = Traced { entered: 1, of };
+        let once = TraceCoverage { entered: 1, of };
         for point in &mut whole.points {
             point.traced = Some(once);
         }
@@ -267,8 +269,8 @@ impl OpEnd {
 
 /// One repair attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mend {
-    pub kind: MendKind,
+pub struct RepairAttempt {
+    pub kind: RepairKind,
     /// `None` for a restart, which is not an operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OpEnd>,
@@ -303,7 +305,7 @@ pub struct PointResult {
     pub invalid: Vec<String>,
     /// Repair attempts, in order.
     #[serde(default)]
-    pub mends: Vec<Mend>,
+    pub mends: Vec<RepairAttempt>,
     /// The run's folder, below the sweep's.
     pub run: String,
     /// Total duration.
@@ -316,19 +318,19 @@ impl PointResult {
     /// The repair that worked, if any; a restart if nothing else was needed. If the sources agree but the
     /// change did not happen, a repair must also succeed: a name that stays unusable is not repaired.
     #[must_use]
-    pub fn mended_by(&self) -> Option<MendKind> {
+    pub fn repaired_by(&self) -> Option<RepairKind> {
         if !self.agrees {
-            let mended = self.mends.iter().find(|mend| mend.agrees);
-            return mended.map(|mend| mend.kind);
+            let repaired = self.mends.iter().find(|repair| repair.agrees);
+            return repaired.map(|repair| repair.kind);
         }
-        let went_through = |mend: &&Mend| {
-            let end = mend.outcome.as_ref();
-            mend.agrees && end.is_some_and(|end| end.end == Outcome::Ok.as_str())
+        let went_through = |repair: &&RepairAttempt| {
+            let end = repair.outcome.as_ref();
+            repair.agrees && end.is_some_and(|end| end.end == Outcome::Ok.as_str())
         };
         match self.mends.iter().find(went_through) {
-            _ if self.mends.is_empty() => Some(MendKind::Restart),
-            Some(mend) if mend.kind == MendKind::Retry => Some(MendKind::Restart),
-            mend => mend.map(|mend| mend.kind),
+            _ if self.mends.is_empty() => Some(RepairKind::Restart),
+            Some(repair) if repair.kind == RepairKind::Retry => Some(RepairKind::Restart),
+            repair => repair.map(|repair| repair.kind),
         }
     }
 }
@@ -336,9 +338,9 @@ impl PointResult {
 /// A line of `sweep.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Line {
+pub enum SweepLine {
     /// The first.
-    Head(Box<Head>),
+    Head(Box<SweepHead>),
     /// The second.
     Trace(Box<Trace>),
     /// A point that is finished.
@@ -349,18 +351,18 @@ pub enum Line {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sweep {
     #[serde(flatten)]
-    pub head: Head,
+    pub head: SweepHead,
     pub trace: Trace,
     /// Sorted by point number.
     pub results: Vec<PointResult>,
     /// The results grouped into ranges.
-    pub ranges: Vec<Range>,
+    pub ranges: Vec<PointRange>,
 }
 
 impl Sweep {
     /// Folds what is finished.
     #[must_use]
-    pub fn new(head: Head, trace: Trace, mut results: Vec<PointResult>) -> Self {
+    pub fn new(head: SweepHead, trace: Trace, mut results: Vec<PointResult>) -> Self {
         results.sort_by_key(|result| result.point.number);
         let ranges = fold(&results);
         Self {
@@ -374,14 +376,14 @@ impl Sweep {
 
 /// The contents of a journal.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Journalled {
-    pub head: Head,
+pub struct JournalContents {
+    pub head: SweepHead,
     /// Its points, if they are known yet.
     pub trace: Option<Trace>,
     pub results: Vec<PointResult>,
 }
 
-impl Journalled {
+impl JournalContents {
     /// From the lines of a journal; a torn last line is left out. None if it has no head.
     ///
     /// # Errors
@@ -395,9 +397,9 @@ impl Journalled {
                 continue;
             }
             match serde_json::from_slice(line).map_err(|error| (at + 1, error.to_string()))? {
-                Line::Head(found) => head = Some(*found),
-                Line::Trace(found) => trace = Some(*found),
-                Line::Point(found) => results.push(*found),
+                SweepLine::Head(found) => head = Some(*found),
+                SweepLine::Trace(found) => trace = Some(*found),
+                SweepLine::Point(found) => results.push(*found),
             }
         }
         Ok(head.map(|head| Self {
@@ -456,7 +458,7 @@ mod tests {
         let always: Vec<bool> = whole
             .points
             .iter()
-            .filter_map(|point| point.traced.map(Traced::always))
+            .filter_map(|point| point.traced.map(TraceCoverage::always))
             .collect();
         assert_eq!(always, [true, true, false, false]);
         // A point's details come from the first trace that has it.
@@ -468,13 +470,13 @@ mod tests {
     #[test]
     fn a_union_of_one_trace_is_that_trace_and_of_none_there_is_none() {
         let one = Trace::union(vec![trace(&["a"], 1, 0)]).expect("a trace");
-        assert!(one.points[0].traced.is_some_and(Traced::always));
+        assert!(one.points[0].traced.is_some_and(TraceCoverage::always));
         assert_eq!(Trace::union(Vec::new()), None);
     }
 
     #[test]
     fn a_failed_join_of_a_file_without_a_reason_is_a_name_clash() {
-        let head = |op: &str, more: &str| -> Head {
+        let head = |op: &str, more: &str| -> SweepHead {
             let text = format!(
                 r#"{{"format_version":1,"system":"lxd","op":"{op}","victim":"joiner","fault":"kill","members":3{more}}}"#
             );

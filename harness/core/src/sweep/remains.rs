@@ -13,7 +13,7 @@ use crate::{
 
 /// A node of the lab, as sources may name it.
 #[derive(Clone, Copy, Debug)]
-pub struct Who<'a> {
+pub struct SweepNode<'a> {
     pub name: &'a str,
     /// Its address, without a port.
     pub address: &'a str,
@@ -24,7 +24,7 @@ pub struct Who<'a> {
 /// On how many members a source lists the subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Holds {
+pub enum ListedOn {
     /// It is listed on every member that could be read.
     All,
     /// On some.
@@ -37,8 +37,8 @@ pub enum Holds {
 
 /// How one source, across all members, lists the subject of the operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Held {
-    pub holds: Holds,
+pub struct SubjectEntry {
+    pub holds: ListedOn,
     /// Whether it is pending there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
@@ -51,7 +51,7 @@ pub struct Held {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Remains {
     /// The subject's entry on the other members, by source.
-    pub places: BTreeMap<String, Held>,
+    pub places: BTreeMap<String, SubjectEntry>,
     /// How many members the subject itself lists, by source; `None` if unread.
     #[serde(default)]
     pub own: BTreeMap<String, Option<usize>>,
@@ -66,7 +66,7 @@ pub struct Remains {
 /// Whether the subject is a member, according to all sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
+pub enum SubjectStatus {
     /// Every source of every member has the node as a full member, and so has the node itself.
     In,
     /// No source of any member has it, and it knows of no cluster itself.
@@ -76,9 +76,9 @@ pub enum Standing {
 }
 
 /// A source and its optional label.
-pub type Place = (Source, Option<String>);
+pub type LabelledSource = (Source, Option<String>);
 
-fn place_name(source: Source, label: Option<&str>) -> String {
+fn source_name(source: Source, label: Option<&str>) -> String {
     match label {
         Some(label) => format!("{source}/{label}"),
         None => source.to_string(),
@@ -87,13 +87,18 @@ fn place_name(source: Source, label: Option<&str>) -> String {
 
 /// Summarizes the newest view of each source. `members` are the permanent members, without `subject`.
 #[must_use]
-pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &str) -> Remains {
+pub fn remains(
+    views: &[View],
+    nodes: &[SweepNode<'_>],
+    members: &[&str],
+    subject: &str,
+) -> Remains {
     let mut newest: BTreeMap<(String, &str), &View> = BTreeMap::new();
     for view in views {
         if view.label.as_deref() == Some(LOG) {
             continue;
         }
-        let place = place_name(view.source, view.label.as_deref());
+        let place = source_name(view.source, view.label.as_deref());
         newest.insert((place, &view.node), view);
     }
     let roster = Roster::new(
@@ -167,15 +172,15 @@ pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &st
         let read = readings.iter().filter(|(read, _)| *read).count();
         let entries: Vec<&Member> = readings.iter().filter_map(|(_, entry)| *entry).collect();
         let holds = match (read, entries.len()) {
-            (0, _) => Holds::Unread,
-            (_, 0) => Holds::Nobody,
-            (read, listed) if read == listed => Holds::All,
-            _ => Holds::Part,
+            (0, _) => ListedOn::Unread,
+            (_, 0) => ListedOn::Nobody,
+            (read, listed) if read == listed => ListedOn::All,
+            _ => ListedOn::Part,
         };
         let roles: BTreeSet<Option<Role>> = entries.iter().map(|entry| entry.role).collect();
         found.places.insert(
             place.to_owned(),
-            Held {
+            SubjectEntry {
                 holds,
                 pending: entries
                     .iter()
@@ -192,7 +197,7 @@ pub fn remains(views: &[View], nodes: &[Who<'_>], members: &[&str], subject: &st
 
 impl Remains {
     /// The other members' sources, excluding caches.
-    fn core(&self) -> impl Iterator<Item = (&str, &Held)> {
+    fn core(&self) -> impl Iterator<Item = (&str, &SubjectEntry)> {
         let cache = Source::Cache.as_str();
         let places = self.places.iter();
         places
@@ -202,13 +207,13 @@ impl Remains {
 
     /// Whether the subject is a member. [`Remains::is_clean`] covers the other entries.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn subject_status(&self) -> SubjectStatus {
         let mut core = self.core().peekable();
         if core.peek().is_none() {
-            return Standing::Between;
+            return SubjectStatus::Between;
         }
-        let all: Vec<&Held> = core.map(|(_, held)| held).collect();
-        let every = |holds: Holds| all.iter().all(|held| held.holds == holds);
+        let all: Vec<&SubjectEntry> = core.map(|(_, held)| held).collect();
+        let every = |holds: ListedOn| all.iter().all(|held| held.holds == holds);
         let cache = Source::Cache.as_str();
         let own = || {
             self.own
@@ -216,21 +221,21 @@ impl Remains {
                 .filter(|(place, _)| !place.starts_with(cache))
         };
         // No member lists the subject, but it may still consider itself part of a cluster.
-        if every(Holds::Nobody) {
+        if every(ListedOn::Nobody) {
             let goes_on = own().any(|(_, count)| count.is_some_and(|count| count > 1));
             return if goes_on {
-                Standing::Between
+                SubjectStatus::Between
             } else {
-                Standing::Out
+                SubjectStatus::Out
             };
         }
         // Each of its own sources must be readable and list more than one member.
         let itself =
             !self.own.is_empty() && own().all(|(_, count)| count.is_some_and(|count| count > 1));
-        if every(Holds::All) && itself && all.iter().all(|held| !held.pending) {
-            return Standing::In;
+        if every(ListedOn::All) && itself && all.iter().all(|held| !held.pending) {
+            return SubjectStatus::In;
         }
-        Standing::Between
+        SubjectStatus::Between
     }
 
     /// Whether there are no unknown, duplicate or missing entries.
@@ -242,26 +247,26 @@ impl Remains {
     /// Whether all sources agree on who is a member.
     #[must_use]
     pub fn agrees(&self) -> bool {
-        self.is_clean() && self.standing() != Standing::Between
+        self.is_clean() && self.subject_status() != SubjectStatus::Between
     }
 
     /// Describes the state: `database (pending) + truststore, not raft`. Merges a source's labels if they
     /// agree.
     #[must_use]
     pub fn words(&self) -> String {
-        match self.standing() {
-            Standing::In if self.is_clean() => return "a full member".to_owned(),
-            Standing::Out if self.is_clean() => return "nothing".to_owned(),
+        match self.subject_status() {
+            SubjectStatus::In if self.is_clean() => return "a full member".to_owned(),
+            SubjectStatus::Out if self.is_clean() => return "nothing".to_owned(),
             _ => {}
         }
-        let mut sources: BTreeMap<&str, BTreeMap<&str, &Held>> = BTreeMap::new();
+        let mut sources: BTreeMap<&str, BTreeMap<&str, &SubjectEntry>> = BTreeMap::new();
         for (place, held) in self.core() {
             let (source, label) = place.split_once('/').unwrap_or((place, ""));
             sources.entry(source).or_default().insert(label, held);
         }
         let (mut inside, mut outside, mut unread) = (Vec::new(), Vec::new(), Vec::new());
         for (source, labels) in &sources {
-            let mut distinct: Vec<&Held> = labels.values().copied().collect();
+            let mut distinct: Vec<&SubjectEntry> = labels.values().copied().collect();
             distinct.dedup();
             let alike = distinct.len() == 1;
             for (label, held) in labels.iter().take(if alike { 1 } else { labels.len() }) {
@@ -270,7 +275,7 @@ impl Remains {
                     false => format!("{source}/{label}"),
                 };
                 let mut how = Vec::new();
-                if held.holds == Holds::Part {
+                if held.holds == ListedOn::Part {
                     how.push("on some");
                 }
                 if held.pending {
@@ -281,9 +286,9 @@ impl Remains {
                     false => format!("{name} ({})", how.join(", ")),
                 };
                 match held.holds {
-                    Holds::All | Holds::Part => inside.push(name),
-                    Holds::Nobody => outside.push(name),
-                    Holds::Unread => unread.push(name),
+                    ListedOn::All | ListedOn::Part => inside.push(name),
+                    ListedOn::Nobody => outside.push(name),
+                    ListedOn::Unread => unread.push(name),
                 }
             }
         }
@@ -311,12 +316,12 @@ impl Remains {
     /// Describes the subject's own sources: `4 members`, or `database unread, raft/socket 3 members`.
     #[must_use]
     pub fn own_words(&self) -> String {
-        let mut says: BTreeMap<Option<usize>, Vec<&str>> = BTreeMap::new();
+        let mut by_count: BTreeMap<Option<usize>, Vec<&str>> = BTreeMap::new();
         for (place, count) in &self.own {
-            says.entry(*count).or_default().push(place);
+            by_count.entry(*count).or_default().push(place);
         }
-        let one = says.len() == 1;
-        let told = says.iter().map(|(count, places)| {
+        let one = by_count.len() == 1;
+        let descriptions = by_count.iter().map(|(count, places)| {
             let what = match count {
                 None => "unread".to_owned(),
                 Some(0) => "nobody".to_owned(),
@@ -328,7 +333,7 @@ impl Remains {
                 false => format!("{} {what}", places.join(" ")),
             }
         });
-        told.collect::<Vec<_>>().join(", ")
+        descriptions.collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -339,18 +344,18 @@ mod tests {
     use super::*;
     use crate::view::UnreadKind;
 
-    const NODES: [Who<'static>; 3] = [
-        Who {
+    const NODES: [SweepNode<'static>; 3] = [
+        SweepNode {
             name: "n1",
             address: "10.0.0.1",
             shown: "n1",
         },
-        Who {
+        SweepNode {
             name: "n2",
             address: "10.0.0.2",
             shown: "n2",
         },
-        Who {
+        SweepNode {
             name: "n4",
             address: "10.0.0.4",
             shown: "n4",
@@ -399,12 +404,12 @@ mod tests {
         ]
     }
 
-    fn told(views: &[View]) -> Remains {
+    fn remains_of(views: &[View]) -> Remains {
         remains(views, &NODES, &["n1", "n2"], "n4")
     }
 
     #[test]
-    fn a_joiner_that_was_accepted_and_not_added_is_told_so() {
+    fn accepted_joiner_missing_from_raft_is_reported() {
         let (d, t) = (
             [named("n1"), named("n2"), pending("n4")],
             [named("n1"), named("n2"), named("n4")],
@@ -412,9 +417,9 @@ mod tests {
         let r = [at("10.0.0.1:8443"), at("10.0.0.2:8443")];
         let mut views = of("n1", &d, &t, &r);
         views.extend(of("n2", &d, &t, &r));
-        let left = told(&views);
+        let left = remains_of(&views);
         assert_eq!(left.words(), "database (pending) + truststore, not raft");
-        assert_eq!(left.standing(), Standing::Between);
+        assert_eq!(left.subject_status(), SubjectStatus::Between);
         assert!(left.is_clean() && !left.agrees());
         // A certificate on one member only.
         views.push(view(
@@ -424,29 +429,29 @@ mod tests {
             &[named("n1"), named("n2")],
         ));
         assert_eq!(
-            told(&views).words(),
+            remains_of(&views).words(),
             "database (pending) + truststore (on some), not raft"
         );
     }
 
     #[test]
-    fn a_full_member_needs_its_own_word() {
+    fn full_membership_requires_the_subjects_own_sources() {
         let (named, at) = (
             [named("n1"), named("n2"), named("n4")],
             [at("10.0.0.1:8443"), at("10.0.0.2"), at("10.0.0.4")],
         );
         let mut views = of("n1", &named, &named, &at);
         views.extend(of("n2", &named, &named, &at));
-        assert_eq!(told(&views).standing(), Standing::Between);
+        assert_eq!(remains_of(&views).subject_status(), SubjectStatus::Between);
         views.extend(of("n4", &named, &named, &at));
-        let left = told(&views);
+        let left = remains_of(&views);
         assert_eq!(
             (
-                left.standing(),
+                left.subject_status(),
                 left.words().as_str(),
                 left.own_words().as_str()
             ),
-            (Standing::In, "a full member", "3 members")
+            (SubjectStatus::In, "a full member", "3 members")
         );
         let unread = Reading::Unread {
             kind: UnreadKind::Timeout,
@@ -456,8 +461,8 @@ mod tests {
             reading: unread,
             ..view(Source::Database, None, "n4", &[])
         });
-        let left = told(&views);
-        assert_eq!(left.standing(), Standing::Between);
+        let left = remains_of(&views);
+        assert_eq!(left.subject_status(), SubjectStatus::Between);
         assert_eq!(
             left.own_words(),
             "database unread, raft/socket truststore/global 3 members"
@@ -465,17 +470,17 @@ mod tests {
     }
 
     #[test]
-    fn who_goes_on_as_a_member_of_a_cluster_that_does_not_know_it_is_not_out() {
+    fn unlisted_node_that_still_lists_the_cluster_is_not_out() {
         let both = [named("n1"), named("n2")];
         let raft = [at("10.0.0.1:8443"), at("10.0.0.2:8443")];
         let mut views = [of("n1", &both, &both, &raft), of("n2", &both, &both, &raft)].concat();
         views.extend(of("n4", &[], &[named("n4")], &[]));
-        assert_eq!(told(&views).standing(), Standing::Out);
+        assert_eq!(remains_of(&views).subject_status(), SubjectStatus::Out);
         views.push(view(Source::Raft, Some("disk"), "n4", &raft));
-        let left = told(&views);
+        let left = remains_of(&views);
         assert_eq!(
-            (left.standing(), left.words().as_str()),
-            (Standing::Between, "nothing")
+            (left.subject_status(), left.words().as_str()),
+            (SubjectStatus::Between, "nothing")
         );
     }
 
@@ -483,7 +488,7 @@ mod tests {
     /// names.
     #[test]
     fn entries_are_matched_by_name_then_by_address_of_either_family() {
-        let who = |name, address| Who {
+        let who = |name, address| SweepNode {
             name,
             address,
             shown: name,
@@ -513,8 +518,8 @@ mod tests {
         let both = [named("n1"), named("n2")];
         let raft = [at("10.0.0.1:8443"), at("10.0.0.2:8443")];
         let clean = [of("n1", &both, &both, &raft), of("n2", &both, &both, &raft)].concat();
-        assert_eq!(told(&clean).words(), "nothing");
-        assert!(told(&clean).agrees());
+        assert_eq!(remains_of(&clean).words(), "nothing");
+        assert!(remains_of(&clean).agrees());
         for (source, members, words) in [
             (
                 Source::Truststore,
@@ -534,9 +539,9 @@ mod tests {
         ] {
             let mut views = clean.clone();
             views.push(view(source, Some("global"), "n1", &members));
-            assert!(!told(&views).agrees());
-            assert_eq!(told(&views).words(), words);
+            assert!(!remains_of(&views).agrees());
+            assert_eq!(remains_of(&views).words(), words);
         }
-        assert!(!told(&[]).agrees(), "no views");
+        assert!(!remains_of(&[]).agrees(), "no views");
     }
 }

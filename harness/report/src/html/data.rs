@@ -8,24 +8,24 @@ use serde::Serialize;
 use crate::{
     model::{
         Model,
-        membership::{Membership, lanes::Presence},
-        series::Window,
+        membership::{MembershipView, lanes::Presence},
+        series::SeriesWindow,
     },
     number::{NS_PER_MS, NS_PER_S},
     plot::panel,
 };
 
 #[derive(Serialize)]
-struct Data<'a> {
+struct PageData<'a> {
     started_wall_ms: u64,
     end_us: u64,
     window_us: u64,
     kinds: Vec<&'a str>,
-    faults: Vec<Fault<'a>>,
-    rate: Rate,
+    faults: Vec<FaultData<'a>>,
+    rate: RateData,
     quantiles_us: [Vec<Option<u64>>; 3],
     latency_ms: (f64, f64),
-    points: Points,
+    points: PointColumns,
     /// Text of each [`Presence`], by index.
     held: Vec<&'static str>,
     lanes: Vec<LaneData<'a>>,
@@ -35,19 +35,19 @@ struct Data<'a> {
 }
 
 /// An interval's start, its presence index, and its detail index plus 1 (0 for no detail).
-type Start = (u64, usize, usize);
+type IntervalStart = (u64, usize, usize);
 
 /// One lane: its sources with the starts of their stretches, and its roles.
 #[derive(Serialize)]
 struct LaneData<'a> {
     id: &'a str,
     until_us: u64,
-    sources: Vec<(&'static str, Vec<Start>)>,
+    sources: Vec<(&'static str, Vec<IntervalStart>)>,
     roles: Vec<(u64, u64, &'static str)>,
 }
 
 #[derive(Serialize)]
-struct Fault<'a> {
+struct FaultData<'a> {
     id: u32,
     label: &'a str,
     from_us: u64,
@@ -55,7 +55,7 @@ struct Fault<'a> {
 }
 
 #[derive(Serialize)]
-struct Rate {
+struct RateData {
     ok: Vec<f64>,
     fail: Vec<f64>,
     info: Vec<f64>,
@@ -63,7 +63,7 @@ struct Rate {
 
 /// Columns of equal length: start, latency, 1 if failed, operations, index, process, kind.
 #[derive(Default, Serialize)]
-struct Points {
+struct PointColumns {
     t: Vec<u64>,
     l: Vec<u64>,
     o: Vec<u8>,
@@ -77,15 +77,16 @@ struct Points {
 pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
     let series = &model.series;
     let quantile = |pick: fn(&crate::model::tally::Quantiles) -> u64| {
-        let of = |window: &Window| window.latency.as_ref().map(|latency| pick(latency) / 1_000);
+        let of =
+            |window: &SeriesWindow| window.latency.as_ref().map(|latency| pick(latency) / 1_000);
         series.windows.iter().map(of).collect()
     };
-    let rate = |pick: fn(&Window) -> u64| {
+    let rate = |pick: fn(&SeriesWindow) -> u64| {
         let per_second = NS_PER_S as f64 / series.window_ns as f64;
-        let of = |window: &Window| (pick(window) as f64 * per_second * 100.0).round() / 100.0;
+        let of = |window: &SeriesWindow| (pick(window) as f64 * per_second * 100.0).round() / 100.0;
         series.windows.iter().map(of).collect()
     };
-    let mut points = Points::default();
+    let mut points = PointColumns::default();
     for point in &series.points {
         points.t.push(point.at_ns / 1_000);
         points.l.push(point.latency_ns / 1_000);
@@ -96,7 +97,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
         points.k.push(point.kind);
     }
     let (lanes, said) = model.membership.as_ref().map(lanes).unwrap_or_default();
-    let data = Data {
+    let data = PageData {
         started_wall_ms: model.axis.started_wall_ns / NS_PER_MS,
         end_us: model.axis.end_ns / 1_000,
         window_us: series.window_ns / 1_000,
@@ -111,8 +112,8 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
             .rows
             .iter()
             .filter_map(|row| {
-                let (from, to) = row.in_force(model.axis.end_ns)?;
-                Some(Fault {
+                let (from, to) = row.active_interval(model.axis.end_ns)?;
+                Some(FaultData {
                     id: row.id,
                     label: &row.label,
                     from_us: from / 1_000,
@@ -120,7 +121,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
                 })
             })
             .collect(),
-        rate: Rate {
+        rate: RateData {
             ok: rate(|window| window.counts.ok),
             fail: rate(|window| window.counts.fail),
             info: rate(|window| window.counts.info),
@@ -132,7 +133,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
         ],
         latency_ms: panel::latency_range_ms(series),
         points,
-        held: HELD.map(Presence::words).to_vec(),
+        held: PRESENCES.map(Presence::words).to_vec(),
         led: model.membership.as_ref().map_or_else(Vec::new, led),
         lanes,
         said,
@@ -141,7 +142,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
 }
 
 /// All values of a stripe; the page's data refers to them by index.
-const HELD: [Presence; 7] = [
+const PRESENCES: [Presence; 7] = [
     Presence::Nowhere,
     Presence::Everywhere,
     Presence::Pending,
@@ -151,13 +152,13 @@ const HELD: [Presence; 7] = [
     Presence::Differ,
 ];
 
-fn led(membership: &Membership) -> Vec<(u64, String)> {
-    let led = membership.led.iter();
-    led.map(|stretch| (stretch.from_ns / 1_000, stretch.what.words()))
+fn led(membership: &MembershipView) -> Vec<(u64, String)> {
+    let led = membership.leaders.iter();
+    led.map(|stretch| (stretch.from_ns / 1_000, stretch.value.words()))
         .collect()
 }
 
-fn lanes(membership: &Membership) -> (Vec<LaneData<'_>>, Vec<&str>) {
+fn lanes(membership: &MembershipView) -> (Vec<LaneData<'_>>, Vec<&str>) {
     let mut said: Vec<&str> = Vec::new();
     let mut numbers: HashMap<&str, usize> = HashMap::new();
     let mut lanes = Vec::with_capacity(membership.lanes.len());
@@ -166,8 +167,8 @@ fn lanes(membership: &Membership) -> (Vec<LaneData<'_>>, Vec<&str>) {
         for stripe in &lane.stripes {
             let mut starts = Vec::with_capacity(stripe.stretches.len());
             for stretch in &stripe.stretches {
-                let held = HELD.iter().position(|held| *held == stretch.what);
-                let who = stretch.words.as_deref().map_or(0, |words| {
+                let held = PRESENCES.iter().position(|held| *held == stretch.value);
+                let who = stretch.detail.as_deref().map_or(0, |words| {
                     *numbers.entry(words).or_insert_with(|| {
                         said.push(words);
                         said.len()
@@ -188,7 +189,7 @@ fn lanes(membership: &Membership) -> (Vec<LaneData<'_>>, Vec<&str>) {
             roles: lane
                 .roles
                 .iter()
-                .map(|role| (role.from_ns / 1_000, role.to_ns / 1_000, role.what.words()))
+                .map(|role| (role.from_ns / 1_000, role.to_ns / 1_000, role.value.words()))
                 .collect(),
         });
     }

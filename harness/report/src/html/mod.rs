@@ -18,15 +18,15 @@ use crate::{
     RenderError, glossary,
     model::{
         Model,
-        block::{self, Block},
-        fault::{FaultRow, State, Waited},
+        block::{self, CheckBlock},
+        fault::{FaultRow, FaultRowState, TriggerView},
         headline::SIMULATION,
-        log::Line,
+        log::ExcerptLine,
         membership::{
-            cell::NodeState,
-            cell::{Cell, Kind},
-            lanes::Lane,
-            told::{self, Convergence},
+            cell::ColumnState,
+            cell::{CellKind, MatrixCell},
+            lanes::MemberLane,
+            statements::{self, Convergence},
             words,
         },
         witness::WitnessView,
@@ -35,7 +35,7 @@ use crate::{
     plot::{
         escape,
         hatch::{self, Hatch},
-        layer::Row,
+        layer::ChartRow,
         panel, timeline,
     },
 };
@@ -55,8 +55,8 @@ struct Page<'a> {
     data: String,
     definitions: String,
     hatches: Vec<Hatch>,
-    rows: Vec<Row>,
-    blocks: Vec<Block<'a>>,
+    rows: Vec<ChartRow>,
+    blocks: Vec<CheckBlock<'a>>,
     convergence: Vec<Convergence>,
     simulation: &'static str,
     terms: Vec<&'static glossary::Term>,
@@ -74,7 +74,7 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
         definitions: hatch::definitions(&hatches),
         rows: panel::rows(model, &hatches),
         blocks: block::blocks(&model.checks),
-        convergence: told::convergence(&model.checks),
+        convergence: statements::convergence(&model.checks),
         hatches,
         simulation: SIMULATION,
         terms: terms(model),
@@ -84,8 +84,8 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
 
 /// The terms for this page's glossary.
 fn terms(model: &Model) -> Vec<&'static glossary::Term> {
-    let told = |term: &&glossary::Term| model.witnesses().any(|one| one.term == Some(*term));
-    let anomalies = glossary::ANOMALIES.iter().filter(told);
+    let occurs = |term: &&glossary::Term| model.witnesses().any(|one| one.term == Some(*term));
+    let anomalies = glossary::ANOMALIES.iter().filter(occurs);
     glossary::TERMS.iter().chain(anomalies).collect()
 }
 
@@ -142,18 +142,18 @@ impl Page<'_> {
         )
     }
 
-    fn lane_words(&self, lane: &Lane) -> String {
+    fn lane_words(&self, lane: &MemberLane) -> String {
         words::of(lane, LANE_WORDS)
     }
 
     /// A cell's symbol, and its text for screen readers.
-    fn cell(&self, cell: &Cell) -> String {
-        let (sign, said) = match cell.kind {
-            Kind::In if cell.outside => ("lists it", "lists it, but is not compared"),
-            Kind::In => ("✓", "listed"),
-            Kind::Out => ("·", "not listed"),
-            Kind::Unread => ("?", "unread"),
-            Kind::Stopped => ("–", "stopped"),
+    fn cell(&self, cell: &MatrixCell) -> String {
+        let (sign, spoken) = match cell.kind {
+            CellKind::In if cell.outside => ("lists it", "lists it, but is not compared"),
+            CellKind::In => ("✓", "listed"),
+            CellKind::Out => ("·", "not listed"),
+            CellKind::Unread => ("?", "unread"),
+            CellKind::Stopped => ("–", "stopped"),
         };
         if !cell.differs.is_empty() {
             return format!("<b>✗ {}</b>", escape(&cell.differs));
@@ -162,15 +162,17 @@ impl Page<'_> {
             "" => String::new(),
             why => format!("<small>{}</small>", escape(why)),
         };
-        format!("<span aria-hidden=\"true\">{sign}</span><span class=\"heard\">{said}</span>{why}")
+        format!(
+            "<span aria-hidden=\"true\">{sign}</span><span class=\"heard\">{spoken}</span>{why}"
+        )
     }
 
-    fn cell_class(&self, cell: &Cell) -> String {
+    fn cell_class(&self, cell: &MatrixCell) -> String {
         let kind = match cell.kind {
-            Kind::In => "in",
-            Kind::Out => "out",
-            Kind::Unread => "unread",
-            Kind::Stopped => "stopped",
+            CellKind::In => "in",
+            CellKind::Out => "out",
+            CellKind::Unread => "unread",
+            CellKind::Stopped => "stopped",
         };
         let mut class = kind.to_owned();
         for (holds, word) in [
@@ -185,13 +187,13 @@ impl Page<'_> {
         class
     }
 
-    fn node_state(&self, state: &NodeState) -> &'static str {
+    fn node_state(&self, state: &ColumnState) -> &'static str {
         match state {
-            NodeState::Live => "",
-            NodeState::Stopped => "stopped",
-            NodeState::Outside => "not a member",
-            NodeState::Doubtful => "in doubt",
-            NodeState::Spare => "spare",
+            ColumnState::Live => "",
+            ColumnState::Stopped => "stopped",
+            ColumnState::Outside => "not a member",
+            ColumnState::Doubtful => "in doubt",
+            ColumnState::Spare => "spare",
         }
     }
 
@@ -225,11 +227,11 @@ impl Page<'_> {
     fn waited(&self, fault: &FaultRow) -> String {
         let fired = match &fault.waited {
             None => return String::new(),
-            Some(Waited::For(what)) if fault.state == State::OnlyPlanned => {
+            Some(TriggerView::For(what)) if fault.state == FaultRowState::OnlyPlanned => {
                 return format!("waits for {what}");
             }
-            Some(Waited::For(what)) => return format!("waited for {what}, which never fired"),
-            Some(Waited::Fired(fired)) => fired,
+            Some(TriggerView::For(what)) => return format!("waited for {what}, which never fired"),
+            Some(TriggerView::Fired(fired)) => fired,
         };
         let mut text = format!(
             "waited for {} at {}",
@@ -258,21 +260,21 @@ impl Page<'_> {
     }
 
     /// Renders and escapes a log line; the markup depends on its kind.
-    fn log_line(&self, line: &Line) -> String {
+    fn log_line(&self, line: &ExcerptLine) -> String {
         match line {
-            Line::LeftOut(count) => {
+            ExcerptLine::LeftOut(count) => {
                 format!(
                     "<span class=\"cut\">… {} left out</span>\n",
                     number::counted(*count, "line")
                 )
             }
-            Line::Mark(moment) => format!(
+            ExcerptLine::Mark(moment) => format!(
                 "<a class=\"mark\" href=\"#{}\">▸ {} · {}</a>\n",
                 escape(&moment.anchor),
                 number::instant_fine(moment.at_ns),
                 escape(&moment.what)
             ),
-            Line::Text { at, text, alarm } => {
+            ExcerptLine::Text { at, text, alarm } => {
                 let at = at.as_deref().unwrap_or_default();
                 let class = if *alarm { " class=\"alarming\"" } else { "" };
                 format!("<span{class}><b>{at:>10}</b>  {}</span>\n", escape(text))

@@ -1,17 +1,17 @@
 //! Groups checks into blocks for the page's table and into lines for the short outputs.
 
-use harness_core::membership::invariants::Group;
+use harness_core::membership::invariants::InvariantGroup;
 use harness_core::verdict::Verdict;
 
 use super::{
-    check::{Check, rank},
-    membership::told,
+    check::{CheckView, rank},
+    membership::statements,
 };
 use crate::number;
 
 /// A line of the short outputs: one check, or several invariants that are unknown for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct CheckLine {
     /// `linearizable`, or `9 invariants`.
     pub name: String,
     /// The finding, or the reason for unknown.
@@ -20,8 +20,8 @@ pub struct Told {
     pub count: usize,
 }
 
-impl Told {
-    fn one(check: &Check) -> Self {
+impl CheckLine {
+    fn one(check: &CheckView) -> Self {
         Self {
             name: check.name.clone(),
             found: if check.summary.is_empty() {
@@ -36,32 +36,35 @@ impl Told {
 
 /// One line per check with this verdict. Invariants that are unknown for the same reason share a line.
 #[must_use]
-pub fn lines(checks: &[Check], verdict: Verdict) -> Vec<Told> {
+pub fn lines(checks: &[CheckView], verdict: Verdict) -> Vec<CheckLine> {
     let of = checks.iter().filter(|check| check.verdict == verdict);
     if verdict != Verdict::Unknown {
-        return of.map(Told::one).collect();
+        return of.map(CheckLine::one).collect();
     }
-    let shared = told::unjudged(checks)
+    let shared = statements::unjudged(checks)
         .into_iter()
         .map(|(reason, same)| match same.as_slice() {
-            [one] => Told::one(one),
-            several => Told {
+            [one] => CheckLine::one(one),
+            several => CheckLine {
                 name: format!("{} invariants", several.len()),
                 found: reason,
                 count: several.len(),
             },
         });
     shared
-        .chain(of.filter(|check| check.invariant.is_none()).map(Told::one))
+        .chain(
+            of.filter(|check| check.invariant.is_none())
+                .map(CheckLine::one),
+        )
         .collect()
 }
 
 /// Counts the checks with this verdict (`19 invariants, 4 checkers`); `None` if there are none.
 #[must_use]
-pub fn counted(checks: &[Check], verdict: Verdict) -> Option<String> {
+pub fn counted(checks: &[CheckView], verdict: Verdict) -> Option<String> {
     let count = |invariant: bool| {
         let of =
-            |check: &&Check| check.verdict == verdict && check.invariant.is_some() == invariant;
+            |check: &&CheckView| check.verdict == verdict && check.invariant.is_some() == invariant;
         checks.iter().filter(of).count() as u64
     };
     let parts: Vec<String> = [(count(true), "invariant"), (count(false), "checker")]
@@ -74,16 +77,16 @@ pub fn counted(checks: &[Check], verdict: Verdict) -> Option<String> {
 
 /// A group of rows in the table of checkers.
 #[derive(Clone, Debug)]
-pub struct Block<'a> {
+pub struct CheckBlock<'a> {
     /// The group of membership invariants; None for all other checkers.
-    pub group: Option<Group>,
+    pub group: Option<InvariantGroup>,
     /// Those that have a row, the worst first.
-    pub rows: Vec<&'a Check>,
+    pub rows: Vec<&'a CheckView>,
     /// Invariants that are not applicable: folded.
-    pub folded: Vec<&'a Check>,
+    pub folded: Vec<&'a CheckView>,
 }
 
-impl Block<'_> {
+impl CheckBlock<'_> {
     /// Its verdicts in numbers: `✗ 1 invalid · ✓ 4 valid`.
     #[must_use]
     pub fn counts(&self) -> String {
@@ -107,16 +110,16 @@ impl Block<'_> {
 
 /// The table's blocks, worst first. Grouping keeps the many invariants from hiding the other checkers.
 #[must_use]
-pub fn blocks(checks: &[Check]) -> Vec<Block<'_>> {
-    let mut blocks: Vec<Block<'_>> = [None]
+pub fn blocks(checks: &[CheckView]) -> Vec<CheckBlock<'_>> {
+    let mut blocks: Vec<CheckBlock<'_>> = [None]
         .into_iter()
-        .chain(Group::ALL.map(Some))
+        .chain(InvariantGroup::ALL.map(Some))
         .filter_map(|group| {
-            let (folded, rows): (Vec<&Check>, Vec<&Check>) = checks
+            let (folded, rows): (Vec<&CheckView>, Vec<&CheckView>) = checks
                 .iter()
                 .filter(|check| check.invariant.map(|invariant| invariant.group) == group)
                 .partition(|check| group.is_some() && check.verdict == Verdict::NotApplicable);
-            (!rows.is_empty() || !folded.is_empty()).then_some(Block {
+            (!rows.is_empty() || !folded.is_empty()).then_some(CheckBlock {
                 group,
                 rows,
                 folded,

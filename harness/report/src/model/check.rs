@@ -4,7 +4,7 @@ use harness_core::membership::invariants::Invariant;
 use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
 use serde_json::Value;
 
-use super::{ReportInput, fault::Faults, witness};
+use super::{ReportInput, fault::FaultTable, witness};
 use crate::{
     number,
     text::{self, Anchors},
@@ -32,7 +32,7 @@ impl NoteView {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Check {
+pub struct CheckView {
     pub anchor: String,
     pub name: String,
     /// Set if the checker is a membership invariant.
@@ -55,7 +55,7 @@ pub struct Check {
     pub figures: Vec<(String, String)>,
 }
 
-impl Check {
+impl CheckView {
     /// Whether it has a details section besides its table row.
     #[must_use]
     pub fn has_body(&self) -> bool {
@@ -88,9 +88,9 @@ pub(super) fn rank(verdict: Verdict) -> u8 {
 
 pub(super) fn checks(
     input: &ReportInput<'_>,
-    faults: &Faults,
+    faults: &FaultTable,
     anchors: &mut Anchors,
-) -> Vec<Check> {
+) -> Vec<CheckView> {
     let mut results: Vec<&CheckResult> = input.verdict.results.iter().collect();
     results.sort_by_key(|result| rank(result.verdict));
     let mut number = 0;
@@ -98,7 +98,7 @@ pub(super) fn checks(
         .into_iter()
         .map(|result| {
             let name = text::clip(&result.checker, 60);
-            Check {
+            CheckView {
                 anchor: anchors.claim(&format!("checker-{}", text::slug(&name))),
                 invariant: Invariant::named(&name),
                 name,
@@ -131,14 +131,14 @@ pub(super) fn checks(
 
 fn notes(result: &CheckResult) -> Vec<NoteView> {
     // Skip notes that only repeat a witness.
-    let told = |note: &&Note| {
+    let is_new = |note: &&Note| {
         let mut witnesses = result.witnesses.iter();
         !witnesses.any(|witness| note.text == format!("{} {}", witness.title, witness.story))
     };
     let mut notes: Vec<_> = result
         .notes
         .iter()
-        .filter(told)
+        .filter(is_new)
         .map(|note| NoteView {
             kind: text::clip(&note.kind, 40),
             severity: note.severity,
@@ -184,17 +184,17 @@ fn figure(name: &str, value: &Value) -> (String, String) {
         _ => match (whole, value.as_f64()) {
             (Some(count), _) => (words(name), number::count(count)),
             (None, Some(fraction)) => (words(name), number::three_digits(fraction)),
-            (None, None) => (words(name), shown(value)),
+            (None, None) => (words(name), format_value(value)),
         },
     }
 }
 
 /// Formats a value; an object of counts becomes `G1a 2, G-single 1`.
-fn shown(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     let one = |value: &Value| match (value.as_u64(), value.as_f64()) {
         (Some(whole), _) => number::count(whole),
         (None, Some(fraction)) => number::three_digits(fraction),
-        (None, None) if value.is_object() => format!("({})", shown(value)),
+        (None, None) if value.is_object() => format!("({})", format_value(value)),
         (None, None) => text::value(value, text::VALUE_CHARS),
     };
     let part = |(name, value): (&String, &Value)| format!("{name} {}", one(value));

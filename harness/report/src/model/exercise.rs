@@ -7,13 +7,13 @@ use harness_core::{
 
 use super::{
     ReportInput,
-    check::Check,
-    fault::Faults,
-    membership::{Membership, told},
-    node::Node,
+    check::CheckView,
+    fault::FaultTable,
+    membership::{MembershipView, statements},
+    node::NodeRow,
     sentence::Sentence,
     series::Series,
-    tally::Tally,
+    tally::OperationTally,
 };
 use crate::{
     number,
@@ -23,21 +23,21 @@ use crate::{
 /// The anchor of the table of operations.
 pub(super) const OPERATIONS: &str = "operations-by-kind";
 /// Shortest interval without an ok operation that is reported.
-const GAP_WORTH_NS: u64 = number::NS_PER_S;
+const REPORTED_GAP_NS: u64 = number::NS_PER_S;
 
 /// The input for the sentences.
-pub(super) struct Scene<'a> {
+pub(super) struct StoryInput<'a> {
     pub input: &'a ReportInput<'a>,
-    pub tally: &'a Tally,
-    pub faults: &'a Faults,
-    pub checks: &'a [Check],
-    pub membership: Option<&'a Membership>,
+    pub tally: &'a OperationTally,
+    pub faults: &'a FaultTable,
+    pub checks: &'a [CheckView],
+    pub membership: Option<&'a MembershipView>,
     pub series: &'a Series,
-    pub nodes: &'a [Node],
+    pub nodes: &'a [NodeRow],
 }
 
 /// Summarises operations by kind and outcome.
-pub(super) fn exercised(scene: &Scene<'_>) -> Sentence {
+pub(super) fn exercised(scene: &StoryInput<'_>) -> Sentence {
     let counts = scene.tally.counts;
     let kinds: Vec<String> = scene
         .tally
@@ -72,18 +72,22 @@ pub(super) fn exercised(scene: &Scene<'_>) -> Sentence {
     Sentence::new(verdict, lead, text).proof(OPERATIONS, "operations")
 }
 
-pub(super) fn valid(scene: &Scene<'_>) -> Vec<Sentence> {
+pub(super) fn valid(scene: &StoryInput<'_>) -> Vec<Sentence> {
     let changed = scene
         .membership
-        .and_then(|membership| told::exercised(membership, scene.checks));
+        .and_then(|membership| statements::exercised(membership, scene.checks));
     let mut sentences: Vec<Sentence> = changed.into_iter().collect();
-    sentences.extend([exercised(scene), held(scene.faults), judged(scene)]);
+    sentences.extend([
+        exercised(scene),
+        fault_coverage(scene.faults),
+        judged(scene),
+    ]);
     sentences.extend(gap(scene));
-    sentences.extend(worth_a_look(scene));
+    sentences.extend(first_warning(scene));
     sentences
 }
 
-fn held(faults: &Faults) -> Sentence {
+fn fault_coverage(faults: &FaultTable) -> Sentence {
     if faults.total == 0 {
         return Sentence::new(
             Verdict::Valid,
@@ -93,13 +97,13 @@ fn held(faults: &Faults) -> Sentence {
         .proof("faults", "faults");
     }
     let kinds: Vec<String> = faults
-        .held_by_kind
+        .effective_by_kind
         .iter()
         .map(|(kind, count)| format!("{} {kind}", number::count(*count)))
         .collect();
     let lead = format!(
         "{} of {} took effect",
-        number::count(faults.total - faults.not_held),
+        number::count(faults.total - faults.ineffective),
         number::counted(faults.total, "fault")
     );
     let text = format!(
@@ -114,7 +118,7 @@ fn held(faults: &Faults) -> Sentence {
     Sentence::new(Verdict::Valid, lead, text).proof("faults", "faults")
 }
 
-fn judged(scene: &Scene<'_>) -> Sentence {
+fn judged(scene: &StoryInput<'_>) -> Sentence {
     let named = |wanted: Verdict| {
         scene
             .checks
@@ -124,7 +128,7 @@ fn judged(scene: &Scene<'_>) -> Sentence {
             .collect::<Vec<_>>()
     };
     let invariants = |wanted: Verdict| {
-        let of = |check: &&Check| check.verdict == wanted && check.invariant.is_some();
+        let of = |check: &&CheckView| check.verdict == wanted && check.invariant.is_some();
         scene.checks.iter().filter(of).count() as u64
     };
     let mut valid: Vec<String> = named(Verdict::Valid)
@@ -162,10 +166,10 @@ fn judged(scene: &Scene<'_>) -> Sentence {
     Sentence::new(Verdict::Valid, lead, text).proof("checkers", "checkers")
 }
 
-fn gap(scene: &Scene<'_>) -> Option<Sentence> {
+fn gap(scene: &StoryInput<'_>) -> Option<Sentence> {
     let gap = scene.series.longest_gap?;
     let length = gap.end_ns - gap.start_ns;
-    if length < GAP_WORTH_NS {
+    if length < REPORTED_GAP_NS {
         return None;
     }
     let open = scene
@@ -193,7 +197,7 @@ fn gap(scene: &Scene<'_>) -> Option<Sentence> {
     Some(sentence)
 }
 
-fn worth_a_look(scene: &Scene<'_>) -> Option<Sentence> {
+fn first_warning(scene: &StoryInput<'_>) -> Option<Sentence> {
     let warning = scene.checks.iter().find_map(|check| {
         let note = check
             .notes

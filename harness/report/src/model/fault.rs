@@ -15,7 +15,7 @@ pub const ROW_LIMIT: usize = 500;
 pub const EVIDENCE_LIMIT: usize = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum FaultRowState {
     /// Both the effect and the heal were observed.
     Healed,
     /// The effect was observed, the heal was not.
@@ -28,7 +28,7 @@ pub enum State {
     OnlyPlanned,
 }
 
-impl State {
+impl FaultRowState {
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -62,11 +62,11 @@ pub struct FaultRow {
     pub label: String,
     /// The target nodes.
     pub nodes: Vec<String>,
-    pub state: State,
+    pub state: FaultRowState,
     /// Planned injection time, since the start of the run.
     pub planned_ns: Option<u64>,
     /// Its trigger, if any.
-    pub waited: Option<Waited>,
+    pub waited: Option<TriggerView>,
     /// When the injection was requested.
     pub asked_ns: Option<u64>,
     /// When the effect was observed.
@@ -85,15 +85,15 @@ pub struct FaultRow {
 
 /// The state of a fault's trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Waited {
+pub enum TriggerView {
     /// The trigger has not fired.
     For(String),
-    Fired(Fired),
+    Fired(FiredView),
 }
 
 /// A trigger that fired.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fired {
+pub struct FiredView {
     pub what: String,
     /// Since the start of the run.
     pub at_ns: u64,
@@ -108,14 +108,14 @@ pub struct Fired {
 impl FaultRow {
     /// The interval in which the fault was observed to be active; until `end_ns` if no heal was observed.
     #[must_use]
-    pub fn in_force(&self, end_ns: u64) -> Option<(u64, u64)> {
+    pub fn active_interval(&self, end_ns: u64) -> Option<(u64, u64)> {
         let start = self.observed_ns?;
         Some((start, self.healed_ns.unwrap_or(end_ns).max(start)))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Faults {
+pub struct FaultTable {
     /// In order of their numbers; those only planned last.
     pub rows: Vec<FaultRow>,
     /// Rows that are not shown.
@@ -127,12 +127,12 @@ pub struct Faults {
     /// Observed healed.
     pub healed: u64,
     /// Faults that took effect, by kind.
-    pub held_by_kind: BTreeMap<String, u64>,
+    pub effective_by_kind: BTreeMap<String, u64>,
     /// Faults that were planned or injected but never took effect.
-    pub not_held: u64,
+    pub ineffective: u64,
 }
 
-impl Faults {
+impl FaultTable {
     pub(super) fn new(input: &ReportInput<'_>) -> Self {
         let load_ns = input
             .meta
@@ -153,7 +153,7 @@ impl Faults {
             })
             .collect();
         let mut held_by_kind = BTreeMap::new();
-        for record in input.faults.iter().filter(|record| record.took_hold()) {
+        for record in input.faults.iter().filter(|record| record.took_effect()) {
             *held_by_kind
                 .entry(text::clip(&record.kind, 40))
                 .or_default() += 1;
@@ -171,8 +171,12 @@ impl Faults {
             row.anchor = anchors.claim(&row.anchor);
         }
         rows.truncate(ROW_LIMIT);
-        let seen = |told: fn(&FaultRecord) -> bool| {
-            input.faults.iter().filter(|record| told(record)).count() as u64
+        let seen = |predicate: fn(&FaultRecord) -> bool| {
+            input
+                .faults
+                .iter()
+                .filter(|record| predicate(record))
+                .count() as u64
         };
         Self {
             left_out: total - rows.len(),
@@ -180,8 +184,8 @@ impl Faults {
             total: total as u64,
             observed: seen(|record| record.observed_ns.is_some()),
             healed: seen(|record| record.healed_ns.is_some()),
-            held_by_kind,
-            not_held: total as u64 - held,
+            effective_by_kind: held_by_kind,
+            ineffective: total as u64 - held,
         }
     }
 
@@ -218,7 +222,7 @@ impl Faults {
             .rows
             .iter()
             .filter(|row| {
-                row.in_force(u64::MAX)
+                row.active_interval(u64::MAX)
                     .is_some_and(|(from, to)| from <= end_ns && start_ns < to)
             })
             .collect();
@@ -250,14 +254,14 @@ impl Faults {
     }
 }
 
-fn waited(record: Option<&FaultRecord>, planned: Option<&PlannedFault>) -> Option<Waited> {
+fn waited(record: Option<&FaultRecord>, planned: Option<&PlannedFault>) -> Option<TriggerView> {
     let Some((record, triggered)) =
         record.and_then(|record| Some((record, record.triggered.as_ref()?)))
     else {
         let trigger = planned?.trigger.as_ref()?;
-        return Some(Waited::For(text::clip(&trigger.to_string(), 300)));
+        return Some(TriggerView::For(text::clip(&trigger.to_string(), 300)));
     };
-    Some(Waited::Fired(Fired {
+    Some(TriggerView::Fired(FiredView {
         what: text::clip(&triggered.what, 300),
         at_ns: triggered.fired_ns,
         bound_ns: triggered.bound_ns,
@@ -268,13 +272,13 @@ fn waited(record: Option<&FaultRecord>, planned: Option<&PlannedFault>) -> Optio
 
 fn row(record: &FaultRecord, planned: Option<&PlannedFault>, planned_ns: Option<u64>) -> FaultRow {
     let state = if record.self_healed {
-        State::SelfHealed
+        FaultRowState::SelfHealed
     } else if record.observed_ns.is_none() {
-        State::NotObserved
+        FaultRowState::NotObserved
     } else if record.healed_ns.is_some() {
-        State::Healed
+        FaultRowState::Healed
     } else {
-        State::NotHealed
+        FaultRowState::NotHealed
     };
     FaultRow {
         anchor: format!("fault-{}", record.id),
@@ -294,7 +298,7 @@ fn row(record: &FaultRecord, planned: Option<&PlannedFault>, planned_ns: Option<
         observed_ns: record.observed_ns,
         heal_asked_ns: record.heal_asked_ns,
         healed_ns: record.healed_ns,
-        open: record.is_open(),
+        open: record.needs_heal(),
         evidence: record
             .evidence
             .iter()
@@ -320,7 +324,7 @@ fn only_planned(planned: &PlannedFault, at_ns: Option<u64>) -> FaultRow {
         label: format!("{kind} {}", text::clip(&planned.target, 80)),
         kind,
         nodes: Vec::new(),
-        state: State::OnlyPlanned,
+        state: FaultRowState::OnlyPlanned,
         planned_ns: at_ns,
         waited: waited(None, Some(planned)),
         asked_ns: None,

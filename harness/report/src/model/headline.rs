@@ -6,7 +6,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{ReportInput, fault::Faults};
+use super::{ReportInput, fault::FaultTable};
 use crate::{number, text, wall};
 
 /// The warning in every output of a simulated run.
@@ -114,7 +114,7 @@ fn gap(input: &ReportInput<'_>) -> Option<String> {
 
 /// The planned duration of the load, and the actual one if the run was interrupted.
 fn duration(meta: &Meta) -> String {
-    let asked = number::asked_seconds(meta.time_limit_s);
+    let asked = number::configured_seconds(meta.time_limit_s);
     let load = meta.phases.iter().find(|phase| phase.name == "load");
     let lasted_ns = load.and_then(|load| u64::try_from(load.end_ns? - load.start_ns).ok());
     match lasted_ns.filter(|_| meta.interrupted) {
@@ -157,7 +157,7 @@ fn nemesis_line(meta: &Meta) -> String {
 }
 
 /// The warnings, most important first.
-pub(super) fn alarms(input: &ReportInput<'_>, faults: &Faults) -> Vec<Alarm> {
+pub(super) fn alarms(input: &ReportInput<'_>, faults: &FaultTable) -> Vec<Alarm> {
     let meta = input.meta;
     let mut alarms = Vec::new();
     if meta.simulated {
@@ -214,7 +214,7 @@ pub(super) fn alarms(input: &ReportInput<'_>, faults: &Faults) -> Vec<Alarm> {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Command {
+pub struct SuggestedCommand {
     /// What it does: `the same plan on a fresh cluster`.
     pub purpose: &'static str,
     /// One word for the terminal's margin: `repeat`.
@@ -224,7 +224,7 @@ pub struct Command {
 }
 
 /// How to repeat the run, and how to judge it again.
-pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
+pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
     let shell = |arguments: &[String]| {
         arguments
             .iter()
@@ -239,7 +239,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
             .repeat
             .iter()
             .any(|argument| !input.folder.is_empty() && argument.contains(input.folder));
-        commands.push(Command {
+        commands.push(SuggestedCommand {
             purpose: if names_files {
                 "Run it again: the same plan from the same seed, on a fresh cluster. The command uses files in this run's folder; if you move the folder, harness show FOLDER prints the updated command"
             } else {
@@ -260,7 +260,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
         let checker = text::shell_word(&input.meta.workload);
         format!("harness check --checker {checker}{options} {folder}")
     };
-    commands.push(Command {
+    commands.push(SuggestedCommand {
         purpose: "Check the recorded history again, without a cluster",
         verb: "check",
         line,
@@ -268,7 +268,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<Command> {
     if input.meta.lab_dirty {
         commands.insert(
             0,
-            Command {
+            SuggestedCommand {
                 purpose: "First heal the nodes",
                 verb: "heal",
                 line: "harness lab heal".to_owned(),

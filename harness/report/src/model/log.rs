@@ -12,7 +12,7 @@ use harness_core::verdict::LogText;
 use crate::{number, text, wall};
 
 /// Lines that are taken around one moment.
-const LINES_A_MOMENT: usize = 6;
+const LINES_PER_EVENT: usize = 6;
 /// How long before a moment lines are taken.
 const BEFORE_NS: u64 = 300 * number::NS_PER_MS;
 /// How long after a moment lines are taken.
@@ -41,7 +41,7 @@ const ALARMS: [&str; 8] = [
 
 /// An event around which log lines are shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct LogAnchor {
     /// Nanoseconds since the run started.
     pub at_ns: u64,
     /// Example: `fault 2 observed`.
@@ -52,11 +52,11 @@ pub struct Moment {
 
 /// A line of an excerpt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Line {
+pub enum ExcerptLine {
     /// That many lines are left out here.
     LeftOut(u64),
     /// The event to which the following lines belong.
-    Mark(Moment),
+    Mark(LogAnchor),
     /// A line of the log.
     Text {
         /// When it was written, since the run started; None if it has no time stamp.
@@ -74,21 +74,21 @@ pub struct Excerpt {
     pub path: String,
     pub size: String,
     /// The lines, in order.
-    pub lines: Vec<Line>,
+    pub lines: Vec<ExcerptLine>,
     /// Why the excerpt is empty or incomplete.
     pub remark: Option<String>,
 }
 
 /// How a node's time stamps become times of the run.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock {
+pub struct LogClock {
     /// Nanoseconds since 1970 when the run started, on the controller.
     pub started_wall_ns: u64,
     /// The node's clock minus the controller's.
     pub offset_ns: i64,
 }
 
-impl Clock {
+impl LogClock {
     /// Nanoseconds since the run started; negative before it.
     #[must_use]
     pub fn of_run(self, node_wall_ns: u64) -> i64 {
@@ -99,7 +99,7 @@ impl Clock {
     }
 }
 
-struct Scanned<'a> {
+struct ScannedLine<'a> {
     bytes: &'a [u8],
     at_ns: Option<i64>,
     stamped: bool,
@@ -107,15 +107,15 @@ struct Scanned<'a> {
 
 /// Selects the relevant lines of one log.
 #[must_use]
-pub fn excerpt(log: &LogText<'_>, clock: Clock, moments: &[Moment]) -> Excerpt {
+pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Excerpt {
     let (bytes, cut) = tail(log.bytes);
     let mut at_ns = None;
-    let lines: Vec<Scanned<'_>> = bytes
+    let lines: Vec<ScannedLine<'_>> = bytes
         .split(|byte| *byte == b'\n')
         .map(|line| {
             let stamp = wall::stamp_in(line).map(|stamp| clock.of_run(stamp));
             at_ns = stamp.or(at_ns);
-            Scanned {
+            ScannedLine {
                 bytes: line,
                 at_ns,
                 stamped: stamp.is_some(),
@@ -159,17 +159,17 @@ fn tail(bytes: &[u8]) -> (&[u8], bool) {
     }
 }
 
-fn choose_alarms(lines: &[Scanned<'_>], chosen: &mut BTreeMap<usize, bool>) {
-    let alarming = |line: &Scanned<'_>| {
+fn choose_alarms(lines: &[ScannedLine<'_>], chosen: &mut BTreeMap<usize, bool>) {
+    let alarming = |line: &ScannedLine<'_>| {
         let head = &line.bytes[..line.bytes.len().min(LINE_CHARS)];
         ALARMS
             .iter()
             .any(|alarm| contains_ignoring_case(head, alarm.as_bytes()))
     };
-    let places = (0..lines.len()).filter(|place| alarming(&lines[*place]));
-    for place in places.take(ALARM_LINES) {
-        chosen.insert(place, true);
-        for next in place + 1..(place + 1 + AFTER_ALARM_LINES).min(lines.len()) {
+    let indices = (0..lines.len()).filter(|index| alarming(&lines[*index]));
+    for index in indices.take(ALARM_LINES) {
+        chosen.insert(index, true);
+        for next in index + 1..(index + 1 + AFTER_ALARM_LINES).min(lines.len()) {
             chosen.entry(next).or_insert(false);
         }
     }
@@ -182,11 +182,11 @@ fn contains_ignoring_case(text: &[u8], lower: &[u8]) -> bool {
 
 /// Selects the lines around each event. Returns the events, keyed by their first line.
 fn choose_around(
-    lines: &[Scanned<'_>],
-    moments: &[Moment],
+    lines: &[ScannedLine<'_>],
+    moments: &[LogAnchor],
     chosen: &mut BTreeMap<usize, bool>,
-) -> BTreeMap<usize, Vec<Moment>> {
-    let mut marks: BTreeMap<usize, Vec<Moment>> = BTreeMap::new();
+) -> BTreeMap<usize, Vec<LogAnchor>> {
+    let mut marks: BTreeMap<usize, Vec<LogAnchor>> = BTreeMap::new();
     for moment in moments {
         if chosen.len() >= FILE_LINES {
             break;
@@ -198,37 +198,37 @@ fn choose_around(
         let last = at.saturating_add(AFTER_NS as i64);
         let start = lines.partition_point(|line| line.at_ns.is_none_or(|time| time < first));
         let around = (start..lines.len())
-            .take_while(|place| lines[*place].at_ns.is_some_and(|time| time <= last))
-            .take(LINES_A_MOMENT);
+            .take_while(|index| lines[*index].at_ns.is_some_and(|time| time <= last))
+            .take(LINES_PER_EVENT);
         let mut marked = false;
-        for place in around {
+        for index in around {
             if !marked {
-                marks.entry(place).or_default().push(moment.clone());
+                marks.entry(index).or_default().push(moment.clone());
                 marked = true;
             }
-            chosen.entry(place).or_insert(false);
+            chosen.entry(index).or_insert(false);
         }
     }
     marks
 }
 
 fn assemble(
-    lines: &[Scanned<'_>],
+    lines: &[ScannedLine<'_>],
     chosen: &BTreeMap<usize, bool>,
-    marks: &BTreeMap<usize, Vec<Moment>>,
-) -> Vec<Line> {
+    marks: &BTreeMap<usize, Vec<LogAnchor>>,
+) -> Vec<ExcerptLine> {
     let mut shown = Vec::new();
     let mut next = 0;
-    for (place, alarm) in chosen {
-        if *place > next {
-            shown.push(Line::LeftOut((*place - next) as u64));
+    for (index, alarm) in chosen {
+        if *index > next {
+            shown.push(ExcerptLine::LeftOut((*index - next) as u64));
         }
-        next = place + 1;
-        for moment in marks.get(place).into_iter().flatten() {
-            shown.push(Line::Mark(moment.clone()));
+        next = index + 1;
+        for moment in marks.get(index).into_iter().flatten() {
+            shown.push(ExcerptLine::Mark(moment.clone()));
         }
-        let line = &lines[*place];
-        shown.push(Line::Text {
+        let line = &lines[*index];
+        shown.push(ExcerptLine::Text {
             at: line
                 .at_ns
                 .filter(|_| line.stamped)
@@ -238,7 +238,7 @@ fn assemble(
         });
     }
     if !chosen.is_empty() && next < lines.len() {
-        shown.push(Line::LeftOut((lines.len() - next) as u64));
+        shown.push(ExcerptLine::LeftOut((lines.len() - next) as u64));
     }
     shown
 }

@@ -80,26 +80,26 @@ pub struct Model {
     /// The path of the page, for the short outputs. The caller clears it if the page was not written.
     pub page: Option<String>,
     /// How to repeat it.
-    pub commands: Vec<headline::Command>,
+    pub commands: Vec<headline::SuggestedCommand>,
     /// False if the history was not read: then nothing is known about operations.
     pub history_read: bool,
     /// Operations by kind and outcome.
-    pub tally: tally::Tally,
+    pub tally: tally::OperationTally,
     /// The time axis.
     pub axis: axis::Axis,
     /// Rates, quantiles and points over time.
     pub series: series::Series,
     /// Faults as planned and done.
-    pub faults: fault::Faults,
-    pub checks: Vec<check::Check>,
+    pub faults: fault::FaultTable,
+    pub checks: Vec<check::CheckView>,
     /// Membership over time and at the end, if the run has views.
-    pub membership: Option<membership::Membership>,
+    pub membership: Option<membership::MembershipView>,
     /// Operations with their own row and anchor: those in or near witnesses, and outliers.
-    pub operations: Vec<near::Listed>,
-    pub nodes: Vec<node::Node>,
+    pub operations: Vec<near::OperationRow>,
+    pub nodes: Vec<node::NodeRow>,
     /// Remarks about log files that are not shown.
     pub log_remarks: Vec<String>,
-    pub rest: rest::Rest,
+    pub rest: rest::RunDetails,
 }
 
 impl Model {
@@ -107,19 +107,20 @@ impl Model {
     #[must_use]
     pub fn new(input: &ReportInput<'_>) -> Self {
         let mut anchors = Anchors::default();
-        let faults = fault::Faults::new(input);
-        let tally = tally::Tally::new(input.history);
+        let faults = fault::FaultTable::new(input);
+        let tally = tally::OperationTally::new(input.history);
         let axis = axis::Axis::new(input);
         let checks = check::checks(input, &faults, &mut anchors);
         let near = near::Near::new(input.history, input.verdict, &checks);
         let series = series::Series::new(input.history, &axis, &tally, &near);
-        let membership = membership::Membership::new(input, &axis, &faults, &checks, &mut anchors);
+        let membership =
+            membership::MembershipView::new(input, &axis, &faults, &checks, &mut anchors);
         let changes = membership
             .as_ref()
             .map_or(&[][..], |membership| &membership.changes);
         let operations = near::listed(input, &checks, changes);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
-        let told = story::tell(&exercise::Scene {
+        let statements = story::top_statements(&exercise::StoryInput {
             input,
             tally: &tally,
             faults: &faults,
@@ -138,8 +139,8 @@ impl Model {
                 headline.folder.trim_end_matches('/')
             )),
             headline,
-            sentences: told.sentences,
-            sentences_left_out: told.left_out,
+            sentences: statements.sentences,
+            sentences_left_out: statements.left_out,
             commands: headline::commands(input),
             history_read: true,
             tally,
@@ -151,7 +152,7 @@ impl Model {
             operations,
             nodes,
             log_remarks,
-            rest: rest::Rest::new(input),
+            rest: rest::RunDetails::new(input),
         }
     }
 
@@ -180,7 +181,7 @@ impl Model {
     }
 
     /// Checks with that verdict.
-    pub fn with_verdict(&self, verdict: Verdict) -> impl Iterator<Item = &check::Check> {
+    pub fn with_verdict(&self, verdict: Verdict) -> impl Iterator<Item = &check::CheckView> {
         self.checks
             .iter()
             .filter(move |check| check.verdict == verdict)

@@ -12,7 +12,8 @@ use harness_core::{
 };
 
 use super::{
-    ReportInput, check::Check, membership::standing::Change, operation::place_of, tally::latency_ns,
+    ReportInput, check::CheckView, membership::standing::ChangeView, operation::position_of,
+    tally::latency_ns,
 };
 use crate::{number, text};
 
@@ -26,38 +27,38 @@ pub const LIMIT: usize = 4_000;
 pub struct Near(HashSet<usize>);
 
 impl Near {
-    pub(super) fn new(history: &History, verdict: &VerdictFile, checks: &[Check]) -> Self {
-        let mut places: HashSet<usize> = checks
+    pub(super) fn new(history: &History, verdict: &VerdictFile, checks: &[CheckView]) -> Self {
+        let mut positions: HashSet<usize> = checks
             .iter()
             .flat_map(|check| &check.witnesses)
             .flat_map(|witness| &witness.operations)
-            .filter_map(|shown| place_of(history, shown.index))
+            .filter_map(|shown| position_of(history, shown.index))
             .collect();
         let operations = &history.operations;
         let witnesses = verdict.results.iter().flat_map(|result| &result.witnesses);
         for index in witnesses.flat_map(|witness| &witness.operations) {
-            let Some(place) = place_of(history, *index) else {
+            let Some(position) = position_of(history, *index) else {
                 continue;
             };
-            let ended = operations[place]
+            let ended = operations[position]
                 .completed_ns
                 .map(|end| operations.partition_point(|operation| operation.invoked_ns <= end));
-            for centre in [Some(place), ended].into_iter().flatten() {
+            for centre in [Some(position), ended].into_iter().flatten() {
                 let first = centre.saturating_sub(EACH_SIDE);
                 let last = (centre + EACH_SIDE).min(operations.len());
-                if places.len() + (last - first) <= LIMIT {
-                    places.extend(first..last);
+                if positions.len() + (last - first) <= LIMIT {
+                    positions.extend(first..last);
                 }
             }
-            places.insert(place);
+            positions.insert(position);
         }
-        Self(places)
+        Self(positions)
     }
 
     /// Whether the operation at that position is near a witness.
     #[must_use]
-    pub fn contains(&self, place: usize) -> bool {
-        self.0.contains(&place)
+    pub fn contains(&self, position: usize) -> bool {
+        self.0.contains(&position)
     }
 }
 
@@ -71,11 +72,11 @@ pub const CHANGES_LISTED: usize = 200;
 const SLOWEST: usize = 5;
 
 /// `info` operations that are listed beside those of witnesses.
-const OPEN_LISTED: usize = 20;
+const INFO_LISTED: usize = 20;
 
 /// An operation with its own row; its anchor is `op-<index>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct OperationRow {
     pub index: u64,
     pub process: String,
     /// The node that the process works on.
@@ -97,57 +98,62 @@ pub struct Listed {
 }
 
 /// The operations that are listed, by index.
-pub(super) fn listed(input: &ReportInput<'_>, checks: &[Check], changes: &[Change]) -> Vec<Listed> {
+pub(super) fn listed(
+    input: &ReportInput<'_>,
+    checks: &[CheckView],
+    changes: &[ChangeView],
+) -> Vec<OperationRow> {
     let operations = &input.history.operations;
-    let mut places: BTreeMap<usize, &'static str> = BTreeMap::new();
-    let mut add = |place: Option<usize>, reason| {
-        if let Some(place) = place
-            && places.len() < LISTED_LIMIT
+    let mut positions: BTreeMap<usize, &'static str> = BTreeMap::new();
+    let mut add = |position: Option<usize>, reason| {
+        if let Some(position) = position
+            && positions.len() < LISTED_LIMIT
         {
-            places.entry(place).or_insert(reason);
+            positions.entry(position).or_insert(reason);
         }
     };
     for witness in checks.iter().flat_map(|check| &check.witnesses) {
         for shown in witness.operations.iter().filter(|shown| !shown.neighbour) {
-            add(place_of(input.history, shown.index), "in a witness");
+            add(position_of(input.history, shown.index), "in a witness");
         }
     }
     for witness in checks.iter().flat_map(|check| &check.witnesses) {
         for shown in witness.operations.iter().filter(|shown| shown.neighbour) {
-            add(place_of(input.history, shown.index), "near a witness");
+            add(position_of(input.history, shown.index), "near a witness");
         }
     }
     for change in changes.iter().take(CHANGES_LISTED) {
-        add(Some(change.place), "a join or a remove");
+        add(Some(change.position), "a join or a remove");
     }
     let mut slowest: Vec<(u64, usize)> = operations
         .iter()
         .enumerate()
-        .filter_map(|(place, operation)| Some((latency_ns(operation)?, place)))
+        .filter_map(|(position, operation)| Some((latency_ns(operation)?, position)))
         .collect();
     let kept = SLOWEST.min(slowest.len());
     if kept > 0 {
         slowest.select_nth_unstable_by(kept - 1, |a, b| b.cmp(a));
     }
-    for (_, place) in &slowest[..kept] {
-        add(Some(*place), "among the slowest");
+    for (_, position) in &slowest[..kept] {
+        add(Some(*position), "among the slowest");
     }
-    let open = (0..operations.len()).filter(|place| operations[*place].outcome == Outcome::Info);
-    for place in open.take(OPEN_LISTED) {
-        add(Some(place), "may still take effect");
+    let open =
+        (0..operations.len()).filter(|position| operations[*position].outcome == Outcome::Info);
+    for position in open.take(INFO_LISTED) {
+        add(Some(position), "may still take effect");
     }
-    places
+    positions
         .into_iter()
-        .map(|(place, reason)| row(&operations[place], reason))
+        .map(|(position, reason)| row(&operations[position], reason))
         .collect()
 }
 
-fn row(operation: &Operation, reason: &'static str) -> Listed {
+fn row(operation: &Operation, reason: &'static str) -> OperationRow {
     let result = match (&operation.error, operation.outcome) {
         (Some(error), _) => format!("{}: {}", error.kind, error.message),
         (None, _) => text::value(&operation.output, text::VALUE_CHARS),
     };
-    Listed {
+    OperationRow {
         index: operation.index,
         process: operation.process.to_string(),
         node: text::clip(operation.node.as_deref().unwrap_or_default(), 40),

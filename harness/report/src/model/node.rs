@@ -4,9 +4,9 @@ use harness_core::meta::{NodeData, NodeMeta, ProcessExit};
 
 use super::{
     ReportInput,
-    check::Check,
-    fault::Faults,
-    log::{self, Clock, Excerpt, Moment},
+    check::CheckView,
+    fault::FaultTable,
+    log::{self, Excerpt, LogAnchor, LogClock},
 };
 use crate::{
     number,
@@ -32,7 +32,7 @@ pub struct ExitRow {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
+pub struct NodeRow {
     pub anchor: String,
     pub name: String,
     pub address: String,
@@ -57,13 +57,13 @@ pub struct Node {
 /// The nodes, and remarks about logs that are shown nowhere.
 pub(super) fn nodes(
     input: &ReportInput<'_>,
-    checks: &[Check],
-    faults: &Faults,
+    checks: &[CheckView],
+    faults: &FaultTable,
     anchors: &mut Anchors,
-) -> (Vec<Node>, Vec<String>) {
+) -> (Vec<NodeRow>, Vec<String>) {
     let moments = moments(checks, faults);
     let mut remarks = Vec::new();
-    let nodes: Vec<Node> = input
+    let nodes: Vec<NodeRow> = input
         .meta
         .nodes
         .iter()
@@ -80,7 +80,7 @@ pub(super) fn nodes(
                     logs.len() - LOG_LIMIT
                 ));
             }
-            let clock = Clock {
+            let clock = LogClock {
                 started_wall_ns: input.meta.started_wall_ns,
                 offset_ns: node.clock_offset_ns.unwrap_or_default(),
             };
@@ -107,10 +107,10 @@ pub(super) fn nodes(
 }
 
 /// Witnesses first, because lines are limited.
-fn moments(checks: &[Check], faults: &Faults) -> Vec<Moment> {
+fn moments(checks: &[CheckView], faults: &FaultTable) -> Vec<LogAnchor> {
     let witnesses = checks.iter().flat_map(|check| &check.witnesses);
-    let mut moments: Vec<Moment> = witnesses
-        .map(|witness| Moment {
+    let mut moments: Vec<LogAnchor> = witnesses
+        .map(|witness| LogAnchor {
             at_ns: witness.end_ns,
             what: format!("witness {}: {}", witness.number, witness.kind),
             anchor: witness.anchor.clone(),
@@ -122,7 +122,7 @@ fn moments(checks: &[Check], faults: &Faults) -> Vec<Moment> {
             (row.healed_ns.or(row.heal_asked_ns), "was healed"),
         ];
         for (at, step) in steps {
-            moments.extend(at.map(|at_ns| Moment {
+            moments.extend(at.map(|at_ns| LogAnchor {
                 at_ns,
                 what: format!("fault {} ({}) {step}", row.id, row.kind),
                 anchor: row.anchor.clone(),
@@ -139,9 +139,9 @@ fn unread(node: &NodeMeta, what: NodeData) -> Option<String> {
     Some(format!("not read: {}", text::clip(&unread.why, 200)))
 }
 
-fn row(node: &NodeMeta, clock: Clock, excerpts: Vec<Excerpt>, anchors: &mut Anchors) -> Node {
+fn row(node: &NodeMeta, clock: LogClock, excerpts: Vec<Excerpt>, anchors: &mut Anchors) -> NodeRow {
     let name = text::clip(&node.name, 40);
-    Node {
+    NodeRow {
         anchor: anchors.claim(&format!("node-{}", text::slug(&name))),
         name,
         address: text::clip(&node.address, 60),

@@ -79,7 +79,7 @@ fn plain(value: &Value) -> String {
 
 /// The position of the operation with that index.
 #[must_use]
-pub fn place_of(history: &History, index: u64) -> Option<usize> {
+pub fn position_of(history: &History, index: u64) -> Option<usize> {
     history
         .operations
         .binary_search_by_key(&index, |operation| operation.index)
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_operation_did_is_in_words() {
+    fn operations_have_readable_labels() {
         for (value, words) in [
             (
                 json!([["append", "x", 1], ["r", "y", null]]),

@@ -11,7 +11,7 @@ const CONFIG_BYTES: usize = 64 * 1024;
 const FILE_LIMIT: usize = 200;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rest {
+pub struct RunDetails {
     /// One line per option, with its origin. Older runs have indented JSON instead.
     pub config: String,
     /// The options passed to the workload's checkers, as JSON.
@@ -28,7 +28,7 @@ pub struct Rest {
     pub remarks: Vec<String>,
 }
 
-impl Rest {
+impl RunDetails {
     pub(super) fn new(input: &ReportInput<'_>) -> Self {
         let meta = input.meta;
         let mut facts = vec![

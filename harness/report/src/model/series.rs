@@ -17,7 +17,7 @@ use harness_core::{
 use super::{
     axis::Axis,
     near::Near,
-    tally::{Counts, Quantiles, Tally, latency_ns},
+    tally::{OperationTally, OutcomeCounts, Quantiles, latency_ns},
 };
 use crate::number::NS_PER_S;
 
@@ -40,16 +40,16 @@ const NICE_WINDOWS_MS: [u64; 13] = [
 
 /// The operations that ended in one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Window {
+pub struct SeriesWindow {
     /// Operations by outcome.
-    pub counts: Counts,
+    pub counts: OutcomeCounts,
     /// Latencies of the ok ones.
     pub latency: Option<Quantiles>,
 }
 
 /// One operation, or several that would lie on the same pixels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Point {
+pub struct LatencyPoint {
     /// When it was invoked.
     pub at_ns: u64,
     pub latency_ns: u64,
@@ -60,26 +60,26 @@ pub struct Point {
     /// The operation.
     pub index: u64,
     pub process: u64,
-    /// The index of its kind in [`Tally::kinds`].
+    /// The index of its kind in [`OperationTally::kinds`].
     pub kind: usize,
 }
 
 /// An operation that may still take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Open {
+pub struct InfoOperation {
     /// The operation.
     pub index: u64,
     /// When it was invoked.
     pub at_ns: u64,
     /// When we stopped waiting.
     pub given_up_ns: Option<u64>,
-    /// The index of its kind in [`Tally::kinds`].
+    /// The index of its kind in [`OperationTally::kinds`].
     pub kind: usize,
 }
 
 /// An interval of the load in which no operation ended ok.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct OkGap {
     pub start_ns: u64,
     pub end_ns: u64,
 }
@@ -88,26 +88,26 @@ pub struct Gap {
 pub struct Series {
     pub window_ns: u64,
     /// The windows, from 0.
-    pub windows: Vec<Window>,
+    pub windows: Vec<SeriesWindow>,
     /// The points, by time.
-    pub points: Vec<Point>,
+    pub points: Vec<LatencyPoint>,
     /// Whether some points stand for several operations.
     pub binned: bool,
     /// Operations that may still take effect, by time.
-    pub open: Vec<Open>,
+    pub open: Vec<InfoOperation>,
     /// The longest stretch between two operations that ended ok.
-    pub longest_gap: Option<Gap>,
+    pub longest_gap: Option<OkGap>,
 }
 
 impl Series {
-    pub(super) fn new(history: &History, axis: &Axis, tally: &Tally, near: &Near) -> Self {
+    pub(super) fn new(history: &History, axis: &Axis, tally: &OperationTally, near: &Near) -> Self {
         let window_ns = window_ns(axis.end_ns);
         let windows = windows(history, axis, window_ns);
         let open = history
             .operations
             .iter()
             .filter(|operation| operation.outcome == Outcome::Info)
-            .map(|operation| Open {
+            .map(|operation| InfoOperation {
                 index: operation.index,
                 at_ns: operation.invoked_ns,
                 given_up_ns: operation.completed_ns,
@@ -136,16 +136,16 @@ fn window_ns(end_ns: u64) -> u64 {
         .unwrap_or_else(|| needed_ns.div_ceil(60 * NS_PER_S) * 60 * NS_PER_S)
 }
 
-fn windows(history: &History, axis: &Axis, window_ns: u64) -> Vec<Window> {
+fn windows(history: &History, axis: &Axis, window_ns: u64) -> Vec<SeriesWindow> {
     let number = axis.end_ns.div_ceil(window_ns) as usize;
-    let mut windows = vec![Window::default(); number];
+    let mut windows = vec![SeriesWindow::default(); number];
     let mut latencies = vec![Vec::new(); number];
     for operation in &history.operations {
         let ended_ns = operation.completed_ns.unwrap_or(operation.invoked_ns);
-        let place = ((ended_ns / window_ns) as usize).min(number - 1);
-        windows[place].counts.add(operation.outcome);
+        let position = ((ended_ns / window_ns) as usize).min(number - 1);
+        windows[position].counts.add(operation.outcome);
         if let (Outcome::Ok, Some(latency)) = (operation.outcome, latency_ns(operation)) {
-            latencies[place].push(latency);
+            latencies[position].push(latency);
         }
     }
     for (window, latencies) in windows.iter_mut().zip(&mut latencies) {
@@ -154,8 +154,8 @@ fn windows(history: &History, axis: &Axis, window_ns: u64) -> Vec<Window> {
     windows
 }
 
-fn point(operation: &Operation, tally: &Tally) -> Option<Point> {
-    Some(Point {
+fn point(operation: &Operation, tally: &OperationTally) -> Option<LatencyPoint> {
+    Some(LatencyPoint {
         at_ns: operation.invoked_ns,
         latency_ns: latency_ns(operation)?,
         outcome: operation.outcome,
@@ -172,21 +172,21 @@ fn point(operation: &Operation, tally: &Tally) -> Option<Point> {
 fn points(
     history: &History,
     axis: &Axis,
-    tally: &Tally,
+    tally: &OperationTally,
     near: &Near,
     window_ns: u64,
-) -> (Vec<Point>, bool) {
+) -> (Vec<LatencyPoint>, bool) {
     // Recomputed in each pass: storing all points would take half as much memory as the history.
     let all = || {
         let operations = history.operations.iter().enumerate();
-        operations.filter_map(|(place, operation)| Some((place, point(operation, tally)?)))
+        operations.filter_map(|(position, operation)| Some((position, point(operation, tally)?)))
     };
     if all().nth(EXACT_LIMIT).is_none() {
         return (all().map(|(_, point)| point).collect(), false);
     }
     let slowest = slowest_by_window(all(), window_ns);
-    let is_exact = |(place, point): &(usize, Point)| {
-        near.contains(*place) || slowest.get(&(point.at_ns / window_ns)) == Some(place)
+    let is_exact = |(position, point): &(usize, LatencyPoint)| {
+        near.contains(*position) || slowest.get(&(point.at_ns / window_ns)) == Some(position)
     };
     let rest = || all().filter(|one| !is_exact(one)).map(|(_, point)| point);
     let mut scale = 1.0;
@@ -204,27 +204,27 @@ fn points(
 }
 
 fn slowest_by_window(
-    points: impl Iterator<Item = (usize, Point)>,
+    points: impl Iterator<Item = (usize, LatencyPoint)>,
     window_ns: u64,
 ) -> HashMap<u64, usize> {
     let mut slowest: HashMap<u64, (u64, usize)> = HashMap::new();
-    for (place, point) in points {
+    for (position, point) in points {
         let entry = slowest
             .entry(point.at_ns / window_ns)
-            .or_insert((point.latency_ns, place));
+            .or_insert((point.latency_ns, position));
         if point.latency_ns > entry.0 {
-            *entry = (point.latency_ns, place);
+            *entry = (point.latency_ns, position);
         }
     }
     slowest
         .into_iter()
-        .map(|(window, (_, place))| (window, place))
+        .map(|(window, (_, position))| (window, position))
         .collect()
 }
 
 /// Puts points that share a cell of time, latency, outcome and kind together.
-fn bin(points: impl Iterator<Item = Point>, axis: &Axis, scale: f64) -> Vec<Point> {
-    let mut into: Vec<Point> = Vec::new();
+fn bin(points: impl Iterator<Item = LatencyPoint>, axis: &Axis, scale: f64) -> Vec<LatencyPoint> {
+    let mut into: Vec<LatencyPoint> = Vec::new();
     let columns = COLUMNS * scale;
     let rows = ROWS_PER_DECADE * scale;
     let mut cells: HashMap<(u32, i32, bool, usize), usize> = HashMap::new();
@@ -233,7 +233,7 @@ fn bin(points: impl Iterator<Item = Point>, axis: &Axis, scale: f64) -> Vec<Poin
         let row = ((point.latency_ns.max(1) as f64).log10() * rows) as i32;
         let key = (column, row, point.outcome == Outcome::Ok, point.kind);
         match cells.get(&key) {
-            Some(place) => into[*place].count = into[*place].count.saturating_add(1),
+            Some(position) => into[*position].count = into[*position].count.saturating_add(1),
             None => {
                 cells.insert(key, into.len());
                 into.push(point);
@@ -243,7 +243,7 @@ fn bin(points: impl Iterator<Item = Point>, axis: &Axis, scale: f64) -> Vec<Poin
     into
 }
 
-fn longest_gap(history: &History, axis: &Axis) -> Option<Gap> {
+fn longest_gap(history: &History, axis: &Axis) -> Option<OkGap> {
     let load = axis.phases.iter().find(|phase| phase.name == "load");
     let load_end_ns = load
         .and_then(|load| u64::try_from(load.end_ns?).ok())
@@ -258,7 +258,7 @@ fn longest_gap(history: &History, axis: &Axis) -> Option<Gap> {
     ends.sort_unstable();
     ends.windows(2)
         .max_by_key(|pair| pair[1] - pair[0])
-        .map(|pair| Gap {
+        .map(|pair| OkGap {
             start_ns: pair[0],
             end_ns: pair[1],
         })

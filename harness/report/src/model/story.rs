@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 use harness_core::verdict::{COMPLETENESS, Severity, Verdict};
 
 use super::{
-    check::Check,
-    exercise::{self, Scene},
-    fault::{Faults, State},
-    membership::told,
+    check::CheckView,
+    exercise::{self, StoryInput},
+    fault::{FaultRowState, FaultTable},
+    membership::statements,
     sentence::Sentence,
 };
 use crate::{
@@ -25,12 +25,12 @@ use crate::{
 pub const LIMIT: usize = 5;
 
 /// The sentences, and how many did not fit.
-pub(super) struct Told {
+pub(super) struct TopStatements {
     pub sentences: Vec<Sentence>,
     pub left_out: usize,
 }
 
-pub(super) fn tell(scene: &Scene<'_>) -> Told {
+pub(super) fn top_statements(scene: &StoryInput<'_>) -> TopStatements {
     let mut sentences = invalid(scene);
     sentences.extend(unknown(scene));
     if scene.input.verdict.verdict == Verdict::Valid {
@@ -40,7 +40,7 @@ pub(super) fn tell(scene: &Scene<'_>) -> Told {
     }
     let left_out = sentences.len().saturating_sub(LIMIT);
     sentences.truncate(LIMIT);
-    Told {
+    TopStatements {
         sentences,
         left_out,
     }
@@ -48,7 +48,7 @@ pub(super) fn tell(scene: &Scene<'_>) -> Told {
 
 /// Takes the first witness of each checker before any second one. Membership findings about one member are
 /// combined at the position of the first.
-fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
+fn invalid(scene: &StoryInput<'_>) -> Vec<Sentence> {
     let checks: Vec<_> = scene
         .checks
         .iter()
@@ -56,15 +56,15 @@ fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
         .collect();
     let rounds = checks.iter().map(|check| check.witnesses.len()).max();
     let mut sentences: Vec<Sentence> = Vec::new();
-    let mut told_of = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     for round in 0..rounds.unwrap_or_default().max(1) {
         for check in &checks {
             if let Some(witness) = check.witnesses.get(round) {
                 if let (Some(membership), Some(_)) = (scene.membership, check.invariant)
                     && let Some(member) = membership.subject(witness)
                 {
-                    if told_of.insert(member) {
-                        sentences.extend(told::about(
+                    if reported.insert(member) {
+                        sentences.extend(statements::about(
                             membership,
                             scene.checks,
                             scene.faults,
@@ -94,8 +94,9 @@ fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
                     .map(capital)
                     .map(full_stop);
                 // Give each explanation once here; every witness repeats it in its own section.
-                let told = |earlier: &Sentence| earlier.explanation == witness.explanation;
-                if !sentences.iter().any(told) {
+                let same_explanation =
+                    |earlier: &Sentence| earlier.explanation == witness.explanation;
+                if !sentences.iter().any(same_explanation) {
                     sentence.explanation = witness.explanation.clone();
                 }
                 sentences.push(sentence);
@@ -111,7 +112,7 @@ fn invalid(scene: &Scene<'_>) -> Vec<Sentence> {
     sentences
 }
 
-fn unknown(scene: &Scene<'_>) -> Vec<Sentence> {
+fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
     let mut sentences = Vec::new();
     if scene.checks.is_empty() {
         let again = format!(
@@ -123,10 +124,10 @@ fn unknown(scene: &Scene<'_>) -> Vec<Sentence> {
                 .proof("checkers", "checkers"),
         );
     }
-    for (reason, checks) in told::unjudged(scene.checks) {
+    for (reason, checks) in statements::unjudged(scene.checks) {
         sentences.extend(unjudged(&reason, &checks, scene.input.folder));
     }
-    let of = |check: &&Check| check.verdict == Verdict::Unknown && check.invariant.is_none();
+    let of = |check: &&CheckView| check.verdict == Verdict::Unknown && check.invariant.is_none();
     for check in scene.checks.iter().filter(of) {
         if check.name == COMPLETENESS && !check.notes.is_empty() {
             sentences.insert(0, incomplete(check));
@@ -134,7 +135,7 @@ fn unknown(scene: &Scene<'_>) -> Vec<Sentence> {
             let text = format!(
                 "{} {}",
                 full_stop(capital(check.reason())),
-                how_to_know(check, scene.input.folder)
+                remedy_for(check, scene.input.folder)
             );
             sentences.push(
                 Sentence::new(
@@ -151,7 +152,7 @@ fn unknown(scene: &Scene<'_>) -> Vec<Sentence> {
 }
 
 /// Reports data that the run failed to record, which explains most other unknown verdicts.
-fn incomplete(check: &Check) -> Sentence {
+fn incomplete(check: &CheckView) -> Sentence {
     let errors = check
         .notes
         .iter()
@@ -167,7 +168,7 @@ fn incomplete(check: &Check) -> Sentence {
 }
 
 /// One sentence for all invariants that are unknown for the same reason.
-fn unjudged(reason: &str, checks: &[&Check], folder: &str) -> Option<Sentence> {
+fn unjudged(reason: &str, checks: &[&CheckView], folder: &str) -> Option<Sentence> {
     let first = checks.first()?;
     let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
     let lead = match checks {
@@ -182,17 +183,17 @@ fn unjudged(reason: &str, checks: &[&Check], folder: &str) -> Option<Sentence> {
     let text = format!(
         "{}{list} {}",
         full_stop(capital(reason)),
-        how_to_know(first, folder)
+        remedy_for(first, folder)
     );
     let link = format!("checker {}", first.name);
     Some(Sentence::new(Verdict::Unknown, lead, text).proof(&first.anchor, link))
 }
 
-fn faults_without_effect(faults: &Faults) -> Option<Sentence> {
+fn faults_without_effect(faults: &FaultTable) -> Option<Sentence> {
     let without: Vec<_> = faults
         .rows
         .iter()
-        .filter(|row| !matches!(row.state, State::Healed | State::NotHealed))
+        .filter(|row| !matches!(row.state, FaultRowState::Healed | FaultRowState::NotHealed))
         .collect();
     let first = without.first()?;
     let why = first
@@ -201,7 +202,7 @@ fn faults_without_effect(faults: &Faults) -> Option<Sentence> {
         .map_or_else(|| first.state.words().to_owned(), Clone::clone);
     let lead = format!(
         "{} of {} never took effect",
-        number::count(faults.not_held),
+        number::count(faults.ineffective),
         number::counted(faults.total, "fault")
     );
     let text = format!("Fault {} ({}): {}", first.id, first.label, full_stop(why));
@@ -226,15 +227,15 @@ fn more_memory(refusal: &str, folder: &str) -> String {
 }
 
 /// The remedy for an unknown verdict, chosen by phrases in the checker's summary and notes.
-fn how_to_know(check: &Check, folder: &str) -> String {
-    let mut said = check.summary.to_lowercase();
+fn remedy_for(check: &CheckView, folder: &str) -> String {
+    let mut text = check.summary.to_lowercase();
     for note in &check.notes {
-        said.push_str(&note.kind);
-        said.push(' ');
-        said.push_str(&note.text.to_lowercase());
+        text.push_str(&note.kind);
+        text.push(' ');
+        text.push_str(&note.text.to_lowercase());
     }
-    let about = |words: &[&str]| words.iter().any(|word| said.contains(word));
-    if let Some(needed) = said.split("this takes about ").nth(1) {
+    let about = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    if let Some(needed) = text.split("this takes about ").nth(1) {
         more_memory(needed, folder)
     } else if about(&["out of time", "out of memory", "time limit", "memory limit"]) {
         format!(

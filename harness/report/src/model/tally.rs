@@ -13,13 +13,13 @@ pub const ERROR_LIMIT: usize = 12;
 
 /// Numbers of operations by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct OutcomeCounts {
     pub ok: u64,
     pub fail: u64,
     pub info: u64,
 }
 
-impl Counts {
+impl OutcomeCounts {
     /// Of all outcomes.
     #[must_use]
     pub fn all(self) -> u64 {
@@ -65,11 +65,11 @@ impl Quantiles {
 
 /// One kind of operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kind {
+pub struct KindTally {
     /// Its name, or `other`.
     pub name: String,
     /// By outcome.
-    pub counts: Counts,
+    pub counts: OutcomeCounts,
     /// Latencies of its ok operations.
     pub latency: Option<Quantiles>,
 }
@@ -90,11 +90,11 @@ pub struct ErrorRow {
 
 /// Operations by kind and outcome.
 #[derive(Clone, Debug)]
-pub struct Tally {
+pub struct OperationTally {
     /// The kinds, the most frequent first; `other` last.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<KindTally>,
     /// Of all kinds.
-    pub counts: Counts,
+    pub counts: OutcomeCounts,
     /// Latencies of all ok operations.
     pub latency: Option<Quantiles>,
     /// Errors, the most frequent first.
@@ -117,7 +117,7 @@ pub fn latency_ns(operation: &Operation) -> Option<u64> {
     }
 }
 
-impl Tally {
+impl OperationTally {
     pub(super) fn new(history: &History) -> Self {
         let mut totals: BTreeMap<Arc<str>, u64> = BTreeMap::new();
         for operation in &history.operations {
@@ -132,21 +132,21 @@ impl Tally {
         names.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
         let shared = names.len() > KIND_LIMIT;
         let own = if shared { KIND_LIMIT - 1 } else { names.len() };
-        let mut kinds: Vec<Kind> = names[..own]
+        let mut kinds: Vec<KindTally> = names[..own]
             .iter()
-            .map(|(name, _)| Kind::named(text::clip(name, 40)))
+            .map(|(name, _)| KindTally::named(text::clip(name, 40)))
             .collect();
         if shared {
-            kinds.push(Kind::named("other".to_owned()));
+            kinds.push(KindTally::named("other".to_owned()));
         }
         let by_name = names
             .into_iter()
             .enumerate()
-            .map(|(place, (name, _))| (name, place.min(own)))
+            .map(|(index, (name, _))| (name, index.min(own)))
             .collect();
         let mut tally = Self {
             kinds,
-            counts: Counts::default(),
+            counts: OutcomeCounts::default(),
             latency: None,
             errors: Vec::new(),
             errors_left_out: 0,
@@ -210,11 +210,11 @@ impl Tally {
     }
 }
 
-impl Kind {
+impl KindTally {
     fn named(name: String) -> Self {
         Self {
             name,
-            counts: Counts::default(),
+            counts: OutcomeCounts::default(),
             latency: None,
         }
     }

@@ -9,7 +9,7 @@ use harness_core::{
     verdict::Witness,
 };
 
-use super::{ReportInput, fault::Faults, operation};
+use super::{ReportInput, fault::FaultTable, operation};
 use crate::{
     glossary::{self, Term},
     number,
@@ -29,7 +29,7 @@ const WORDS_CHARS: usize = 240;
 
 /// One operation in a witness' timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct DrawnOperation {
     /// Its identity; its anchor is `op-<index>`.
     pub index: u64,
     pub lane: usize,
@@ -48,7 +48,7 @@ pub struct Shown {
 
 /// An explained edge between two operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reason {
+pub struct DrawnEdge {
     /// Its number in this witness, from 1.
     pub number: usize,
     /// Index of an operation.
@@ -80,15 +80,15 @@ pub struct WitnessView {
     /// One line each: process and node.
     pub lanes: Vec<String>,
     /// Its operations and their neighbours, by start.
-    pub operations: Vec<Shown>,
-    pub reasons: Vec<Reason>,
+    pub operations: Vec<DrawnOperation>,
+    pub reasons: Vec<DrawnEdge>,
     /// Operations that are too many to draw, or that the history does not have.
     pub left_out: usize,
 }
 
 pub(super) fn view(
     input: &ReportInput<'_>,
-    faults: &Faults,
+    faults: &FaultTable,
     witness: &Witness,
     number: usize,
     anchors: &mut Anchors,
@@ -96,22 +96,22 @@ pub(super) fn view(
     let history = input.history;
     let mut named: Vec<usize> = Vec::new();
     for index in &witness.operations {
-        if let Some(place) = operation::place_of(history, *index)
-            && !named.contains(&place)
+        if let Some(position) = operation::position_of(history, *index)
+            && !named.contains(&position)
             && named.len() < DRAWN_LIMIT
         {
-            named.push(place);
+            named.push(position);
         }
     }
     let close = neighbours(history, &named);
     let (lanes, lane_of) = lanes(history, &named);
-    let mut operations: Vec<Shown> = named
+    let mut operations: Vec<DrawnOperation> = named
         .iter()
-        .map(|place| (*place, false))
-        .chain(close.into_iter().map(|place| (place, true)))
-        .filter_map(|(place, neighbour)| {
-            let operation = &history.operations[place];
-            Some(Shown {
+        .map(|position| (*position, false))
+        .chain(close.into_iter().map(|position| (position, true)))
+        .filter_map(|(position, neighbour)| {
+            let operation = &history.operations[position];
+            Some(DrawnOperation {
                 index: operation.index,
                 lane: *lane_of.get(&operation.process)?,
                 label: operation::label(operation, LABEL_CHARS),
@@ -159,7 +159,7 @@ pub(super) fn view(
     }
 }
 
-fn reasons(witness: &Witness, operations: &[Shown]) -> Vec<Reason> {
+fn reasons(witness: &Witness, operations: &[DrawnOperation]) -> Vec<DrawnEdge> {
     let drawn = |index: u64| operations.iter().any(|shown| shown.index == index);
     witness
         .edges
@@ -167,8 +167,8 @@ fn reasons(witness: &Witness, operations: &[Shown]) -> Vec<Reason> {
         .filter(|edge| drawn(edge.from) && drawn(edge.to))
         .take(DRAWN_LIMIT)
         .enumerate()
-        .map(|(place, edge)| Reason {
-            number: place + 1,
+        .map(|(position, edge)| DrawnEdge {
+            number: position + 1,
             from: edge.from,
             to: edge.to,
             words: text::clip(&edge.words, WORDS_CHARS),
@@ -180,8 +180,8 @@ fn reasons(witness: &Witness, operations: &[Shown]) -> Vec<Reason> {
 fn lanes(history: &History, named: &[usize]) -> (Vec<String>, HashMap<Process, usize>) {
     let mut lane_of = HashMap::new();
     let mut lanes = Vec::new();
-    for place in named {
-        let operation = &history.operations[*place];
+    for position in named {
+        let operation = &history.operations[*position];
         lane_of.entry(operation.process).or_insert_with(|| {
             let node = operation.node.as_deref();
             let at = node.map_or_else(String::new, |node| format!(" · {}", text::clip(node, 20)));
@@ -196,8 +196,8 @@ fn lanes(history: &History, named: &[usize]) -> (Vec<String>, HashMap<Process, u
 fn neighbours(history: &History, named: &[usize]) -> Vec<usize> {
     let operations = &history.operations;
     let mut found: BTreeMap<u64, usize> = BTreeMap::new();
-    for place in named {
-        let centre = &operations[*place];
+    for position in named {
+        let centre = &operations[*position];
         let soon = |other: usize| {
             operations[other]
                 .invoked_ns
@@ -205,11 +205,11 @@ fn neighbours(history: &History, named: &[usize]) -> Vec<usize> {
                 .le(&NEIGHBOUR_WITHIN_NS)
         };
         let same = |other: &usize| operations[*other].process == centre.process;
-        let before = (0..*place)
+        let before = (0..*position)
             .rev()
             .take_while(|other| soon(*other))
             .find(same);
-        let after = (*place + 1..operations.len())
+        let after = (*position + 1..operations.len())
             .take_while(|other| soon(*other))
             .find(same);
         for other in [before, after].into_iter().flatten() {

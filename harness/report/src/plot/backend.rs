@@ -109,8 +109,8 @@ impl Paint {
     /// Encodes the paint as a plotters colour.
     #[must_use]
     pub fn color(self) -> RGBColor {
-        let place = INKS.iter().position(|(ink, _)| *ink == self.ink);
-        RGBColor(place.unwrap_or_default() as u8, self.kind, 0)
+        let index = INKS.iter().position(|(ink, _)| *ink == self.ink);
+        RGBColor(index.unwrap_or_default() as u8, self.kind, 0)
     }
 
     #[must_use]
@@ -167,8 +167,8 @@ impl Canvas {
     }
 
     fn lines(&mut self, points: impl IntoIterator<Item = BackendCoord>) {
-        for (place, point) in points.into_iter().enumerate() {
-            self.step(if place == 0 { 'm' } else { 'l' }, point);
+        for (index, point) in points.into_iter().enumerate() {
+            self.step(if index == 0 { 'm' } else { 'l' }, point);
         }
     }
 }
@@ -199,7 +199,7 @@ impl CompactSvg {
     }
 }
 
-type Drawn = Result<(), DrawingErrorKind<Infallible>>;
+type DrawResult = Result<(), DrawingErrorKind<Infallible>>;
 
 impl DrawingBackend for CompactSvg {
     type ErrorType = Infallible;
@@ -208,15 +208,15 @@ impl DrawingBackend for CompactSvg {
         self.size
     }
 
-    fn ensure_prepared(&mut self) -> Drawn {
+    fn ensure_prepared(&mut self) -> DrawResult {
         Ok(())
     }
 
-    fn present(&mut self) -> Drawn {
+    fn present(&mut self) -> DrawResult {
         Ok(())
     }
 
-    fn draw_pixel(&mut self, point: BackendCoord, color: BackendColor) -> Drawn {
+    fn draw_pixel(&mut self, point: BackendCoord, color: BackendColor) -> DrawResult {
         let mut canvas = self.canvas.borrow_mut();
         canvas.begin(color, false);
         canvas.dot(point);
@@ -228,7 +228,7 @@ impl DrawingBackend for CompactSvg {
         from: BackendCoord,
         to: BackendCoord,
         style: &S,
-    ) -> Drawn {
+    ) -> DrawResult {
         self.draw_path([from, to], style)
     }
 
@@ -238,7 +238,7 @@ impl DrawingBackend for CompactSvg {
         bottom_right: BackendCoord,
         style: &S,
         fill: bool,
-    ) -> Drawn {
+    ) -> DrawResult {
         let mut canvas = self.canvas.borrow_mut();
         canvas.begin(style.color(), fill);
         canvas.lines([
@@ -255,7 +255,7 @@ impl DrawingBackend for CompactSvg {
         &mut self,
         path: I,
         style: &S,
-    ) -> Drawn {
+    ) -> DrawResult {
         let mut canvas = self.canvas.borrow_mut();
         canvas.begin(style.color(), false);
         canvas.lines(path);
@@ -268,7 +268,7 @@ impl DrawingBackend for CompactSvg {
         _radius: u32,
         style: &S,
         _fill: bool,
-    ) -> Drawn {
+    ) -> DrawResult {
         self.draw_pixel(center, style.color())
     }
 
@@ -276,7 +276,7 @@ impl DrawingBackend for CompactSvg {
         &mut self,
         vert: I,
         style: &S,
-    ) -> Drawn {
+    ) -> DrawResult {
         let mut canvas = self.canvas.borrow_mut();
         canvas.begin(style.color(), true);
         canvas.lines(vert);
@@ -289,7 +289,7 @@ impl DrawingBackend for CompactSvg {
         _text: &str,
         _style: &T,
         _at: BackendCoord,
-    ) -> Drawn {
+    ) -> DrawResult {
         Ok(())
     }
 

@@ -42,17 +42,17 @@ pub fn hatches(kinds: &BTreeMap<&str, Option<u8>>) -> Vec<Hatch> {
         recorded.or_else(|| UNRECORDED.iter().position(|known| *known == kind))
     };
     let taken: Vec<_> = kinds.keys().filter_map(|kind| fixed(kind)).collect();
-    let mut free = (0..PATTERNS).filter(|place| !taken.contains(place)).cycle();
+    let mut free = (0..PATTERNS).filter(|index| !taken.contains(index)).cycle();
     let mut anchors = text::Anchors::default();
     kinds
         .keys()
         .map(|kind| {
-            let place = fixed(kind).or_else(|| free.next()).unwrap_or_default();
+            let index = fixed(kind).or_else(|| free.next()).unwrap_or_default();
             Hatch {
                 kind: (*kind).to_owned(),
                 id: anchors.claim(&format!("hatch-{}", text::slug(kind))),
-                hue: place,
-                pattern: place,
+                hue: index,
+                pattern: index,
             }
         })
         .collect()

@@ -19,16 +19,16 @@ use super::{
     chart::{draw, failed, seconds, time_ticks},
     escape,
     hatch::Hatch,
-    layer::{self, Panel, Row},
+    layer::{self, ChartRow, Panel},
     strip,
 };
 use crate::{
     model::{
         Model,
         membership::{
-            Membership,
-            lanes::{Lane, Presence, RoleSaid},
-            standing::Change,
+            MembershipView,
+            lanes::{CombinedRole, MemberLane, Presence},
+            standing::ChangeView,
             words,
         },
     },
@@ -53,14 +53,14 @@ const CHARACTER_PX: f64 = 6.2;
 /// Minimum width of a role interval that gets a label.
 const SHORTEST_PX: f64 = 24.0;
 /// Maximum number of intervals per source in the text for screen readers.
-const TOLD_LIMIT: usize = 8;
+const DESCRIBED_LIMIT: usize = 8;
 
 /// The lanes, then leader and term.
-pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<Row> {
+pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let Some(membership) = &model.membership else {
         return Vec::new();
     };
-    let mut rows: Vec<Row> = membership
+    let mut rows: Vec<ChartRow> = membership
         .lanes
         .iter()
         .map(|lane| row(model, hatches, lane))
@@ -73,7 +73,7 @@ pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<Row> {
     rows
 }
 
-fn caption(membership: &Membership) -> String {
+fn caption(membership: &MembershipView) -> String {
     let mut words = format!(
         "a stripe is filled while that source of every live node lists the member; {}",
         number::counted(membership.readings, "reading")
@@ -93,14 +93,14 @@ fn caption(membership: &Membership) -> String {
 }
 
 /// Vertical offsets within a lane.
-struct Layout {
+struct LaneLayout {
     stripes_px: u32,
     role_px: u32,
     height_px: u32,
 }
 
-impl Layout {
-    fn new(lane: &Lane) -> Self {
+impl LaneLayout {
+    fn new(lane: &MemberLane) -> Self {
         let stripes_px = BRACKET_PX * lane.levels().max(1) as u32;
         let role_px = stripes_px + STRIPE_PX * lane.stripes.len() as u32;
         Self {
@@ -115,23 +115,23 @@ impl Layout {
     }
 }
 
-fn row(model: &Model, hatches: &[Hatch], lane: &Lane) -> Row {
-    let layout = Layout::new(lane);
+fn row(model: &Model, hatches: &[Hatch], lane: &MemberLane) -> ChartRow {
+    let layout = LaneLayout::new(lane);
     let panel = Panel {
         height_px: layout.height_px,
-        words: Some(words::of(lane, TOLD_LIMIT)),
+        words: Some(words::of(lane, DESCRIBED_LIMIT)),
         links: true,
         behind: behind(model, hatches, lane, &layout),
         above: [
             brackets(model, lane),
             roles(model, lane, &layout),
-            proofs(model, lane, &layout),
+            witness_marks(model, lane, &layout),
         ]
         .concat(),
         ..Panel::default()
     };
     let svg = paths(model, lane, &layout).map(|paths| Panel { paths, ..panel }.svg());
-    Row {
+    ChartRow {
         id: lane.anchor.clone(),
         class: "member",
         title: "",
@@ -141,14 +141,14 @@ fn row(model: &Model, hatches: &[Hatch], lane: &Lane) -> Row {
     }
 }
 
-fn gutter(lane: &Lane, layout: &Layout) -> String {
+fn gutter(lane: &MemberLane, layout: &LaneLayout) -> String {
     let mut svg = format!(
         "<svg class=\"gutter\" height=\"{}\" aria-hidden=\"true\"><text class=\"who\" x=\"100%\" dx=\"-8\" y=\"13\">{}</text>",
         layout.height_px,
         escape(&text::clip(&lane.name, NAME_CHARS))
     );
-    for (place, stripe) in lane.stripes.iter().enumerate() {
-        let y = layout.stripe_middle_px(place) + 3.2;
+    for (index, stripe) in lane.stripes.iter().enumerate() {
+        let y = layout.stripe_middle_px(index) + 3.2;
         svg.push_str(&format!(
             "<text class=\"source\" x=\"100%\" dx=\"-8\" y=\"{y:.1}\">{}</text>",
             stripe.source
@@ -164,13 +164,13 @@ fn gutter(lane: &Lane, layout: &Layout) -> String {
     svg
 }
 
-fn behind(model: &Model, hatches: &[Hatch], lane: &Lane, layout: &Layout) -> String {
+fn behind(model: &Model, hatches: &[Hatch], lane: &MemberLane, layout: &LaneLayout) -> String {
     let mut svg = String::new();
     // Behind the stripes only, so that words above and below them stay readable.
     let top = (layout.stripes_px - 1).to_string();
     let height = (layout.role_px - layout.stripes_px + 2).to_string();
-    for place in &lane.faults {
-        let fault = &model.faults.rows[*place];
+    for index in &lane.faults {
+        let fault = &model.faults.rows[*index];
         svg.push_str(&layer::band(&model.axis, hatches, fault, (&top, &height)));
     }
     for span in lane.stopped.iter().take(BRACKET_LIMIT) {
@@ -191,8 +191,8 @@ fn behind(model: &Model, hatches: &[Hatch], lane: &Lane, layout: &Layout) -> Str
     svg
 }
 
-fn ink(held: Presence) -> Option<Ink> {
-    Some(match held {
+fn ink(presence: Presence) -> Option<Ink> {
+    Some(match presence {
         Presence::Nowhere => return None,
         Presence::Everywhere => Ink::MemberIn,
         Presence::Pending => Ink::MemberPending,
@@ -202,30 +202,34 @@ fn ink(held: Presence) -> Option<Ink> {
     })
 }
 
-fn role_ink(role: RoleSaid) -> Option<Ink> {
+fn role_ink(role: CombinedRole) -> Option<Ink> {
     use harness_core::view::Role;
     Some(match role {
-        RoleSaid::Role(Role::Voter) => Ink::RoleVoter,
-        RoleSaid::Role(Role::StandBy) => Ink::RoleStandBy,
-        RoleSaid::Role(Role::Spare) => Ink::RoleSpare,
-        RoleSaid::None | RoleSaid::Pending | RoleSaid::Differ => return None,
+        CombinedRole::Role(Role::Voter) => Ink::RoleVoter,
+        CombinedRole::Role(Role::StandBy) => Ink::RoleStandBy,
+        CombinedRole::Role(Role::Spare) => Ink::RoleSpare,
+        CombinedRole::None | CombinedRole::Pending | CombinedRole::Differ => return None,
     })
 }
 
-fn paths(model: &Model, lane: &Lane, layout: &Layout) -> Result<String, super::PlotError> {
+fn paths(
+    model: &Model,
+    lane: &MemberLane,
+    layout: &LaneLayout,
+) -> Result<String, super::PlotError> {
     let height = f64::from(layout.height_px);
     draw(layout.height_px, 0.0..height, model, |chart| {
         let mut strokes: Vec<(Ink, u64, u64, f64)> = Vec::new();
-        for (place, stripe) in lane.stripes.iter().enumerate() {
-            let y = height - layout.stripe_middle_px(place);
+        for (index, stripe) in lane.stripes.iter().enumerate() {
+            let y = height - layout.stripe_middle_px(index);
             let drawn = stripe.stretches.iter().filter_map(|stretch| {
-                Some((ink(stretch.what)?, stretch.from_ns, stretch.to_ns, y))
+                Some((ink(stretch.value)?, stretch.from_ns, stretch.to_ns, y))
             });
             strokes.extend(drawn);
         }
         let y = height - f64::from(layout.role_px) - 2.0;
         let roles = lane.roles.iter().filter_map(|stretch| {
-            Some((role_ink(stretch.what)?, stretch.from_ns, stretch.to_ns, y))
+            Some((role_ink(stretch.value)?, stretch.from_ns, stretch.to_ns, y))
         });
         strokes.extend(roles);
         // Sort by ink, because consecutive shapes of one paint share a path.
@@ -240,7 +244,7 @@ fn paths(model: &Model, lane: &Lane, layout: &Layout) -> Result<String, super::P
 }
 
 /// `+ join · info`.
-fn bracket_words(change: &Change) -> (String, String) {
+fn bracket_words(change: &ChangeView) -> (String, String) {
     use harness_core::{history::Outcome, membership::ChangeKind};
     let sign = match change.kind {
         ChangeKind::Join => "+",
@@ -258,7 +262,7 @@ fn bracket_words(change: &Change) -> (String, String) {
     )
 }
 
-fn brackets(model: &Model, lane: &Lane) -> String {
+fn brackets(model: &Model, lane: &MemberLane) -> String {
     let axis = &model.axis;
     let mut svg = String::new();
     let mut free_px = [0.0_f64; crate::model::membership::lanes::LEVEL_LIMIT];
@@ -304,7 +308,7 @@ fn brackets(model: &Model, lane: &Lane) -> String {
 }
 
 /// A link to the operation's row, if it has one.
-fn anchor(model: &Model, change: &Change, words: &str, item: &str) -> String {
+fn anchor(model: &Model, change: &ChangeView, words: &str, item: &str) -> String {
     let listed = model
         .operations
         .binary_search_by_key(&change.index, |listed| listed.index)
@@ -320,22 +324,22 @@ fn anchor(model: &Model, change: &Change, words: &str, item: &str) -> String {
     }
 }
 
-fn roles(model: &Model, lane: &Lane, layout: &Layout) -> String {
+fn roles(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> String {
     let mut svg = String::new();
     let mut free_px = 0.0_f64;
     for stretch in &lane.roles {
         let at_px = model.axis.share(stretch.from_ns) * REFERENCE_PX;
-        let words = stretch.what.words();
+        let words = stretch.value.words();
         let width = words.chars().count() as f64 * CHARACTER_PX + 6.0;
         // A short interval has no room for a label; the tooltip and the lane's text still show the role.
         let own_px = model.axis.share(stretch.to_ns) * REFERENCE_PX - at_px;
         if at_px < free_px || at_px + width > REFERENCE_PX || own_px < width.min(SHORTEST_PX) {
             continue;
         }
-        let class = match stretch.what {
-            RoleSaid::Differ => "role-label halo bad",
-            RoleSaid::Pending => "role-label halo doubt",
-            RoleSaid::Role(_) | RoleSaid::None => "role-label halo",
+        let class = match stretch.value {
+            CombinedRole::Differ => "role-label halo bad",
+            CombinedRole::Pending => "role-label halo doubt",
+            CombinedRole::Role(_) | CombinedRole::None => "role-label halo",
         };
         let y = layout.role_px + 14;
         svg.push_str(&layer::lasting_label(
@@ -351,7 +355,7 @@ fn roles(model: &Model, lane: &Lane, layout: &Layout) -> String {
 }
 
 /// A frame around the interval of the lane's witnesses, and a link to each.
-fn proofs(model: &Model, lane: &Lane, layout: &Layout) -> String {
+fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> String {
     let witnesses: Vec<_> = model
         .witnesses()
         .filter(|witness| lane.witnesses.contains(&witness.number))

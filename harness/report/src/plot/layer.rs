@@ -13,7 +13,7 @@ use super::{
 };
 use crate::model::{
     axis::Axis,
-    fault::{FaultRow, State},
+    fault::{FaultRow, FaultRowState},
 };
 
 fn us(ns: u64) -> u64 {
@@ -127,7 +127,7 @@ pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -
                 .heal_asked_ns
                 .unwrap_or(end)
                 .clamp(observed, end.max(observed));
-            let class = if fault.state == State::SelfHealed {
+            let class = if fault.state == FaultRowState::SelfHealed {
                 "band self"
             } else {
                 "band"
@@ -165,7 +165,7 @@ pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -
 
 /// A panel with its title and value axis.
 #[derive(Clone, Debug)]
-pub struct Row {
+pub struct ChartRow {
     /// Its id: `panel-rate`.
     pub id: String,
     /// Its class: `values`, `strip`, `member`.

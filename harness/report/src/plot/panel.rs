@@ -13,14 +13,14 @@ use super::{
     chart::{Chart, draw, failed, gutter_ticks, mesh, seconds, short, ticks, time_ticks, top_of},
     hatch::Hatch,
     lanes,
-    layer::{self, Panel, Row},
+    layer::{self, ChartRow, Panel},
     strip,
 };
 use crate::{
     model::{
         Model,
-        series::{Series, Window},
-        tally::Counts,
+        series::{Series, SeriesWindow},
+        tally::OutcomeCounts,
     },
     number,
 };
@@ -42,7 +42,7 @@ const DENSE: [u32; 2] = [2, 10];
 
 /// All panels, from top to bottom.
 #[must_use]
-pub fn rows(model: &Model, hatches: &[Hatch]) -> Vec<Row> {
+pub fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let mut rows = vec![strip::phases(model)];
     rows.extend(lanes::rows(model, hatches));
     rows.push(strip::faults(model, hatches));
@@ -89,7 +89,7 @@ fn backdrop(model: &Model, hatches: &[Hatch]) -> String {
     svg
 }
 
-fn rate_ok(model: &Model, behind: &str) -> Row {
+fn rate_ok(model: &Model, behind: &str) -> ChartRow {
     let rates = rates(model, |counts| counts.ok);
     let top = top_of(&rates);
     let paths = draw(RATE_PX, 0.0..top, model, |chart| {
@@ -119,7 +119,7 @@ fn rate_ok(model: &Model, behind: &str) -> Row {
     )
 }
 
-fn rate_not_ok(model: &Model, behind: &str) -> Row {
+fn rate_not_ok(model: &Model, behind: &str) -> ChartRow {
     let fail = rates(model, |counts| counts.fail);
     let info = rates(model, |counts| counts.info);
     let top = top_of(&fail).max(top_of(&info));
@@ -156,7 +156,7 @@ fn value_row(
     behind: &str,
     (height_px, top): (u32, f64),
     paths: Result<String, PlotError>,
-) -> Row {
+) -> ChartRow {
     let marks = ticks(top)
         .into_iter()
         .map(|tick| (1.0 - tick / top, short(tick)))
@@ -171,7 +171,7 @@ fn value_row(
         }
         .svg()
     });
-    Row {
+    ChartRow {
         id: id.to_owned(),
         class: "values",
         title,
@@ -194,7 +194,7 @@ pub fn latency_range_ms(series: &Series) -> (f64, f64) {
     (low, high.max(low * 10.0))
 }
 
-fn latency(model: &Model, behind: &str) -> Row {
+fn latency(model: &Model, behind: &str) -> ChartRow {
     let (low, high) = latency_range_ms(&model.series);
     let decades: Vec<f64> = (-6..9)
         .map(|power| 10_f64.powi(power))
@@ -242,7 +242,7 @@ fn latency(model: &Model, behind: &str) -> Row {
         }
         .svg()
     });
-    Row {
+    ChartRow {
         id: "panel-latency".to_owned(),
         class: "values",
         title: "Latency",
@@ -253,7 +253,7 @@ fn latency(model: &Model, behind: &str) -> Row {
 }
 
 /// Indices of outcome, density and operation kind.
-type Group = (usize, usize, usize);
+type PointGroup = (usize, usize, usize);
 
 /// Draws points grouped by paint, with the rare ones on top.
 fn points<Y>(chart: &mut Chart<'_, Y>, model: &Model) -> Result<(), PlotError>
@@ -265,7 +265,7 @@ where
         [Ink::PointFail1, Ink::PointFail2, Ink::PointFail3],
     ];
     let density = |count: u32| DENSE.iter().filter(|from| count >= **from).count();
-    let mut groups: BTreeMap<Group, Vec<(f64, f64)>> = BTreeMap::new();
+    let mut groups: BTreeMap<PointGroup, Vec<(f64, f64)>> = BTreeMap::new();
     for point in &model.series.points {
         let failed = usize::from(point.outcome != harness_core::history::Outcome::Ok);
         let at = seconds(point.at_ns);
@@ -275,28 +275,28 @@ where
             .or_default()
             .push((at, ms));
     }
-    for ((failed_, density, kind), places) in groups {
+    for ((failed_, density, kind), positions) in groups {
         let paint = Paint {
             ink: inks[failed_][density],
             kind: u8::try_from(kind + 1).unwrap_or_default(),
         };
-        let dots = places
+        let dots = positions
             .into_iter()
-            .map(|place| Circle::new(place, 1, paint.style()));
+            .map(|position| Circle::new(position, 1, paint.style()));
         chart.draw_series(dots).map_err(failed)?;
     }
     Ok(())
 }
 
 /// Takes a quantile of a window.
-type Pick = fn(&Window) -> Option<u64>;
+type QuantileOf = fn(&SeriesWindow) -> Option<u64>;
 
 /// Lines through the middles of windows; a window without an ok breaks them.
 fn quantiles<Y>(chart: &mut Chart<'_, Y>, model: &Model) -> Result<(), PlotError>
 where
     Y: Ranged<ValueType = f64> + ValueFormatter<f64>,
 {
-    let picks: [(Ink, Pick); 3] = [
+    let picks: [(Ink, QuantileOf); 3] = [
         (Ink::P50, |window| Some(window.latency?.p50_ns)),
         (Ink::P95, |window| Some(window.latency?.p95_ns)),
         (Ink::P99, |window| Some(window.latency?.p99_ns)),
@@ -308,8 +308,8 @@ where
             .windows
             .iter()
             .enumerate()
-            .map(|(place, window)| {
-                let middle = place as u64 * model.series.window_ns + half;
+            .map(|(position, window)| {
+                let middle = position as u64 * model.series.window_ns + half;
                 let ms = pick(window)?.max(1) as f64 / number::NS_PER_MS as f64;
                 Some((seconds(middle.min(model.axis.end_ns)), ms))
             })
@@ -324,7 +324,7 @@ where
 }
 
 /// Draws indeterminate operations as lines to the right edge, or as a running count if there are many.
-fn open(model: &Model, behind: &str) -> Row {
+fn open(model: &Model, behind: &str) -> ChartRow {
     let open = &model.series.open;
     let one_by_one = open.len() <= OPEN_LINES;
     let shown = open.len() as f64;
@@ -336,8 +336,8 @@ fn open(model: &Model, behind: &str) -> Row {
     let end = seconds(model.axis.end_ns);
     let paths = draw(height_px, 0.0..shown + 1.0, model, |chart| {
         if one_by_one {
-            let lines = open.iter().enumerate().map(|(place, operation)| {
-                let y = shown - place as f64;
+            let lines = open.iter().enumerate().map(|(position, operation)| {
+                let y = shown - position as f64;
                 let paint = Paint {
                     ink: Ink::Open,
                     kind: u8::try_from(operation.kind + 1).unwrap_or_default(),
@@ -379,7 +379,7 @@ fn open(model: &Model, behind: &str) -> Row {
         }
         .svg()
     });
-    Row {
+    ChartRow {
         id: "panel-open".to_owned(),
         class: "values",
         title: "Info: may still take effect",
@@ -406,11 +406,11 @@ fn open_steps(model: &Model) -> Vec<(f64, f64)> {
 }
 
 /// Rates by window as steps.
-fn rates(model: &Model, pick: fn(&Counts) -> u64) -> Vec<(f64, f64)> {
+fn rates(model: &Model, pick: fn(&OutcomeCounts) -> u64) -> Vec<(f64, f64)> {
     let series = &model.series;
     let mut steps = Vec::with_capacity(series.windows.len() * 2);
-    for (place, window) in series.windows.iter().enumerate() {
-        let start = place as u64 * series.window_ns;
+    for (position, window) in series.windows.iter().enumerate() {
+        let start = position as u64 * series.window_ns;
         let end = (start + series.window_ns).min(model.axis.end_ns);
         let length = seconds(end.saturating_sub(start)).max(seconds(series.window_ns) / 2.0);
         let rate = pick(&window.counts) as f64 / length;

@@ -5,10 +5,10 @@ use super::{
     chart::{gutter_words, plain, seconds, time_ticks},
     escape,
     hatch::Hatch,
-    layer::{self, Panel, Row},
+    layer::{self, ChartRow, Panel},
 };
 use crate::{
-    model::{Model, fault::FaultRow, membership::Membership},
+    model::{Model, fault::FaultRow, membership::MembershipView},
     number,
 };
 
@@ -24,16 +24,16 @@ const REFERENCE_PX: f64 = 900.0;
 const CHARACTER_PX: f64 = 6.6;
 
 /// Maximum number of leader intervals in the text for screen readers.
-const LEADERS_TOLD: usize = 32;
+const LEADERS_DESCRIBED: usize = 32;
 
-pub(super) fn phases(model: &Model) -> Row {
+pub(super) fn phases(model: &Model) -> ChartRow {
     let mut panel = Panel {
         height_px: ROW_PX,
         ..Panel::default()
     };
-    let mut said = Vec::new();
+    let mut descriptions = Vec::new();
     let mut free_px = 0.0;
-    for (place, phase) in model.axis.phases.iter().enumerate() {
+    for (index, phase) in model.axis.phases.iter().enumerate() {
         let start = phase.start_ns.max(0).unsigned_abs();
         let end = phase
             .end_ns
@@ -42,7 +42,7 @@ pub(super) fn phases(model: &Model) -> Row {
         if end <= start {
             continue;
         }
-        let class = if place % 2 == 0 {
+        let class = if index % 2 == 0 {
             "phase even"
         } else {
             "phase odd"
@@ -62,12 +62,12 @@ pub(super) fn phases(model: &Model) -> Row {
                 .push_str(&layer::label(&model.axis, "row-label", start, 15, 5, text));
             free_px = at_px + text.chars().count() as f64 * CHARACTER_PX + 8.0;
         }
-        said.push(format!(
+        descriptions.push(format!(
             "{} from {} for {}",
             phase.name, phase.start, phase.length
         ));
     }
-    panel.words = Some(format!("Phases: {}.", said.join("; ")));
+    panel.words = Some(format!("Phases: {}.", descriptions.join("; ")));
     row(
         "panel-phases",
         "",
@@ -103,7 +103,7 @@ fn fault_rows(model: &Model) -> Vec<(usize, &FaultRow)> {
     placed
 }
 
-pub(super) fn faults(model: &Model, hatches: &[Hatch]) -> Row {
+pub(super) fn faults(model: &Model, hatches: &[Hatch]) -> ChartRow {
     let placed = fault_rows(model);
     let lanes = placed.iter().map(|(lane, _)| lane + 1).max().unwrap_or(1);
     let mut panel = Panel {
@@ -155,7 +155,7 @@ pub(super) fn faults(model: &Model, hatches: &[Hatch]) -> Row {
     row("panel-faults", "", "", gutter, Ok(panel.svg()))
 }
 
-pub(super) fn witnesses(model: &Model) -> Row {
+pub(super) fn witnesses(model: &Model) -> ChartRow {
     let mut panel = Panel {
         height_px: ROW_PX,
         ..Panel::default()
@@ -239,7 +239,7 @@ fn witness_label(model: &Model, at_ns: u64, leftward: bool, size: &str, words: &
     layer::label(&model.axis, &class, at_ns, 15, dx, words)
 }
 
-pub(super) fn time_axis(model: &Model) -> Row {
+pub(super) fn time_axis(model: &Model) -> ChartRow {
     let mut panel = Panel {
         height_px: 24,
         words: Some(format!(
@@ -267,23 +267,23 @@ pub(super) fn time_axis(model: &Model) -> Row {
 }
 
 /// Leader and term, as reported by the nodes.
-pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
-    membership.led.first()?;
+pub(super) fn leader(model: &Model, membership: &MembershipView) -> Option<ChartRow> {
+    membership.leaders.first()?;
     let mut panel = Panel {
         height_px: ROW_PX,
         ..Panel::default()
     };
-    let mut said = Vec::new();
+    let mut descriptions = Vec::new();
     let mut free_px = 0.0_f64;
-    for (place, stretch) in membership.led.iter().enumerate() {
-        let class = match (stretch.what.leaders.len(), place % 2) {
+    for (index, stretch) in membership.leaders.iter().enumerate() {
+        let class = match (stretch.value.leaders.len(), index % 2) {
             (0, _) => "led none",
             (1, 0) => "led even",
             (1, _) => "led odd",
             _ => "led several",
         };
         let span = (stretch.from_ns, stretch.to_ns);
-        let words = stretch.what.words();
+        let words = stretch.value.words();
         panel.behind.push_str(&format!(
             "<g><title>{}</title>{}</g>",
             escape(&format!(
@@ -296,7 +296,7 @@ pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
         let until_px = model.axis.share(stretch.to_ns) * REFERENCE_PX;
         let width = words.chars().count() as f64 * 6.9 + 8.0;
         if at_px >= free_px {
-            let brief = stretch.what.leaders.join("+");
+            let brief = stretch.value.leaders.join("+");
             let fits = at_px + width <= until_px.max(at_px + 1.0);
             let full = if fits {
                 words.as_str()
@@ -305,7 +305,7 @@ pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
             } else {
                 ""
             };
-            let class = if stretch.what.leaders.len() > 1 {
+            let class = if stretch.value.leaders.len() > 1 {
                 "row-label halo bad"
             } else {
                 "row-label"
@@ -326,13 +326,13 @@ pub(super) fn leader(model: &Model, membership: &Membership) -> Option<Row> {
                 at_px + full.chars().count() as f64 * 6.9
             };
         }
-        if said.len() < LEADERS_TOLD {
-            said.push(format!("{words} from {}", number::instant(stretch.from_ns)));
+        if descriptions.len() < LEADERS_DESCRIBED {
+            descriptions.push(format!("{words} from {}", number::instant(stretch.from_ns)));
         }
     }
     panel.words = Some(format!(
         "Leader and term, as reported by the nodes: {}.",
-        said.join("; ")
+        descriptions.join("; ")
     ));
     Some(row(
         "panel-leader",
@@ -349,8 +349,8 @@ fn row(
     caption: &str,
     gutter: String,
     svg: Result<String, PlotError>,
-) -> Row {
-    Row {
+) -> ChartRow {
+    ChartRow {
         id: id.to_owned(),
         class: "strip",
         title,

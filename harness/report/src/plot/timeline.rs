@@ -6,11 +6,13 @@ use super::{escape, hatch::Hatch, layer};
 use crate::{
     model::{
         fault::FaultRow,
-        witness::{Reason, Shown, WitnessView},
+        witness::{DrawnEdge, DrawnOperation, WitnessView},
     },
     number, text,
 };
-use layout::{BOX_PX, CHARACTER_PX, LEFT_PX, Layout, Moment, STRIP_PX, TIMES_PX, arrow_words};
+use layout::{
+    BOX_PX, CHARACTER_PX, LEFT_PX, RankedTime, STRIP_PX, TIMES_PX, TimelineLayout, arrow_words,
+};
 
 /// Faults in the strip.
 const STRIP_FAULTS: usize = 4;
@@ -18,7 +20,7 @@ const STRIP_FAULTS: usize = 4;
 /// The timeline as inline SVG.
 #[must_use]
 pub fn svg(witness: &WitnessView, faults: &[FaultRow], hatches: &[Hatch]) -> String {
-    let layout = Layout::new(witness);
+    let layout = TimelineLayout::new(witness);
     let mut svg = format!(
         "<svg class=\"timeline\" width=\"{w:.0}\" height=\"{h:.0}\" viewBox=\"0 0 {w:.0} {h:.0}\" role=\"img\" aria-label=\"{}\">",
         escape(&format!(
@@ -44,7 +46,7 @@ pub fn svg(witness: &WitnessView, faults: &[FaultRow], hatches: &[Hatch]) -> Str
     svg
 }
 
-impl Layout<'_> {
+impl TimelineLayout<'_> {
     fn strip(&self, faults: &[FaultRow], hatches: &[Hatch]) -> String {
         let (Some(((first, _), _)), Some(((last, _), _))) =
             (self.x.first_key_value(), self.x.last_key_value())
@@ -52,11 +54,11 @@ impl Layout<'_> {
             return String::new();
         };
         let mut svg = String::new();
-        let in_force = faults.iter().filter_map(|fault| {
-            let (from, to) = fault.in_force(u64::MAX)?;
+        let active = faults.iter().filter_map(|fault| {
+            let (from, to) = fault.active_interval(u64::MAX)?;
             (from <= *last && to >= *first).then_some((fault, from, to))
         });
-        for (place, (fault, from, to)) in in_force.take(STRIP_FAULTS).enumerate() {
+        for (index, (fault, from, to)) in active.take(STRIP_FAULTS).enumerate() {
             let left = if from <= *first {
                 LEFT_PX
             } else {
@@ -74,7 +76,7 @@ impl Layout<'_> {
                 self.height - TIMES_PX,
                 layer::fill_of(hatches, &fault.kind),
             ));
-            if place == 0 {
+            if index == 0 {
                 let limit = (width / CHARACTER_PX) as usize;
                 let words = text::clip(
                     &format!("fault {}: {}", fault.id, fault.label),
@@ -107,7 +109,7 @@ impl Layout<'_> {
         svg
     }
 
-    fn operation(&self, shown: &Shown) -> String {
+    fn operation(&self, shown: &DrawnOperation) -> String {
         let (x, y) = (self.start_x(shown), self.lane_y[shown.lane]);
         let width = (self.end_x(shown) - x).max(2.0);
         let mut class = format!("op {}", shown.outcome.as_str());
@@ -142,7 +144,7 @@ impl Layout<'_> {
         )
     }
 
-    fn arrow(&self, reason: &Reason) -> String {
+    fn arrow(&self, reason: &DrawnEdge) -> String {
         let Some([(x1, y1), (x2, y2)]) = self.ends(reason) else {
             return String::new();
         };
@@ -157,7 +159,7 @@ impl Layout<'_> {
         )
     }
 
-    fn words(&self, reason: &Reason) -> String {
+    fn words(&self, reason: &DrawnEdge) -> String {
         let (x, y) = self.words_at(reason);
         format!(
             "<text class=\"words halo\" x=\"{x:.1}\" y=\"{:.1}\">{}</text>",
@@ -168,7 +170,7 @@ impl Layout<'_> {
 
     /// Draws as many start and end times of the witness's own operations as fit.
     fn times(&self) -> String {
-        let own: Vec<Moment> = self
+        let own: Vec<RankedTime> = self
             .witness
             .operations
             .iter()
@@ -211,8 +213,8 @@ mod tests {
         *,
     };
 
-    fn shown(index: u64, lane: usize, start_ns: u64, end_ns: u64) -> Shown {
-        Shown {
+    fn shown(index: u64, lane: usize, start_ns: u64, end_ns: u64) -> DrawnOperation {
+        DrawnOperation {
             index,
             lane,
             label: format!("append {index} to a long list"),
@@ -224,7 +226,7 @@ mod tests {
         }
     }
 
-    fn witness(operations: Vec<Shown>) -> WitnessView {
+    fn witness(operations: Vec<DrawnOperation>) -> WitnessView {
         WitnessView {
             anchor: "witness-1".to_owned(),
             number: 1,
@@ -256,7 +258,7 @@ mod tests {
             shown(5, 0, 2_000_000, 3_000_000),
         ];
         let witness = witness(operations);
-        let layout = Layout::new(&witness);
+        let layout = TimelineLayout::new(&witness);
         let mut free = [0.0; 2];
         for shown in &witness.operations {
             let (start, end) = (layout.start_x(shown), layout.end_x(shown));
@@ -285,7 +287,7 @@ mod tests {
             })
             .collect();
         let witness = witness(operations);
-        let layout = Layout::new(&witness);
+        let layout = TimelineLayout::new(&witness);
         let times = layout.times();
         let texts: Vec<(f64, &str)> = times
             .split("<text class=\"tick-label\" x=\"")

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use harness_core::sweep::{Came, CrashPoint, Head, MendKind, PointResult, Range, Sweep};
+use harness_core::sweep::{
+    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead,
+};
 
 use crate::text::shell_word;
 
@@ -21,27 +23,27 @@ pub fn short(function: &str) -> &str {
 }
 
 /// Names the step that repaired the cluster; empty if the fault was not injected.
-fn mended(came: &Came) -> &'static str {
-    match (came.struck, came.mended_by) {
+fn repaired_by(outcome: &PointSummary) -> &'static str {
+    match (outcome.struck, outcome.mended_by) {
         (false, _) => "",
         (_, None) => "nothing",
-        (_, Some(MendKind::Restart)) => "the restart",
-        (_, Some(MendKind::Retry)) => "a retry",
-        (_, Some(MendKind::ForcedRemoval)) => "a forced removal",
-        (_, Some(MendKind::FreshJoin)) => "a fresh join",
+        (_, Some(RepairKind::Restart)) => "the restart",
+        (_, Some(RepairKind::Retry)) => "a retry",
+        (_, Some(RepairKind::ForcedRemoval)) => "a forced removal",
+        (_, Some(RepairKind::FreshJoin)) => "a fresh join",
     }
 }
 
 /// Describes what the operation left in the sources.
-fn left(came: &Came) -> &str {
-    match came.struck {
-        true => &came.left,
+fn left(outcome: &PointSummary) -> &str {
+    match outcome.struck {
+        true => &outcome.left,
         false => "not reached, or fault not observed",
     }
 }
 
 /// `3` or `3–7`.
-fn numbers(range: &Range) -> String {
+fn numbers(range: &PointRange) -> String {
     match range.first == range.last {
         true => range.first.to_string(),
         false => format!("{}–{}", range.first, range.last),
@@ -50,7 +52,7 @@ fn numbers(range: &Range) -> String {
 
 /// One line about what was swept.
 #[must_use]
-pub fn title(head: &Head) -> String {
+pub fn title(head: &SweepHead) -> String {
     let version = head.system_versions.get(&head.system);
     let by = head
         .fails_by()
@@ -67,7 +69,7 @@ pub fn title(head: &Head) -> String {
 }
 
 /// The range of times taken to restore the fresh cluster; `None` if none was recorded.
-fn fresh(sweep: &Sweep) -> Option<String> {
+fn restore_times(sweep: &Sweep) -> Option<String> {
     let took = sweep.results.iter().map(|result| result.fresh_ms);
     let (least, most) = (took.clone().min()?, took.max()?);
     let seconds = |ms: u64| Duration::from_millis(ms).as_secs_f64();
@@ -76,12 +78,12 @@ fn fresh(sweep: &Sweep) -> Option<String> {
 
 /// The first result of each distinct outcome.
 fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
-    let mut seen: Vec<Came> = Vec::new();
+    let mut seen: Vec<PointSummary> = Vec::new();
     let mut found = Vec::new();
     for result in &sweep.results {
-        let came = Came::of(result);
-        if !seen.contains(&came) {
-            seen.push(came);
+        let outcome = PointSummary::of(result);
+        if !seen.contains(&outcome) {
+            seen.push(outcome);
             found.push(result);
         }
     }
@@ -93,14 +95,14 @@ fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
 pub fn minimal(sweep: &Sweep) -> String {
     let mut out = String::new();
     for result in distinct(sweep) {
-        let came = Came::of(result);
+        let outcome = PointSummary::of(result);
         out.push_str(&format!(
             "# {}: {}, {}; own view: {}; repaired by {}\n{}\n",
             short(&result.point.function),
-            came.outcome,
-            left(&came),
-            came.own,
-            match mended(&came) {
+            outcome.outcome,
+            left(&outcome),
+            outcome.own,
+            match repaired_by(&outcome) {
                 "" => "nothing (no fault)",
                 by => by,
             },
@@ -112,7 +114,7 @@ pub fn minimal(sweep: &Sweep) -> String {
 
 /// The command that sweeps one point.
 #[must_use]
-pub fn command(head: &Head, point: &CrashPoint) -> String {
+pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
     let mut pattern = String::from("^");
     for letter in point.function.chars() {
         if ".()*+?[]{}|^$\\".contains(letter) {
@@ -145,16 +147,16 @@ mod tests {
 
     use harness_core::{
         sweep::{
-            FORMAT_VERSION, FailBy, Held, Holds, Mend, OpEnd, Remains, Strike, SweepOp, Trace,
-            Traced, Victim,
+            FORMAT_VERSION, FailBy, ListedOn, OpEnd, Remains, RepairAttempt, SubjectEntry,
+            SweepFault, SweepOp, Trace, TraceCoverage, Victim,
         },
         verdict::Verdict,
     };
 
     use super::*;
 
-    fn held(holds: Holds, pending: bool) -> Held {
-        Held {
+    fn held(holds: ListedOn, pending: bool) -> SubjectEntry {
+        SubjectEntry {
             holds,
             pending,
             role: None,
@@ -162,11 +164,15 @@ mod tests {
     }
 
     fn left(inside: bool) -> Remains {
-        let holds = if inside { Holds::All } else { Holds::Nobody };
+        let holds = if inside {
+            ListedOn::All
+        } else {
+            ListedOn::Nobody
+        };
         Remains {
             places: BTreeMap::from([
                 ("database".to_owned(), held(holds, inside)),
-                ("raft/socket".to_owned(), held(Holds::Nobody, false)),
+                ("raft/socket".to_owned(), held(ListedOn::Nobody, false)),
                 ("truststore/global".to_owned(), held(holds, false)),
             ]),
             own: BTreeMap::from([("database".to_owned(), Some(1))]),
@@ -175,8 +181,8 @@ mod tests {
     }
 
     fn result(number: u32, function: &str, inside: bool) -> PointResult {
-        let mend = Mend {
-            kind: MendKind::ForcedRemoval,
+        let mend = RepairAttempt {
+            kind: RepairKind::ForcedRemoval,
             outcome: Some(OpEnd {
                 end: "ok".to_owned(),
                 kind: None,
@@ -215,7 +221,7 @@ mod tests {
     }
 
     fn sweep() -> Sweep {
-        let head = Head {
+        let head = SweepHead {
             system_arguments: Vec::new(),
             system_config: serde_json::Value::Null,
             format_version: FORMAT_VERSION,
@@ -225,7 +231,7 @@ mod tests {
             op: SweepOp::Join,
             fail_by: None,
             victim: Victim::Joiner,
-            fault: Strike::Kill,
+            fault: SweepFault::Kill,
             members: 3,
             pattern: None,
             named: Vec::new(),
@@ -270,8 +276,8 @@ points  from                         to                  operation  left        
 
     #[test]
     fn a_command_repeats_one_point_of_each_distinct_outcome() {
-        let told = minimal(&sweep());
-        let commands: Vec<&str> = told.lines().filter(|line| !line.starts_with('#')).collect();
+        let text = minimal(&sweep());
+        let commands: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             commands,
             [
@@ -280,17 +286,20 @@ points  from                         to                  operation  left        
                 r"harness sweep --system lxd --op join --victim joiner --fault kill --members 3 --match '^main\.clusterPutJoin\.func3\.5$'",
             ]
         );
-        assert!(told.contains("repaired by a forced removal"), "{told}");
+        assert!(text.contains("repaired by a forced removal"), "{text}");
     }
 
     #[test]
-    fn what_made_a_join_fail_is_told_and_repeated() {
+    fn title_and_command_name_how_the_join_fails() {
         for by in FailBy::ALL {
             let mut sweep = sweep();
             sweep.head.op = SweepOp::FailedJoin;
             sweep.head.fail_by = Some(*by);
-            let said = title(&sweep.head);
-            assert!(said.contains(&format!("· failed-join by {by} ·")), "{said}");
+            let heading = title(&sweep.head);
+            assert!(
+                heading.contains(&format!("· failed-join by {by} ·")),
+                "{heading}"
+            );
             let command = command(&sweep.head, &sweep.results[0].point);
             let flags = format!("--op failed-join --fail-by {by} --victim");
             assert!(command.contains(&flags), "{command}");
@@ -306,10 +315,10 @@ points  from                         to                  operation  left        
     fn points_that_depend_on_chance_are_named() {
         let mut sweep = sweep();
         for (point, entered) in sweep.trace.points.iter_mut().zip([2, 1, 2, 1]) {
-            point.traced = Some(Traced { entered, of: 2 });
+            point.traced = Some(TraceCoverage { entered, of: 2 });
         }
-        let told = table(&sweep);
-        assert!(told.contains("depend on timing: 2, 4\n"), "{told}");
+        let text = table(&sweep);
+        assert!(text.contains("depend on timing: 2, 4\n"), "{text}");
         sweep.trace.points.retain(|point| point.number % 2 == 1);
         assert!(!table(&sweep).contains("timing"));
     }

@@ -2,10 +2,10 @@
 
 use askama::Template;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use harness_core::sweep::{Came, PointResult, Sweep};
+use harness_core::sweep::{PointResult, PointSummary, Sweep};
 use sha2::{Digest as _, Sha256};
 
-use super::{command, left, mended, minimal, numbers, short, title};
+use super::{command, left, minimal, numbers, repaired_by, short, title};
 use crate::RenderError;
 
 const CSS: &str = include_str!("../../assets/sweep.css");
@@ -39,15 +39,15 @@ struct RangeRow {
 struct PointRow<'a> {
     result: &'a PointResult,
     at_ms: String,
-    came: Came,
+    came: PointSummary,
     left: String,
     message: &'a str,
-    mends: Vec<MendRow>,
+    mends: Vec<RepairRow>,
     invalid: String,
     command: String,
 }
 
-struct MendRow {
+struct RepairRow {
     kind: &'static str,
     end: String,
     message: String,
@@ -71,7 +71,7 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
         outcome: range.came.outcome.clone(),
         left: left(&range.came).to_owned(),
         own: range.came.own.clone(),
-        mended: mended(&range.came),
+        mended: repaired_by(&range.came),
         invalid: range.invalid.join(", "),
         struck: range.came.struck,
     });
@@ -84,7 +84,7 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
         css: CSS,
         sweep,
         versions: versions.join(", "),
-        fresh: super::fresh(sweep),
+        fresh: super::restore_times(sweep),
         ranges: ranges.collect(),
         points: sweep
             .results
@@ -97,8 +97,8 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
 }
 
 fn row<'a>(sweep: &Sweep, result: &'a PointResult) -> PointRow<'a> {
-    let came = Came::of(result);
-    let mends = result.mends.iter().map(|mend| MendRow {
+    let came = PointSummary::of(result);
+    let mends = result.mends.iter().map(|mend| RepairRow {
         kind: mend.kind.as_str(),
         end: mend
             .outcome

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use harness_core::sweep::Sweep;
 
-use super::{left, mended, numbers, short, title};
+use super::{left, numbers, repaired_by, short, title};
 
 /// Columns before the last one are never wider than this.
 const COLUMN_LIMIT: usize = 60;
@@ -38,7 +38,7 @@ pub fn table(sweep: &Sweep) -> String {
             chance.join(", ")
         );
     }
-    if let Some(took) = super::fresh(sweep) {
+    if let Some(took) = super::restore_times(sweep) {
         let _ = writeln!(out, "restoring the fresh cluster took {took} per point");
     }
     let rows: Vec<[String; 6]> = std::iter::once(
@@ -58,7 +58,7 @@ pub fn table(sweep: &Sweep) -> String {
             },
             range.came.outcome.clone(),
             format!("{}{own}", left(&range.came)),
-            mended(&range.came).to_owned(),
+            repaired_by(&range.came).to_owned(),
         ]
     }))
     .collect();

@@ -15,10 +15,10 @@ use harness_report::{
     model::{
         block,
         membership::{
-            Membership,
-            cell::{Cell, Kind},
-            lanes::{Lane, Presence, Stretch},
-            standing::Change,
+            MembershipView,
+            cell::{CellKind, MatrixCell},
+            lanes::{MemberLane, Presence, ValueInterval},
+            standing::ChangeView,
         },
         witness::WitnessView,
     },
@@ -27,24 +27,24 @@ use harness_report::{
 
 use super::{
     model, page, plain,
-    synthetic::{self, Run, membership as runs},
+    synthetic::{self, SyntheticRun, membership as runs},
     well_formed,
 };
 
-fn membership(model: &Model) -> &Membership {
+fn membership(model: &Model) -> &MembershipView {
     model.membership.as_ref().expect("membership")
 }
 
-fn lane<'a>(model: &'a Model, name: &str) -> &'a Lane {
+fn lane<'a>(model: &'a Model, name: &str) -> &'a MemberLane {
     let mut lanes = membership(model).lanes.iter();
     lanes.find(|lane| lane.name == name).expect("a lane")
 }
 
-fn at<T: Copy>(stretches: &[Stretch<T>], at_ns: u64) -> Option<T> {
+fn at<T: Copy>(stretches: &[ValueInterval<T>], at_ns: u64) -> Option<T> {
     let mut found = stretches.iter();
     found
         .find(|stretch| stretch.from_ns <= at_ns && at_ns < stretch.to_ns)
-        .map(|stretch| stretch.what)
+        .map(|stretch| stretch.value)
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn every_invariant_has_a_checker_and_a_sentence() {
 }
 
 #[test]
-fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
+fn a_half_joined_member_gets_one_statement_linking_each_witness() {
     let run = runs::killed_joiner();
     let model = model(&run);
     let invalid: Vec<_> = model
@@ -90,8 +90,8 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
         .filter(|sentence| sentence.verdict == Verdict::Invalid)
         .collect();
     assert_eq!(invalid.len(), 1, "{invalid:#?}");
-    let told = invalid[0];
-    assert_eq!(told.lead, "n4 is stuck half joined.");
+    let actual = invalid[0];
+    assert_eq!(actual.lead, "n4 is stuck half joined.");
     for words in [
         "Since 41.20 s every live node has it in its database (as pending) and truststore, but not in raft or the cache.",
         "into its join (operation ",
@@ -100,19 +100,20 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
         "Joining it again was refused: A cluster member already exists with this name: n4 (operation ",
         "Removing it was refused: Cluster member not found (operation ",
     ] {
-        assert!(told.text.contains(words), "{words} in {}", told.text);
+        assert!(actual.text.contains(words), "{words} in {}", actual.text);
     }
     assert!(
-        told.explanation
+        actual
+            .explanation
             .as_ref()
             .is_some_and(|known| known.contains("inside cluster.Join"))
     );
-    let mut anchors: Vec<&str> = told
+    let mut anchors: Vec<&str> = actual
         .more
         .iter()
         .map(|(anchor, _)| anchor.as_str())
         .collect();
-    anchors.push(&told.anchor);
+    anchors.push(&actual.anchor);
     let witnesses: Vec<&str> = model
         .witnesses()
         .map(|witness| witness.anchor.as_str())
@@ -129,7 +130,7 @@ fn half_a_member_is_one_sentence_with_a_link_to_each_proof() {
 }
 
 #[test]
-fn the_lane_of_half_a_member_shows_where_it_is_and_links_the_proofs() {
+fn the_lane_of_a_half_joined_member_shows_sources_and_witnesses() {
     let run = runs::killed_joiner();
     let model = model(&run);
     let lane = lane(&model, "n4");
@@ -163,7 +164,7 @@ fn the_lane_of_half_a_member_shows_where_it_is_and_links_the_proofs() {
 }
 
 /// Witness kinds about which sources list a member.
-const WHEREABOUTS: [&str; 10] = [
+const PRESENCE_KINDS: [&str; 10] = [
     "half-a-member",
     "ghost",
     "lost",
@@ -177,10 +178,10 @@ const WHEREABOUTS: [&str; 10] = [
 ];
 
 /// A run of the checkers' own model, judged.
-fn of_model(run: selftest::Run) -> Run {
+fn of_model(run: selftest::ModelRun) -> SyntheticRun {
     let results = run.judge();
     let history = run.history();
-    Run {
+    SyntheticRun {
         plan: Plan {
             format_version: 1,
             seed: 1,
@@ -220,23 +221,24 @@ fn one_fact_has_one_time() {
     for run in &runs {
         let model = model(run);
         for check in &model.checks {
-            let about_whereabouts = |witness: &&WitnessView| WHEREABOUTS.contains(&&*witness.kind);
+            let about_whereabouts =
+                |witness: &&WitnessView| PRESENCE_KINDS.contains(&&*witness.kind);
             for witness in check.witnesses.iter().filter(about_whereabouts) {
-                let told = || format!("{}: {witness:#?}", check.name);
+                let actual = || format!("{}: {witness:#?}", check.name);
                 let since_ns = witness.start_ns;
                 let changes = &membership(&model).changes;
-                let named = |change: &&Change| {
+                let named = |change: &&ChangeView| {
                     let mut own = witness.operations.iter().filter(|shown| !shown.neighbour);
                     own.any(|shown| shown.index == change.index)
                 };
-                let causes: Vec<&Change> = changes.iter().filter(named).collect();
+                let causes: Vec<&ChangeView> = changes.iter().filter(named).collect();
                 assert!(
                     causes.iter().all(|cause| cause.start_ns <= since_ns),
                     "{}",
-                    told()
+                    actual()
                 );
                 let Some(member) = membership(&model).subject(witness) else {
-                    panic!("{}", told());
+                    panic!("{}", actual());
                 };
                 let lane = membership(&model).lane(member).expect("a lane");
                 let drawn = lane.stripes.iter().flat_map(|stripe| &stripe.stretches);
@@ -248,19 +250,19 @@ fn one_fact_has_one_time() {
                         .chain(ended)
                         .any(|at_ns| at_ns == since_ns),
                     "{} {:#?}",
-                    told(),
+                    actual(),
                     lane.stripes
                 );
                 // The checker writes the story independently of the report.
-                assert!(says_since(&witness.story, since_ns), "{}", told());
+                assert!(says_since(&witness.story, since_ns), "{}", actual());
                 compared += 1;
             }
             let first = check.witnesses.first().filter(about_whereabouts);
             if let (Some(first), Verdict::Invalid) = (first, check.verdict) {
-                let told = &check.summary;
+                let actual = &check.summary;
                 assert!(
-                    says_since(told, first.start_ns),
-                    "{} in {told}",
+                    says_since(actual, first.start_ns),
+                    "{} in {actual}",
                     first.start_ns
                 );
             }
@@ -268,11 +270,11 @@ fn one_fact_has_one_time() {
         for sentence in &model.sentences {
             let mut witnesses = model.witnesses();
             let proof = witnesses.find(|witness| witness.anchor == sentence.anchor);
-            if let Some(proof) = proof.filter(|proof| WHEREABOUTS.contains(&&*proof.kind)) {
-                let told = &sentence.text;
+            if let Some(proof) = proof.filter(|proof| PRESENCE_KINDS.contains(&&*proof.kind)) {
+                let actual = &sentence.text;
                 assert!(
-                    says_since(told, proof.start_ns),
-                    "{} in {told}",
+                    says_since(actual, proof.start_ns),
+                    "{} in {actual}",
                     proof.start_ns
                 );
             }
@@ -293,12 +295,12 @@ fn the_final_state_is_that_before_the_harness_s_own_repairs() {
         "{words}"
     );
     let repairs = membership.repairs.as_ref().expect("repairs");
-    let told = repairs.words();
+    let actual = repairs.words();
     for part in [
         "The table shows the state at 101.23 s, before the harness's final repairs: n4 (wiped and joined, removed).",
         "After the repairs: All sources that were read agree about every member",
     ] {
-        assert!(told.contains(part), "{part} in {told}");
+        assert!(actual.contains(part), "{part} in {actual}");
     }
     let page = html::render(&model).expect("a page");
     let shown = page.split("id=\"membership\"").nth(1).expect("the section");
@@ -383,7 +385,7 @@ fn oracle(views: &[&View], number: usize) -> Option<Presence> {
 }
 
 #[test]
-fn stripes_say_what_each_sample_says() {
+fn stripes_match_each_sample() {
     for (name, run) in [
         ("killed joiner", runs::killed_joiner()),
         ("joins and removes", runs::joins_and_removes()),
@@ -423,7 +425,7 @@ fn stripes_say_what_each_sample_says() {
     }
 }
 
-fn cells<'a>(model: &'a Model, member: &str) -> &'a [Cell] {
+fn cells<'a>(model: &'a Model, member: &str) -> &'a [MatrixCell] {
     let mut rows = membership(model).matrix.rows.iter();
     let row = rows.find(|row| row.name == member).expect("a row");
     &row.cells
@@ -433,13 +435,13 @@ fn cells<'a>(model: &'a Model, member: &str) -> &'a [Cell] {
 fn the_final_state_marks_what_differs_and_says_why_something_is_unread() {
     let run = runs::killed_joiner();
     let half = model(&run);
-    let told: Vec<&str> = cells(&half, "n4")
+    let actual: Vec<&str> = cells(&half, "n4")
         .iter()
         .map(|cell| cell.differs.as_str())
         .collect();
     let places = ["pending", "", "", "absent", "absent"];
     let wanted: Vec<&str> = places.iter().flat_map(|word| [*word; 3]).collect();
-    assert_eq!(told, wanted);
+    assert_eq!(actual, wanted);
     assert!(
         cells(&half, "n1")
             .iter()
@@ -458,13 +460,13 @@ fn the_final_state_marks_what_differs_and_says_why_something_is_unread() {
     assert_eq!(matrix.stopped, ["n2"]);
     assert_eq!(matrix.unread.len(), 1);
     assert!(matrix.unread[0].starts_with("database of n3, since 50.20 s: timeout: no answer"));
-    let kinds = |kind: Kind| {
+    let kinds = |kind: CellKind| {
         cells(&unread, "n1")
             .iter()
             .filter(|cell| cell.kind == kind)
             .count()
     };
-    assert_eq!((kinds(Kind::Unread), kinds(Kind::Stopped)), (1, 5));
+    assert_eq!((kinds(CellKind::Unread), kinds(CellKind::Stopped)), (1, 5));
     let seconds = |ns: u64| ns / 1_000_000_000;
     let stopped: Vec<(u64, u64)> = lane(&unread, "n2")
         .stopped
@@ -554,7 +556,7 @@ fn invariants_stand_in_groups_the_worst_first_and_what_does_not_apply_is_folded(
 }
 
 #[test]
-fn one_reason_for_many_unknown_invariants_is_told_once() {
+fn a_shared_reason_for_unknown_is_reported_once() {
     let model = model(&runs::unread());
     let unknown: Vec<_> = model
         .sentences
@@ -585,9 +587,9 @@ fn a_run_without_views_has_no_lanes_and_no_final_state() {
 fn the_leader_and_its_term_have_a_row() {
     let model = model(&runs::killed_joiner());
     let led: Vec<(u64, String)> = membership(&model)
-        .led
+        .leaders
         .iter()
-        .map(|stretch| (stretch.from_ns / 1_000_000_000, stretch.what.words()))
+        .map(|stretch| (stretch.from_ns / 1_000_000_000, stretch.value.words()))
         .collect();
     assert_eq!(
         led,
@@ -599,7 +601,7 @@ fn the_leader_and_its_term_have_a_row() {
 }
 
 /// Every text that a system under test can put into a view.
-fn poison(run: &mut Run, evil: &str) {
+fn poison(run: &mut SyntheticRun, evil: &str) {
     for view in &mut run.views {
         view.label = view.label.as_ref().map(|_| evil.into());
         match &mut view.reading {

@@ -7,13 +7,13 @@ use harness_core::{
 use serde_json::json;
 
 use super::{
-    MS, Run, S, fault,
-    world::{EVER, World},
+    MS, S, SyntheticRun, fault,
+    world::{EVER, SyntheticCluster},
 };
 
 /// Five nodes: n4 is killed during its join and can then be neither joined nor removed. n5 is the canary.
-pub fn killed_joiner() -> Run {
-    let mut world = World::new(5, 120);
+pub fn killed_joiner() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(5, 120);
     world.canary_rows();
     world.led.push((63 * S, 3, 3));
     world.faults = vec![
@@ -75,8 +75,8 @@ pub fn killed_joiner() -> Run {
 
 /// The same, but the harness wipes n4 in its final phase, joins it and removes it, so that nothing is left at
 /// the end.
-pub fn repaired() -> Run {
-    let mut world = World::new(5, 130);
+pub fn repaired() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(5, 130);
     world.canary_rows();
     let joiner = &mut world.lives[3];
     joiner.trusted.push((41_050 * MS, 105_400 * MS));
@@ -100,8 +100,8 @@ pub fn repaired() -> Run {
 }
 
 /// Twelve nodes: eight join one after the other, then leave in another order; nothing breaks.
-pub fn joins_and_removes() -> Run {
-    let mut world = World::new(12, 160);
+pub fn joins_and_removes() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(12, 160);
     world.settle_ms = 6_000;
     world.canary_rows();
     for number in 3..11 {
@@ -122,8 +122,8 @@ pub fn joins_and_removes() -> Run {
 
 /// Five nodes: the database of n3 cannot be read from 50 s on, and n2 is killed, started,
 /// and stops by itself.
-pub fn unread() -> Run {
-    let mut world = World::new(6, 120);
+pub fn unread() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(6, 120);
     world.canary_rows();
     let roles = [(10_700 * MS, Role::StandBy), (90 * S, Role::Voter)];
     world.join(3, 10 * S, &roles);
@@ -143,8 +143,8 @@ pub fn unread() -> Run {
 }
 
 /// Twelve nodes for ten minutes: about 40,000 readings, constant joins and removes, and failing reads on n2.
-pub fn long() -> Run {
-    let mut world = World::new(12, 600);
+pub fn long() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(12, 600);
     world.interval_ns = 600 * MS;
     world.canary_rows();
     for number in 3..11 {

@@ -23,7 +23,7 @@ const STARTED_WALL_NS: u64 = 1_795_320_851 * S;
 const PROCESSES: u64 = 10;
 
 /// A run that owns what [`ReportInput`] borrows.
-pub struct Run {
+pub struct SyntheticRun {
     pub meta: Meta,
     pub plan: Plan,
     pub faults: Vec<FaultRecord>,
@@ -33,7 +33,7 @@ pub struct Run {
     pub logs: Vec<(String, String, Vec<u8>)>,
 }
 
-impl Run {
+impl SyntheticRun {
     /// Calls the closure with the run as report input.
     pub fn with<T>(&self, take: impl FnOnce(&ReportInput<'_>) -> T) -> T {
         let logs: Vec<LogText<'_>> = self
@@ -74,9 +74,9 @@ impl Run {
 }
 
 /// A linear congruential generator (Knuth's 64-bit multiplier).
-struct Dice(u64);
+struct SyntheticRng(u64);
 
-impl Dice {
+impl SyntheticRng {
     fn roll(&mut self) -> f64 {
         self.0 = self
             .0
@@ -86,15 +86,15 @@ impl Dice {
     }
 }
 
-struct Raw {
+struct TaggedEvent {
     event: Event,
     tag: &'static str,
 }
 
 /// A register load from ten processes, slower and failing while faults are active.
-struct Load {
-    dice: Dice,
-    raw: Vec<Raw>,
+struct SyntheticLoad {
+    dice: SyntheticRng,
+    raw: Vec<TaggedEvent>,
     next_process: u64,
 }
 
@@ -102,10 +102,10 @@ fn node_of(process: u64) -> Arc<str> {
     ["n1", "n2", "n3", "n4", "n5"][(process % 5) as usize].into()
 }
 
-impl Load {
+impl SyntheticLoad {
     fn new() -> Self {
         Self {
-            dice: Dice(0x005e_ed42),
+            dice: SyntheticRng(0x005e_ed42),
             raw: Vec::new(),
             next_process: PROCESSES,
         }
@@ -120,7 +120,7 @@ impl Load {
         value: Value,
         tag: &'static str,
     ) {
-        self.raw.push(Raw {
+        self.raw.push(TaggedEvent {
             event: Event {
                 index: 0,
                 time_ns,
@@ -366,7 +366,7 @@ pub fn file(results: Vec<CheckResult>) -> VerdictFile {
 }
 
 /// A valid run: sixty seconds of `register` under partitions.
-pub fn valid() -> Run {
+pub fn valid() -> SyntheticRun {
     let faults = vec![
         fault(
             1,
@@ -396,7 +396,7 @@ pub fn valid() -> Run {
             &[("n5", "12 packets dropped")],
         ),
     ];
-    let mut load = Load::new();
+    let mut load = SyntheticLoad::new();
     for slot in 0..PROCESSES {
         load.process(slot, 60 * S, 70 * MS, |now| trouble(&faults, now) * 0.4);
     }
@@ -421,7 +421,7 @@ pub fn valid() -> Run {
         412.0,
     );
     linear.memory_bytes = Some(18_400_000);
-    Run {
+    SyntheticRun {
         meta: meta("register", &["partition"], 60),
         plan: plan_of(&faults),
         faults,
@@ -457,7 +457,7 @@ pub fn valid() -> Run {
 }
 
 /// The default demo: a stale read during a partition, an unexpected abort, an undecided checker.
-pub fn rich() -> Run {
+pub fn rich() -> SyntheticRun {
     let mut faults = vec![
         fault(
             1,
@@ -505,7 +505,7 @@ pub fn rich() -> Run {
     faults[4].observed_ns = None;
     faults[4].problems =
         vec!["process 655 still answered 2.00 s after SIGKILL was asked for".to_owned()];
-    let mut load = Load::new();
+    let mut load = SyntheticLoad::new();
     for slot in 0..PROCESSES {
         load.process(slot, 60 * S, 70 * MS, |now| trouble(&faults, now));
     }
@@ -536,7 +536,7 @@ pub fn rich() -> Run {
     meta.nodes[4].cores_visible = Some(false);
     meta.nodes[4].cores_reason =
         "core_pattern pipes into a program that the node does not have".to_owned();
-    Run {
+    SyntheticRun {
         meta,
         plan: plan_of(&faults),
         faults,
@@ -548,7 +548,7 @@ pub fn rich() -> Run {
 }
 
 /// Two clients on a key of their own: one sees 5, and later the other still sees 3.
-fn stale_read(load: &mut Load) {
+fn stale_read(load: &mut SyntheticLoad) {
     let mut op = |process: u64,
                   (from, to): (u64, Option<u64>),
                   f: &str,
@@ -767,7 +767,7 @@ fn rich_logs() -> Vec<(String, String, Vec<u8>)> {
 }
 
 /// Like `rich`, but marked as a real run that left the lab dirty.
-pub fn invalid() -> Run {
+pub fn invalid() -> SyntheticRun {
     let mut run = rich();
     run.meta.simulated = false;
     run.meta.lab_dirty = true;
@@ -776,7 +776,7 @@ pub fn invalid() -> Run {
 }
 
 /// An interrupted simulation with unobserved faults and undecided checkers.
-pub fn unknown() -> Run {
+pub fn unknown() -> SyntheticRun {
     let mut faults = vec![fault(
         1,
         "partition",
@@ -787,7 +787,7 @@ pub fn unknown() -> Run {
     )];
     faults[0].observed_ns = None;
     faults[0].problems = vec!["no packet was dropped within 5 s".to_owned()];
-    let mut load = Load::new();
+    let mut load = SyntheticLoad::new();
     for slot in 0..PROCESSES {
         load.process(slot, 24 * S, 200 * MS, |_| 0.0);
     }
@@ -814,7 +814,7 @@ pub fn unknown() -> Run {
         heal_ms: 40_000,
         ..plan.faults[0].clone()
     });
-    Run {
+    SyntheticRun {
         meta,
         plan,
         faults,
@@ -842,9 +842,9 @@ pub fn unknown() -> Run {
 }
 
 /// About a million operations, with a witness in their midst.
-pub fn large() -> Run {
+pub fn large() -> SyntheticRun {
     let mut run = rich();
-    let mut load = Load::new();
+    let mut load = SyntheticLoad::new();
     for slot in 0..PROCESSES {
         load.process(slot, 600 * S, 3_350_000, |now| {
             if now / (30 * S) % 2 == 1 { 0.05 } else { 0.0 }

@@ -17,7 +17,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-use super::{Load, MS, Run, S, file, meta, plan_of, result};
+use super::{MS, S, SyntheticLoad, SyntheticRun, file, meta, plan_of, result};
 
 /// Start and end, in nanoseconds.
 pub(super) type Span = (u64, u64);
@@ -25,7 +25,7 @@ pub(super) const EVER: u64 = u64::MAX;
 
 /// Where one node is listed, and what happens to it.
 #[derive(Clone, Default)]
-pub(super) struct Life {
+pub(super) struct NodeTimeline {
     pub database: Vec<Span>,
     pub pending: Vec<Span>,
     pub trusted: Vec<Span>,
@@ -43,7 +43,7 @@ fn during(spans: &[Span], at_ns: u64) -> bool {
     spans.iter().any(|(from, to)| *from <= at_ns && at_ns < *to)
 }
 
-impl Life {
+impl NodeTimeline {
     /// A member from the beginning.
     fn first(role: Role) -> Self {
         let ever = vec![(0, EVER)];
@@ -62,8 +62,8 @@ impl Life {
         self.trusted.push((at_ns + 210 * MS, EVER));
         self.database.push((at_ns + 340 * MS, EVER));
         self.pending.push((at_ns + 340 * MS, at_ns + 980 * MS));
-        for (place, (from, role)) in roles.iter().enumerate() {
-            let to = roles.get(place + 1).map_or(EVER, |(next, _)| *next);
+        for (index, (from, role)) in roles.iter().enumerate() {
+            let to = roles.get(index + 1).map_or(EVER, |(next, _)| *next);
             self.raft.push(((*from, to), *role));
         }
         self.cached.push((at_ns + 2_300 * MS, EVER));
@@ -87,9 +87,9 @@ impl Life {
     }
 }
 
-pub(super) struct World {
-    pub lives: Vec<Life>,
-    pub load: Load,
+pub(super) struct SyntheticCluster {
+    pub lives: Vec<NodeTimeline>,
+    pub load: SyntheticLoad,
     pub next_process: u64,
     pub until_ns: u64,
     pub settle_ms: u64,
@@ -104,19 +104,19 @@ fn name(number: usize) -> String {
     format!("n{}", number + 1)
 }
 
-fn print_of(number: usize) -> String {
+fn fingerprint_of(number: usize) -> String {
     format!("{:08x}", 0x9f2c_0000_u32 + number as u32 * 0x1357).repeat(8)
 }
 
-impl World {
+impl SyntheticCluster {
     pub fn new(nodes: usize, seconds: u64) -> Self {
-        let mut lives = vec![Life::default(); nodes];
+        let mut lives = vec![NodeTimeline::default(); nodes];
         for life in lives.iter_mut().take(3) {
-            *life = Life::first(Role::Voter);
+            *life = NodeTimeline::first(Role::Voter);
         }
         Self {
             lives,
-            load: Load::new(),
+            load: SyntheticLoad::new(),
             next_process: 5_000,
             until_ns: seconds * S,
             settle_ms: 10_000,
@@ -250,7 +250,7 @@ impl World {
                         during(&life.trusted, at_ns),
                         Member {
                             name: Some(name(number)),
-                            fingerprint: Some(print_of(number)),
+                            fingerprint: Some(fingerprint_of(number)),
                             ..Member::default()
                         },
                     ),
@@ -294,8 +294,8 @@ impl World {
                 if !stopped && !during(&life.runs, start_ns) {
                     continue;
                 }
-                for (place, (source, label)) in sources.iter().enumerate() {
-                    let start_ns = start_ns + place as u64 * MS / 8;
+                for (index, (source, label)) in sources.iter().enumerate() {
+                    let start_ns = start_ns + index as u64 * MS / 8;
                     let blind = life
                         .unread
                         .iter()
@@ -338,10 +338,10 @@ impl World {
         }
     }
 
-    pub fn done(mut self, nemesis: &[&str]) -> Run {
+    pub fn done(mut self, nemesis: &[&str]) -> SyntheticRun {
         let views = self.views();
         let seconds = self.until_ns / S;
-        let load = std::mem::replace(&mut self.load, Load::new());
+        let load = std::mem::replace(&mut self.load, SyntheticLoad::new());
         let (history, _) = load.done();
         let mut meta = meta("membership", nemesis, seconds);
         meta.system = "lxd".to_owned();
@@ -412,7 +412,7 @@ impl World {
             looked,
             1.0,
         ));
-        Run {
+        SyntheticRun {
             plan: plan_of(&self.faults),
             faults: self.faults,
             meta,

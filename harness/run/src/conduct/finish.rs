@@ -12,7 +12,7 @@ use harness_core::{
 use harness_workloads::client::Clients;
 use tokio::task::JoinSet;
 
-use super::{ConductError, Part, Run};
+use super::{ActiveRun, ConductError, InterpreterCall};
 use crate::{cancel::Cancel, collect, heartbeat::Heartbeat, recorder::Recorder};
 
 /// Timeout of one recovery probe.
@@ -59,7 +59,7 @@ impl Generator for WithoutLost {
     }
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Retries a write on every definite member until it succeeds.
     pub(super) async fn recover(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let limit = self.setting.recovery_timeout;
@@ -80,7 +80,7 @@ impl Run<'_> {
         .time_limit(limit + PROBE_TIMEOUT)
         .boxed();
         let probes = self.setting.system.probes(&members);
-        self.interpret(Part {
+        self.interpret(InterpreterCall {
             generator: self.without_lost(generator, &*probes, members.len()),
             clients: probes,
             concurrency: members.len(),
@@ -119,7 +119,7 @@ impl Run<'_> {
         self.begin_phase("final-reads", None)?;
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let concurrency = self.setting.concurrency;
-        self.interpret(Part {
+        self.interpret(InterpreterCall {
             generator: self.without_lost(generator, &*clients, concurrency),
             clients,
             concurrency,
@@ -164,13 +164,13 @@ impl Run<'_> {
             .map(|lines| fault::fold(&lines))
             .unwrap_or_default();
         let began_wall_ns = self.began_wall_ns();
-        let collecting = collect::Collecting {
+        let collecting = collect::RunCollector {
             nodes: &self.setting.nodes,
             system: &self.setting.system,
             run: &self.setting.folder,
             heartbeat: self.heartbeat.as_ref(),
         };
-        let causes = collect::Causes {
+        let causes = collect::ExitCauses {
             faults: &faults,
             changes: &collect::change_spans(&self.changes),
             began_wall_ns,
@@ -181,6 +181,6 @@ impl Run<'_> {
         for remark in problems.remarks {
             tracing::warn!("{remark}");
         }
-        self.meta.harness_failures.extend(problems.own);
+        self.meta.harness_failures.extend(problems.harness_failures);
     }
 }

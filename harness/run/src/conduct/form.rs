@@ -8,15 +8,15 @@ use std::{
 use harness_core::meta::NodeMeta;
 use tokio::task::JoinSet;
 
-use super::{ConductError, Run, membership::MembershipRun};
+use super::{ActiveRun, ConductError, membership::MembershipRun};
 use crate::collect;
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Wipes the nodes, forms the cluster and creates the workload's data.
     pub(super) async fn form(&mut self) -> Result<(), ConductError> {
         let (system, nodes) = (&self.setting.system, &self.setting.nodes);
         let members = self
-            .changing
+            .membership
             .as_ref()
             .map_or(nodes.len(), MembershipRun::initial);
         let (members, others) = nodes.split_at(members.min(nodes.len()));
@@ -33,8 +33,8 @@ impl Run<'_> {
             system.versions(node).await?;
         }
         system.form(members).await?;
-        if let Some(changing) = &self.changing {
-            changing.stand_by(others).await?;
+        if let Some(membership_run) = &self.membership {
+            membership_run.stand_by(others).await?;
         }
         let (metas, remarks) = collect::describe(nodes, system).await;
         self.meta.system_versions = versions(&metas);

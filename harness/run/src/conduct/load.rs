@@ -12,13 +12,13 @@ use harness_nemesis::{
 use harness_workloads::{client::Clients, workload::Load};
 use tokio::sync::watch;
 
-use super::{ConductError, Part, Run, membership::MembershipRun};
+use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
 use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 /// How often the leader is polled for the live display.
 const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     pub(super) async fn prepare_nemesis(
         &mut self,
         recorder: &Recorder,
@@ -33,8 +33,8 @@ impl Run<'_> {
         }
         let setup = Setup {
             nodes: self.setting.nodes.clone(),
-            can: self.setting.system.handles(),
-            members: self.changing.as_ref().map(MembershipRun::members),
+            capabilities: self.setting.system.handles(),
+            members: self.membership.as_ref().map(MembershipRun::members),
             ledger: Arc::new(ledger),
             log: Arc::new(recorder.clone()),
             clock: Arc::new(clock),
@@ -70,8 +70,8 @@ impl Run<'_> {
 
     /// The workload's clients. All phases share one membership group.
     pub(super) fn clients(&self) -> Arc<dyn Clients> {
-        match &self.changing {
-            Some(changing) => changing.clients(),
+        match &self.membership {
+            Some(membership_run) => membership_run.clients(),
             None => self
                 .setting
                 .system
@@ -80,8 +80,8 @@ impl Run<'_> {
     }
 
     pub(super) fn deadlines(&self) -> Deadlines {
-        match &self.changing {
-            Some(changing) => changing.deadlines(self.setting.op_timeout),
+        match &self.membership {
+            Some(membership_run) => membership_run.deadlines(self.setting.op_timeout),
             None => self.setting.op_timeout.into(),
         }
     }
@@ -100,7 +100,7 @@ impl Run<'_> {
         let watching = self.watch_leader();
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let loaded = self
-            .interpret(Part {
+            .interpret(InterpreterCall {
                 generator: self.setting.workload.load(&self.load_parameters()),
                 clients,
                 concurrency: self.setting.concurrency,

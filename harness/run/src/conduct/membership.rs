@@ -7,17 +7,19 @@ use harness_lab::{Node, capability::Membership};
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::Clients,
-    membership::{Group, MembershipClients, client::Needs},
-    systems::Timing,
+    membership::{MemberTracker, MembershipClients, client::ClientCapabilities},
+    systems::SystemTiming,
     workload::{
-        membership::{Cast, Parameters, probes::Probes, roster::Aftermath},
+        membership::{
+            MembershipParameters, NodeAssignment, probes::FinalProbes, roster::MembersAfterLoad,
+        },
         set,
     },
 };
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{ConductError, Part, Run, Setting};
+use super::{ActiveRun, ConductError, InterpreterCall, RunSetup};
 use crate::{
     cancel::Cancel,
     clock::RunClock,
@@ -31,24 +33,24 @@ const SETTLE: Duration = Duration::from_secs(30);
 /// Extra sampling intervals to wait after the settle time.
 const SETTLE_MARGIN_INTERVALS: u32 = 2;
 /// Sampling intervals to wait after a retried join, enough to contain one whole round.
-const LOOK_INTERVALS: u32 = 3;
+const REJOIN_WAIT_INTERVALS: u32 = 3;
 /// Complete rounds after settling. Two equal rounds show a state that all sources had at the same time.
 const COMPLETE_ROUNDS: usize = 2;
 
 /// State of a run with joins and removes.
 pub(super) struct MembershipRun {
-    cast: Cast,
-    parameters: Parameters,
+    cast: NodeAssignment,
+    parameters: MembershipParameters,
     membership: Arc<dyn Membership>,
-    timing: Timing,
+    timing: SystemTiming,
     sources: Vec<Source>,
-    group: Arc<Group>,
+    group: Arc<MemberTracker>,
     clients: MembershipClients,
 }
 
 impl MembershipRun {
     /// None if the workload leaves the membership alone.
-    pub(super) fn new(setting: &Setting) -> Result<Option<Self>, ConductError> {
+    pub(super) fn new(setting: &RunSetup) -> Result<Option<Self>, ConductError> {
         let Some(parameters) = setting.workload.membership() else {
             return Ok(None);
         };
@@ -57,7 +59,9 @@ impl MembershipRun {
             .iter()
             .map(|node| node.name.as_str().into())
             .collect();
-        let cast = parameters.cast(&names).map_err(ConductError::Membership)?;
+        let cast = parameters
+            .assign_nodes(&names)
+            .map_err(ConductError::Membership)?;
         let handles = setting.system.handles();
         let Some(membership) = handles.membership else {
             return Err(ConductError::Membership(format!(
@@ -65,13 +69,13 @@ impl MembershipRun {
                 setting.system.name()
             )));
         };
-        let places = handles.sources.iter().flat_map(|sources| sources.places());
+        let places = handles.sources.iter().flat_map(|sources| sources.stores());
         let mut sources: Vec<Source> = places.map(|place| place.source).collect();
         sources.sort_unstable();
         sources.dedup();
-        let group = Arc::new(Group::new(&setting.nodes, cast.initial.len()));
+        let group = Arc::new(MemberTracker::new(&setting.nodes, cast.initial.len()));
         let data = set::workload();
-        let needs = Needs {
+        let needs = ClientCapabilities {
             membership: Arc::clone(&membership),
             leader: handles.leader,
             start: handles.start,
@@ -82,7 +86,7 @@ impl MembershipRun {
             cast,
             parameters: parameters.clone(),
             membership,
-            timing: setting.system.timing().unwrap_or(Timing {
+            timing: setting.system.timing().unwrap_or(SystemTiming {
                 settle: SETTLE,
                 max_voters: None,
                 heartbeat: SETTLE / 2,
@@ -93,7 +97,7 @@ impl MembershipRun {
     }
 
     /// Adds what the checkers need to `workload_options`.
-    pub(super) fn record_facts(&self, setting: &Setting, options: &mut Value) {
+    pub(super) fn record_facts(&self, setting: &RunSetup, options: &mut Value) {
         let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
         options["initial_members"] = json!(self.cast.initial);
         options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
@@ -144,30 +148,30 @@ impl MembershipRun {
         Ok(())
     }
 
-    fn aftermath(&self, recorder: &Recorder) -> Result<Aftermath, ConductError> {
+    fn aftermath(&self, recorder: &Recorder) -> Result<MembersAfterLoad, ConductError> {
         let initial: Vec<String> = self.cast.initial.iter().map(ToString::to_string).collect();
-        Aftermath::of(&initial, recorder.changes())
+        MembersAfterLoad::of(&initial, recorder.changes())
             .map_err(|error| ConductError::Membership(error.to_string()))
     }
 }
 
-struct KnownMembers(Arc<Group>);
+struct KnownMembers(Arc<MemberTracker>);
 
 impl Members for KnownMembers {
     fn members(&self) -> Vec<String> {
         self.0.members()
     }
 
-    fn wipings(&self, node: &str) -> u64 {
-        self.0.wipings(node)
+    fn wipe_count(&self, node: &str) -> u64 {
+        self.0.wipe_count(node)
     }
 }
 
-impl Run<'_> {
+impl ActiveRun<'_> {
     /// Starts the sampler if the workload changes membership and the system has readable sources.
     pub(super) fn start_sampler(&mut self, clock: RunClock) -> Result<(), ConductError> {
         let sources = self.setting.system.handles().sources;
-        if let (Some(_), Some(sources)) = (&self.changing, sources) {
+        if let (Some(_), Some(sources)) = (&self.membership, sources) {
             let sampling = Sampling {
                 nodes: self.setting.nodes.clone(),
                 sources,
@@ -178,7 +182,7 @@ impl Run<'_> {
             };
             let path = self.setting.folder.path("views.jsonl");
             let sampler = Sampler::start(&path, sampling)?;
-            self.live.show_members(sampler.said());
+            self.live.show_members(sampler.latest());
             self.sampler = Some(sampler);
         }
         Ok(())
@@ -188,21 +192,21 @@ impl Run<'_> {
         if let Some(sampler) = self.sampler.take() {
             match sampler.finish().await {
                 Ok(views) => tracing::debug!(views, "the views are written"),
-                Err(error) => self.unsampled(&error),
+                Err(error) => self.record_sample_failure(&error),
             }
         }
     }
 
-    fn unsampled(&mut self, error: &SampleError) {
+    fn record_sample_failure(&mut self, error: &SampleError) {
         self.meta.harness_failures.push(error.to_string());
     }
 
     /// The definite members: all nodes, unless the workload changes membership.
     pub(super) fn certain_members(&self, recorder: &Recorder) -> Result<Vec<Node>, ConductError> {
-        let Some(changing) = &self.changing else {
+        let Some(membership_run) = &self.membership else {
             return Ok(self.setting.nodes.clone());
         };
-        let certain = changing.aftermath(recorder)?.certain;
+        let certain = membership_run.aftermath(recorder)?.certain;
         let mut nodes = self.setting.nodes.clone();
         nodes.retain(|node| certain.contains(&node.name.to_string()));
         Ok(nodes)
@@ -210,47 +214,47 @@ impl Run<'_> {
 
     /// Waits for the settle time, then reads all sources.
     pub(super) async fn settle(&mut self) -> Result<(), ConductError> {
-        let Some(changing) = &self.changing else {
+        let Some(membership_run) = &self.membership else {
             return Ok(());
         };
         let margin = self.setting.sample_interval * SETTLE_MARGIN_INTERVALS;
-        let length = changing.timing.settle + margin;
-        self.begin_phase("settle", Some(length))?;
-        sleep(length).await;
+        let duration = membership_run.timing.settle + margin;
+        self.begin_phase("settle", Some(duration))?;
+        sleep(duration).await;
         for _ in 0..COMPLETE_ROUNDS {
-            self.look_once_more().await;
+            self.sample_all_sources().await;
         }
         Ok(())
     }
 
     /// Reads every source on every node.
-    pub(super) async fn look_once_more(&mut self) {
+    pub(super) async fn sample_all_sources(&mut self) {
         if let Some(sampler) = &self.sampler
             && let Err(error) = sampler.complete_round().await
         {
-            self.unsampled(&error);
+            self.record_sample_failure(&error);
         }
     }
 
     /// Tests that membership can still change, using the canary, indeterminate members and removed nodes.
     pub(super) async fn probe(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(changing) = &self.changing else {
+        let Some(membership_run) = &self.membership else {
             return Ok(());
         };
-        let after = changing.aftermath(recorder)?;
+        let after = membership_run.aftermath(recorder)?;
         // A lost node cannot be probed.
         let heartbeat = self.heartbeat.as_ref();
         let is_there = |node: &&str| !heartbeat.is_some_and(|heart| heart.is_lost(node));
         let [mut joins, in_doubt, removed]: [Vec<&str>; 3] =
             [&after.joins_in_doubt, &after.in_doubt, &after.removed]
                 .map(|names| names.iter().map(String::as_str).filter(is_there).collect());
-        if !changing.membership.joins_unwiped() {
+        if !membership_run.membership.joins_unwiped() {
             joins.clear();
         }
-        let probes = Probes::new(&changing.cast.canary, in_doubt, removed)
-            .asking_unwiped(&joins, self.setting.sample_interval * LOOK_INTERVALS);
+        let probes = FinalProbes::new(&membership_run.cast.canary, in_doubt, removed)
+            .with_unwiped_retries(&joins, self.setting.sample_interval * REJOIN_WAIT_INTERVALS);
         self.begin_phase("probes", None)?;
-        self.interpret(Part {
+        self.interpret(InterpreterCall {
             generator: probes.boxed(),
             clients: self.clients(),
             concurrency: 1,

@@ -40,13 +40,13 @@ use thiserror::Error;
 
 use self::membership::MembershipRun;
 use crate::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     clock::{self, RunClock},
     deadlines::Deadlines,
-    heartbeat::{Heartbeat, Pace},
+    heartbeat::{Heartbeat, HeartbeatTiming},
     interpreter::{Interpreter, InterpreterError, RunSpec},
     ledger::LedgerOpenError,
-    live::Live,
+    live::LiveProgress,
     recorder::{RecordError, Recorder},
     sampler::{SampleError, Sampler},
     stats::Stats,
@@ -59,14 +59,14 @@ mod load;
 mod membership;
 mod point;
 
-pub use point::{PointCourse, Settled};
+pub use point::{PointSetup, SettleOutcome};
 
 /// Timeout of the final heal.
 pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(120);
 /// Timeout of the final heal after a second signal or a failure of the harness.
 pub const ABANDONED_HEAL_LIMIT: Duration = Duration::from_secs(20);
 /// The inputs of a run.
-pub struct Setting {
+pub struct RunSetup {
     /// The system under test.
     pub system: Arc<dyn System>,
     /// The nodes of the lab, or simulated ones.
@@ -88,7 +88,7 @@ pub struct Setting {
     /// How long a node may be without contact before it heals its own faults.
     pub agent_heals_after: Duration,
     /// Heartbeat timing.
-    pub pace: Pace,
+    pub pace: HeartbeatTiming,
     /// Leave the system running.
     pub leave_running: bool,
     /// The initial content of `meta.json`, completed during the run.
@@ -97,7 +97,7 @@ pub struct Setting {
     /// The ledger's mirror in the state folder.
     pub active_ledger: Option<PathBuf>,
     /// One point of a sweep instead of a whole run.
-    pub point: Option<PointCourse>,
+    pub point: Option<PointSetup>,
     /// Resolves and probes functions using cached symbols. `None` reads the program again.
     pub functions: Option<Arc<dyn Functions>>,
 }
@@ -136,42 +136,42 @@ pub enum ConductError {
 
 /// The outcome of a run.
 #[derive(Debug)]
-pub struct Conducted {
+pub struct CompletedRun {
     /// As written to `meta.json`.
     pub meta: Meta,
     /// Whether all faults were undone.
     pub heal: HealReport,
     /// Set only for a crash point of a sweep.
-    pub settled: Option<Settled>,
+    pub settled: Option<SettleOutcome>,
 }
 
-/// Executes a run. [`Level::Stop`] ends the load early; [`Level::Leave`] skips everything but healing.
+/// Executes a run. [`CancelLevel::Stop`] ends the load early; [`CancelLevel::Leave`] skips everything but healing.
 ///
 /// # Errors
 /// If the cluster cannot be formed or the harness fails. Faults are still healed.
 pub fn conduct<'a>(
-    setting: Setting,
-    live: &'a Live,
+    setting: RunSetup,
+    live: &'a LiveProgress,
     cancel: &'a Cancel,
-) -> BoxFuture<'a, Result<Conducted, ConductError>> {
+) -> BoxFuture<'a, Result<CompletedRun, ConductError>> {
     Box::pin(conduct_run(setting, live, cancel))
 }
 
 async fn conduct_run(
-    setting: Setting,
-    live: &Live,
+    setting: RunSetup,
+    live: &LiveProgress,
     cancel: &Cancel,
-) -> Result<Conducted, ConductError> {
-    let mut run = Run::new(setting, live, cancel.clone());
+) -> Result<CompletedRun, ConductError> {
+    let mut run = ActiveRun::new(setting, live, cancel.clone());
     let ended = tokio::select! {
-        ended = run.course() => ended,
-        () = cancel.reached(Level::Leave) => Err(ConductError::Abandoned),
+        ended = run.run_phases() => ended,
+        () = cancel.reached(CancelLevel::Leave) => Err(ConductError::Abandoned),
     };
     run.meta.interrupted = cancel.is_raised();
     let failure = match ended {
         Ok(heal) => {
             run.save()?;
-            return Ok(Conducted {
+            return Ok(CompletedRun {
                 meta: run.meta,
                 heal,
                 settled: run.settled,
@@ -200,7 +200,7 @@ async fn conduct_run(
 }
 
 /// One call of the interpreter.
-struct Part {
+struct InterpreterCall {
     generator: BoxGenerator,
     clients: Arc<dyn Clients>,
     concurrency: usize,
@@ -211,9 +211,9 @@ struct Part {
 }
 
 /// A run in progress.
-struct Run<'a> {
-    setting: Setting,
-    live: &'a Live,
+struct ActiveRun<'a> {
+    setting: RunSetup,
+    live: &'a LiveProgress,
     cancel: Cancel,
     meta: Meta,
     began: Instant,
@@ -223,15 +223,15 @@ struct Run<'a> {
     heartbeat: Option<Arc<Heartbeat>>,
     executor: Option<Arc<Executor>>,
     /// Set if the workload changes membership.
-    changing: Option<MembershipRun>,
+    membership: Option<MembershipRun>,
     sampler: Option<Sampler>,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
-    settled: Option<Settled>,
+    settled: Option<SettleOutcome>,
 }
 
-impl<'a> Run<'a> {
-    fn new(setting: Setting, live: &'a Live, cancel: Cancel) -> Self {
+impl<'a> ActiveRun<'a> {
+    fn new(setting: RunSetup, live: &'a LiveProgress, cancel: Cancel) -> Self {
         Self {
             meta: setting.meta.clone(),
             setting,
@@ -241,7 +241,7 @@ impl<'a> Run<'a> {
             clock: None,
             heartbeat: None,
             executor: None,
-            changing: None,
+            membership: None,
             sampler: None,
             changes: Vec::new(),
             settled: None,
@@ -289,14 +289,14 @@ impl<'a> Run<'a> {
     }
 
     /// Ends the current phase and starts the next.
-    fn begin_phase(&mut self, name: &str, length: Option<Duration>) -> Result<(), StoreError> {
+    fn begin_phase(&mut self, name: &str, duration: Option<Duration>) -> Result<(), StoreError> {
         self.end_phase();
         self.meta.phases.push(Phase {
             name: name.to_owned(),
             start_ns: self.now_ns(),
             end_ns: None,
         });
-        self.live.enter_phase(name, length);
+        self.live.enter_phase(name, duration);
         self.save()
     }
 
@@ -309,7 +309,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn interpret(&mut self, part: Part) -> Result<(), ConductError> {
+    async fn interpret(&mut self, part: InterpreterCall) -> Result<(), ConductError> {
         let stats = Arc::new(Stats::default());
         self.live.show_stats(&stats);
         let summary = Interpreter::run(RunSpec {
@@ -326,15 +326,15 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn course(&mut self) -> Result<HealReport, ConductError> {
+    async fn run_phases(&mut self) -> Result<HealReport, ConductError> {
         self.begin_phase("form", None)?;
-        self.changing = MembershipRun::new(&self.setting)?;
-        if let Some(changing) = &self.changing {
-            changing.record_facts(&self.setting, &mut self.meta.workload_options);
+        self.membership = MembershipRun::new(&self.setting)?;
+        if let Some(membership_run) = &self.membership {
+            membership_run.record_facts(&self.setting, &mut self.meta.workload_options);
         }
         match self.setting.point.clone() {
             Some(point) => self.point(point).await,
-            None => self.whole().await,
+            None => self.run_full().await,
         }
     }
 
@@ -359,7 +359,7 @@ impl<'a> Run<'a> {
         Ok((recorder, heal))
     }
 
-    async fn whole(&mut self) -> Result<HealReport, ConductError> {
+    async fn run_full(&mut self) -> Result<HealReport, ConductError> {
         self.form().await?;
         let (recorder, heal) = self.load_and_heal().await?;
         self.recover(&recorder).await?;

@@ -14,8 +14,8 @@ use harness_core::meta::NodeMeta;
 use harness_nemesis::exec::{HealReport, Stage};
 use tokio::time::sleep;
 
-use super::{ConductError, Run, form};
-use crate::cancel::Level;
+use super::{ActiveRun, ConductError, form};
+use crate::cancel::CancelLevel;
 
 /// Timeout for arming the probe, from the start of the load.
 const ARM_LIMIT: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ const COMPLETE_ROUNDS: usize = 2;
 
 /// The inputs of a crash point's run, which does not form a cluster.
 #[derive(Clone, Debug)]
-pub struct PointCourse {
+pub struct PointSetup {
     /// The nodes as they were described when the cluster was formed.
     pub nodes: Vec<NodeMeta>,
     /// How long all sources must stay unchanged.
@@ -37,28 +37,28 @@ pub struct PointCourse {
     pub settle_limit: Duration,
 }
 
-impl PointCourse {
+impl PointSetup {
     pub(super) fn unchanged_ms(&self) -> u64 {
         u64::try_from(self.unchanged.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settled {
+pub struct SettleOutcome {
     /// Whether all sources stayed unchanged for the required time.
     pub unchanged: bool,
     /// Time since the end of recovery.
     pub took: Duration,
 }
 
-impl Run<'_> {
-    pub(super) async fn point(&mut self, course: PointCourse) -> Result<HealReport, ConductError> {
-        self.meta.system_versions = form::versions(&course.nodes);
-        self.meta.nodes.clone_from(&course.nodes);
+impl ActiveRun<'_> {
+    pub(super) async fn point(&mut self, setup: PointSetup) -> Result<HealReport, ConductError> {
+        self.meta.system_versions = form::versions(&setup.nodes);
+        self.meta.nodes.clone_from(&setup.nodes);
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.cancel.is_raised() {
             self.recover(&recorder).await?;
-            self.settle_until_unchanged(&course).await?;
+            self.settle_until_unchanged(&setup).await?;
         }
         self.end(&recorder).await?;
         Ok(heal)
@@ -88,27 +88,27 @@ impl Run<'_> {
         )))
     }
 
-    async fn settle_until_unchanged(&mut self, course: &PointCourse) -> Result<(), ConductError> {
-        self.begin_phase("settle", Some(course.settle_limit))?;
+    async fn settle_until_unchanged(&mut self, setup: &PointSetup) -> Result<(), ConductError> {
+        self.begin_phase("settle", Some(setup.settle_limit))?;
         let began = Instant::now();
         let mut unchanged = false;
         while let Some(sampler) = &self.sampler {
             unchanged =
-                sampler.unchanged_for() >= course.unchanged && began.elapsed() >= course.unchanged;
+                sampler.unchanged_for() >= setup.unchanged && began.elapsed() >= setup.unchanged;
             if unchanged
-                || began.elapsed() >= course.settle_limit
-                || self.cancel.level() > Level::Run
+                || began.elapsed() >= setup.settle_limit
+                || self.cancel.level() > CancelLevel::Run
             {
                 break;
             }
             sleep(SETTLE_POLL_INTERVAL).await;
         }
-        self.settled = Some(Settled {
+        self.settled = Some(SettleOutcome {
             unchanged,
             took: began.elapsed(),
         });
         for _ in 0..COMPLETE_ROUNDS {
-            self.look_once_more().await;
+            self.sample_all_sources().await;
         }
         Ok(())
     }

@@ -12,11 +12,11 @@ use harness_core::{
     sweep::Victim,
 };
 use harness_lab::{Node, capability::CapabilityError};
-use harness_nemesis::exec::{Clock, Ledger, heal_ledger};
+use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
 use harness_workloads::systems::System;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{Ask, SweepError, Works, needed, nodes_needed, subject};
+use super::{SweepContext, SweepError, SweepRequest, needed, nodes_needed, subject};
 use crate::{
     clock::{self, RunClock},
     collect,
@@ -42,71 +42,74 @@ pub struct Cell {
 }
 
 impl Cell {
-    pub(super) fn members(&self, ask: &Ask) -> &[Node] {
-        &self.nodes[..ask.head.members.min(self.nodes.len())]
+    pub(super) fn members(&self, request: &SweepRequest) -> &[Node] {
+        &self.nodes[..request.head.members.min(self.nodes.len())]
     }
 
     /// The members other than the operation's subject.
-    pub(super) fn others(&self, ask: &Ask) -> Vec<Node> {
-        let subject = &subject(ask, &self.nodes).name;
+    pub(super) fn others(&self, request: &SweepRequest) -> Vec<Node> {
+        let subject = &subject(request, &self.nodes).name;
         let others = self
-            .members(ask)
+            .members(request)
             .iter()
             .filter(|node| node.name != *subject);
         others.cloned().collect()
     }
 
-    pub(super) async fn leader(&self, ask: &Ask) -> Result<Node, SweepError> {
-        let knows = needed("leader", &*self.system, self.system.handles().leader)?;
-        let leader = knows.leader(self.members(ask)).await;
+    pub(super) async fn leader(&self, request: &SweepRequest) -> Result<Node, SweepError> {
+        let leadership = needed("leader", &*self.system, self.system.handles().leader)?;
+        let leader = leadership.leader(self.members(request)).await;
         leader.ok_or_else(|| SweepError::Refused("the fresh cluster has no leader".to_owned()))
     }
 
     /// The target of the fault.
-    pub(super) async fn victim(&self, ask: &Ask) -> Result<Node, SweepError> {
-        let subject = subject(ask, &self.nodes);
-        let (victim, system) = (ask.head.victim, &*self.system);
+    pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
+        let subject = subject(request, &self.nodes);
+        let (victim, system) = (request.head.victim, &*self.system);
         if matches!(victim, Victim::Joiner | Victim::Removed) {
             return Ok(subject.clone());
         }
-        let knows = needed("leader", system, system.handles().leader)?;
-        let nobody = |what: &str| SweepError::Refused(format!("the fresh cluster has no {what}"));
-        let leader = self.leader(ask).await?;
+        let leadership = needed("leader", system, system.handles().leader)?;
+        let missing = |what: &str| SweepError::Refused(format!("the fresh cluster has no {what}"));
+        let leader = self.leader(request).await?;
         if victim == Victim::Leader {
             return Ok(leader);
         }
-        let voters = knows.voters(self.members(ask)).await.unwrap_or_default();
+        let voters = leadership
+            .voters(self.members(request))
+            .await
+            .unwrap_or_default();
         voters
             .into_iter()
             .find(|voter| voter.name != leader.name && voter.name != subject.name)
-            .ok_or_else(|| nobody("follower that votes"))
+            .ok_or_else(|| missing("follower that votes"))
     }
 
     /// Restores the saved cluster and tries to make the first node its leader. Returns the time taken.
-    pub(super) async fn put_back(&self, ask: &Ask) -> Result<Duration, SweepError> {
+    pub(super) async fn restore(&self, request: &SweepRequest) -> Result<Duration, SweepError> {
         let began = Instant::now();
         let fresh = needed(
             "way to restore a cluster",
             &*self.system,
-            self.system.fresh(),
+            self.system.save_restore(),
         )?;
         let mut putting = JoinSet::new();
         for node in self.nodes.clone() {
             let fresh = Arc::clone(&fresh);
-            putting.spawn(async move { fresh.put_back(&node).await });
+            putting.spawn(async move { fresh.restore(&node).await });
         }
         all(putting).await?;
-        let members = self.members(ask);
+        let members = self.members(request);
         fresh.ready(members).await?;
-        if let Some(knows) = self.system.handles().leader {
+        if let Some(leadership) = self.system.handles().leader {
             let until = Instant::now() + LEAD_LIMIT;
             let first = &self.nodes[0];
             let mut asked = false;
             while Instant::now() < until {
-                match knows.leader(members).await {
+                match leadership.leader(members).await {
                     Some(leader) if leader.name == first.name => break,
                     Some(_) if !asked => {
-                        fresh.lead(members, first).await;
+                        fresh.prefer_leader(members, first).await;
                         asked = true;
                     }
                     _ => sleep(LEAD_POLL).await,
@@ -132,11 +135,11 @@ impl Cell {
             detail,
         };
         let lines = fault::decode(&bytes).map_err(|error| broken(error.to_string()))?;
-        if !fault::fold(&lines).iter().any(FaultRecord::is_open) {
+        if !fault::fold(&lines).iter().any(FaultRecord::needs_heal) {
             return Ok(());
         }
         let ledger = LedgerWriter::resume(path).map_err(|error| broken(error.to_string()))?;
-        let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn Clock>) =
+        let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
             (Arc::new(ledger), Arc::new(RunClock::start()));
         let report = heal_ledger(&lines, &self.nodes, &ledger, &clock, None).await;
         // The restore has replaced any damaged data.
@@ -159,7 +162,7 @@ async fn all(mut jobs: JoinSet<Result<(), CapabilityError>>) -> Result<(), Sweep
 
 /// Reads the node metadata of all cells and ensures that each has a saved cluster.
 pub(super) async fn make_ready(
-    works: &Arc<Works>,
+    context: &Arc<SweepContext>,
     cells: Vec<Cell>,
 ) -> Result<Vec<Cell>, SweepError> {
     let mut making = JoinSet::new();
@@ -169,23 +172,23 @@ pub(super) async fn make_ready(
         .flatten()
         .map(|node| node.name.to_string())
         .collect();
-    for (place, mut cell) in cells.into_iter().enumerate() {
+    for (index, mut cell) in cells.into_iter().enumerate() {
         cell.shown.clone_from(&shown);
-        let works = Arc::clone(works);
-        making.spawn(async move { Ok::<_, SweepError>((place, ready(&works, cell).await?)) });
+        let context = Arc::clone(context);
+        making.spawn(async move { Ok::<_, SweepError>((index, ready(&context, cell).await?)) });
     }
     let mut made = Vec::new();
     while let Some(ended) = making.join_next().await {
         made.push(ended.map_err(|error| SweepError::Panicked(error.to_string()))??);
     }
-    made.sort_by_key(|(place, _)| *place);
+    made.sort_by_key(|(index, _)| *index);
     Ok(made.into_iter().map(|(_, cell)| cell).collect())
 }
 
-async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
-    let ask = &works.ask;
-    if cell.nodes.len() != nodes_needed(&ask.head) {
-        let needed = nodes_needed(&ask.head);
+async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepError> {
+    let request = &context.request;
+    if cell.nodes.len() != nodes_needed(&request.head) {
+        let needed = nodes_needed(&request.head);
         return Err(SweepError::Refused(format!(
             "nodes: a cell needs {needed}, and this one has {}",
             cell.nodes.len()
@@ -194,7 +197,7 @@ async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
     let fresh = needed(
         "way to restore a cluster",
         &*cell.system,
-        cell.system.fresh(),
+        cell.system.save_restore(),
     )?;
     let membership = needed(
         "membership",
@@ -206,14 +209,14 @@ async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
         tracing::warn!("{remark}");
     }
     cell.described = described;
-    let key = key(ask, &cell);
-    if kept_together(&cell, &*fresh, &key).await? {
+    let key = key(request, &cell);
+    if has_saved_cluster(&cell, &*fresh, &key).await? {
         return Ok(cell);
     }
-    works.go_on()?;
-    works.now(format!(
+    context.check_cancelled()?;
+    context.report_status(format!(
         "form: a cluster of {} on {}",
-        ask.head.members,
+        request.head.members,
         names(&cell.nodes)
     ));
     let mut wiping = JoinSet::new();
@@ -224,19 +227,19 @@ async fn ready(works: &Works, mut cell: Cell) -> Result<Cell, SweepError> {
     while let Some(wiped) = wiping.join_next().await {
         wiped.map_err(|error| SweepError::Panicked(error.to_string()))??;
     }
-    let (members, others) = cell.nodes.split_at(ask.head.members);
+    let (members, others) = cell.nodes.split_at(request.head.members);
     cell.system.form(members).await?;
     for node in others {
         membership.stand_by(node).await?;
     }
     // Let membership propagate to every node before saving.
-    works.now(format!("form: letting {} settle", names(&cell.nodes)));
-    sleep(ask.unchanged).await;
+    context.report_status(format!("form: letting {} settle", names(&cell.nodes)));
+    sleep(request.unchanged).await;
     let stamp = format!("{key} {}", clock::wall_ns());
     let mut keeping = JoinSet::new();
     for node in cell.nodes.clone() {
         let (fresh, stamp) = (Arc::clone(&fresh), stamp.clone());
-        keeping.spawn(async move { fresh.keep(&node, &stamp).await });
+        keeping.spawn(async move { fresh.save(&node, &stamp).await });
     }
     all(keeping).await?;
     Ok(cell)
@@ -248,7 +251,7 @@ fn names(nodes: &[Node]) -> String {
 }
 
 /// The cache key that a saved cluster must match to be reused.
-fn key(ask: &Ask, cell: &Cell) -> String {
+fn key(request: &SweepRequest, cell: &Cell) -> String {
     let versions: Vec<String> = cell
         .described
         .iter()
@@ -261,22 +264,22 @@ fn key(ask: &Ask, cell: &Cell) -> String {
     format!(
         "{} {} of {}; {}; {}",
         cell.system.name(),
-        ask.head.members,
+        request.head.members,
         names(&cell.nodes),
         versions.join(" "),
-        ask.meta.config
+        request.meta.config
     )
 }
 
 /// Whether all nodes have a saved copy of the same cluster, with this key.
-async fn kept_together(
+async fn has_saved_cluster(
     cell: &Cell,
-    fresh: &dyn harness_workloads::systems::fresh::Fresh,
+    fresh: &dyn harness_workloads::systems::save_restore::SaveRestore,
     key: &str,
 ) -> Result<bool, SweepError> {
     let mut first: Option<String> = None;
     for node in &cell.nodes {
-        let Some(stamp) = fresh.kept(node).await? else {
+        let Some(stamp) = fresh.saved_stamp(node).await? else {
             return Ok(false);
         };
         let alike = first.as_ref().is_none_or(|first| *first == stamp);

@@ -6,7 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_core::sweep::{FORMAT_VERSION, Head, Journalled, Line, PointResult, Trace};
+use harness_core::sweep::{
+    FORMAT_VERSION, JournalContents, PointResult, SweepHead, SweepLine, Trace,
+};
 use thiserror::Error;
 
 /// The journal's name in the folder of a sweep.
@@ -31,7 +33,7 @@ pub enum JournalError {
 pub struct Journal {
     path: PathBuf,
     file: File,
-    head: Head,
+    head: SweepHead,
     trace: Option<Trace>,
     results: Vec<PointResult>,
 }
@@ -50,7 +52,7 @@ impl Journal {
     ///
     /// # Errors
     /// If it already exists, or on an I/O error.
-    pub fn create(folder: &Path, head: Head) -> Result<Self, JournalError> {
+    pub fn create(folder: &Path, head: SweepHead) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
         let open = OpenOptions::new().append(true).create_new(true).open(&path);
         let mut journal = Self {
@@ -60,7 +62,7 @@ impl Journal {
             trace: None,
             results: Vec::new(),
         };
-        journal.write(&Line::Head(Box::new(head)))?;
+        journal.write(&SweepLine::Head(Box::new(head)))?;
         Ok(journal)
     }
 
@@ -75,9 +77,9 @@ impl Journal {
             path: path.clone(),
             detail,
         };
-        let decoded = Journalled::decode(&bytes)
+        let decoded = JournalContents::decode(&bytes)
             .map_err(|(line, why)| broken(format!("line {line}: {why}")))?;
-        let Journalled {
+        let JournalContents {
             head,
             trace,
             results,
@@ -107,7 +109,7 @@ impl Journal {
     }
 
     #[must_use]
-    pub fn head(&self) -> &Head {
+    pub fn head(&self) -> &SweepHead {
         &self.head
     }
 
@@ -124,18 +126,18 @@ impl Journal {
     }
 
     pub(super) fn write_trace(&mut self, trace: &Trace) -> Result<(), JournalError> {
-        self.write(&Line::Trace(Box::new(trace.clone())))?;
+        self.write(&SweepLine::Trace(Box::new(trace.clone())))?;
         self.trace = Some(trace.clone());
         Ok(())
     }
 
     pub(super) fn write_point(&mut self, result: &PointResult) -> Result<(), JournalError> {
-        self.write(&Line::Point(Box::new(result.clone())))?;
+        self.write(&SweepLine::Point(Box::new(result.clone())))?;
         self.results.push(result.clone());
         Ok(())
     }
 
-    fn write(&mut self, line: &Line) -> Result<(), JournalError> {
+    fn write(&mut self, line: &SweepLine) -> Result<(), JournalError> {
         let put = |file: &mut File| {
             let mut bytes = serde_json::to_vec(line)?;
             bytes.push(b'\n');
@@ -148,12 +150,12 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::sweep::{CrashPoint, Strike, SweepOp, Victim};
+    use harness_core::sweep::{CrashPoint, SweepFault, SweepOp, Victim};
 
     use super::*;
 
-    fn head() -> Head {
-        Head {
+    fn head() -> SweepHead {
+        SweepHead {
             system_arguments: Vec::new(),
             system_config: serde_json::Value::Null,
             format_version: FORMAT_VERSION,
@@ -163,7 +165,7 @@ mod tests {
             op: SweepOp::Join,
             fail_by: None,
             victim: Victim::Joiner,
-            fault: Strike::Kill,
+            fault: SweepFault::Kill,
             members: 3,
             pattern: None,
             named: Vec::new(),

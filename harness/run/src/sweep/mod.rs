@@ -23,7 +23,7 @@ use std::{
 
 use harness_core::{
     meta::Meta,
-    sweep::{CrashPoint, Head, PointResult, Sweep, Trace},
+    sweep::{CrashPoint, PointResult, Sweep, SweepHead, Trace},
 };
 use harness_lab::{BoxFuture, Node, capability::CapabilityError};
 use harness_nemesis::points::{PointError, Programs};
@@ -33,29 +33,29 @@ use thiserror::Error;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     conduct::ConductError,
     load::LoadError,
     store::{RunStore, StoreError},
 };
 
 mod cell;
+mod inspect;
 mod journal;
-mod look;
-mod mend;
 mod point;
+mod repair;
 mod trace;
 
 pub use cell::Cell;
 pub use journal::{Journal, JournalError};
-pub use trace::{Entered, Traced, Watched, traced};
+pub use trace::{EnteredFunction, OperationTrace, TracedNode, traced};
 
 /// Attempts per point before it is reported as never entered or as failed.
 pub const TRIES: u32 = 2;
 
 /// How the points are chosen.
 #[derive(Clone, Debug)]
-pub enum Points {
+pub enum PointSelection {
     /// The functions of the system's own packages that the operation enters and an idle cluster does not.
     Own,
     /// Like `Own`, but among all functions of the program that match.
@@ -66,10 +66,10 @@ pub enum Points {
 
 /// The parameters of a sweep.
 #[derive(Clone, Debug)]
-pub struct Ask {
+pub struct SweepRequest {
     /// Operation, victim, fault, members.
-    pub head: Head,
-    pub points: Points,
+    pub head: SweepHead,
+    pub points: PointSelection,
     /// How long all sources must stay unchanged.
     pub unchanged: Duration,
     /// Timeout for settling.
@@ -85,7 +85,7 @@ pub struct Ask {
     /// Try only the first n points.
     pub first: Option<usize>,
     /// Whether to try repairs.
-    pub mends: bool,
+    pub try_repairs: bool,
     /// The template for each run's `meta.json`.
     pub meta: Meta,
 }
@@ -131,9 +131,9 @@ pub enum SweepError {
 
 /// A progress event.
 #[derive(Clone, Debug)]
-pub enum Told {
+pub enum SweepProgress {
     /// Describes the current step.
-    Now(String),
+    Status(String),
     /// A point is finished.
     Finished {
         result: Box<PointResult>,
@@ -144,32 +144,32 @@ pub enum Told {
         left: Duration,
     },
     /// A point could not be run and stays unfinished.
-    Open { point: CrashPoint, why: String },
+    Unfinished { point: CrashPoint, why: String },
 }
 
 /// The progress callback.
-pub type Tell = Arc<dyn Fn(Told) + Send + Sync>;
+pub type SweepProgressCallback = Arc<dyn Fn(SweepProgress) + Send + Sync>;
 
 /// State shared by all cells of a sweep.
-pub struct Works {
-    pub ask: Ask,
+pub struct SweepContext {
+    pub request: SweepRequest,
     /// Its folder; runs of points go to `runs` below it.
     pub folder: PathBuf,
     pub runs: RunStore,
     /// Programs of the nodes, read once.
     pub programs: Arc<Programs>,
-    pub tell: Tell,
+    pub on_progress: SweepProgressCallback,
     pub cancel: Cancel,
 }
 
-impl Works {
-    fn now(&self, text: impl Into<String>) {
-        (self.tell)(Told::Now(text.into()));
+impl SweepContext {
+    fn report_status(&self, text: impl Into<String>) {
+        (self.on_progress)(SweepProgress::Status(text.into()));
     }
 
-    fn go_on(&self) -> Result<(), SweepError> {
+    fn check_cancelled(&self) -> Result<(), SweepError> {
         match self.cancel.level() {
-            Level::Run => Ok(()),
+            CancelLevel::Run => Ok(()),
             _ => Err(SweepError::Interrupted),
         }
     }
@@ -177,11 +177,11 @@ impl Works {
 
 /// How a sweep ended.
 #[derive(Debug)]
-pub struct Swept {
+pub struct SweepOutcome {
     /// The results of the finished points.
     pub sweep: Sweep,
     /// Number of points left unfinished by a harness failure or an interruption.
-    pub open: usize,
+    pub unfinished: usize,
     pub interrupted: bool,
 }
 
@@ -190,28 +190,30 @@ pub struct Swept {
 /// # Errors
 /// If preparing the cluster, tracing or journalling fails. A failed point is reported and left unfinished.
 pub fn sweep(
-    works: Works,
+    context: SweepContext,
     cells: Vec<Cell>,
     journal: Journal,
-) -> BoxFuture<'static, Result<Swept, SweepError>> {
-    Box::pin(run_sweep(works, cells, journal))
+) -> BoxFuture<'static, Result<SweepOutcome, SweepError>> {
+    Box::pin(run_sweep(context, cells, journal))
 }
 
 async fn run_sweep(
-    works: Works,
+    context: SweepContext,
     cells: Vec<Cell>,
     mut journal: Journal,
-) -> Result<Swept, SweepError> {
-    let works = Arc::new(works);
-    let cells = cell::make_ready(&works, cells).await?;
+) -> Result<SweepOutcome, SweepError> {
+    let context = Arc::new(context);
+    let cells = cell::make_ready(&context, cells).await?;
     let first = cells
         .first()
         .ok_or_else(|| SweepError::Refused("nodes: there is no cell".to_owned()))?;
     let trace = match journal.trace() {
         Some(trace) => trace.clone(),
         None => {
-            let mut trace = trace::points(&works, first).await?;
-            trace.points.truncate(works.ask.first.unwrap_or(usize::MAX));
+            let mut trace = trace::points(&context, first).await?;
+            trace
+                .points
+                .truncate(context.request.first.unwrap_or(usize::MAX));
             journal.write_trace(&trace)?;
             trace
         }
@@ -231,7 +233,7 @@ async fn run_sweep(
     let workers = cells.len();
     for cell in cells {
         working.spawn(work(
-            Arc::clone(&works),
+            Arc::clone(&context),
             cell,
             Arc::clone(&queue),
             sender.clone(),
@@ -246,7 +248,7 @@ async fn run_sweep(
         // Cells run in parallel, so estimate from their combined throughput.
         let each = began.elapsed() / since.max(1);
         let rounds = u32::try_from(left).unwrap_or(u32::MAX);
-        (works.tell)(Told::Finished {
+        (context.on_progress)(SweepProgress::Finished {
             result: Box::new(result),
             done: journal.results().len(),
             total: trace.points.len(),
@@ -258,16 +260,16 @@ async fn run_sweep(
         ended.map_err(|error| SweepError::Panicked(error.to_string()))?;
     }
     let open = trace.points.len().saturating_sub(journal.results().len());
-    Ok(Swept {
+    Ok(SweepOutcome {
         sweep: Sweep::new(journal.head().clone(), trace, journal.results().to_vec()),
-        open,
-        interrupted: works.cancel.is_raised(),
+        unfinished: open,
+        interrupted: context.cancel.is_raised(),
     })
 }
 
 /// Runs points on one cell until the queue is empty.
 async fn work(
-    works: Arc<Works>,
+    context: Arc<SweepContext>,
     cell: Cell,
     queue: Arc<Mutex<VecDeque<CrashPoint>>>,
     finished: mpsc::Sender<PointResult>,
@@ -280,10 +282,10 @@ async fn work(
         let Some(next) = next else { return };
         let mut last = None;
         for _ in 0..TRIES {
-            if works.cancel.is_raised() {
+            if context.cancel.is_raised() {
                 return;
             }
-            match point::attempt(&works, &cell, &next).await {
+            match point::attempt(&context, &cell, &next).await {
                 Ok(result) => {
                     let again = !result.struck;
                     last = Some(Ok(result));
@@ -293,38 +295,38 @@ async fn work(
                 }
                 Err(SweepError::Interrupted) => return,
                 Err(error) => {
-                    let said = harness_lab::remedy::chain(&error);
-                    tracing::warn!("{}: {said}", next.function);
+                    let message = harness_lab::remedy::chain(&error);
+                    tracing::warn!("{}: {message}", next.function);
                     // Prefer the result of an earlier attempt to a harness failure.
-                    last = Some(last.and_then(Result::ok).ok_or(said));
+                    last = Some(last.and_then(Result::ok).ok_or(message));
                 }
             }
         }
         match last {
             Some(Ok(result)) => {
-                if works.cancel.is_raised() || finished.send(result).await.is_err() {
+                if context.cancel.is_raised() || finished.send(result).await.is_err() {
                     return;
                 }
             }
-            Some(Err(why)) => (works.tell)(Told::Open { point: next, why }),
+            Some(Err(why)) => (context.on_progress)(SweepProgress::Unfinished { point: next, why }),
             None => return,
         }
     }
 }
 
 /// The node of a cell that joins or is removed.
-fn subject<'a>(ask: &Ask, nodes: &'a [Node]) -> &'a Node {
+fn subject<'a>(request: &SweepRequest, nodes: &'a [Node]) -> &'a Node {
     use harness_core::sweep::SweepOp;
-    let at = match ask.head.op {
-        SweepOp::Join | SweepOp::FailedJoin => ask.head.members,
-        SweepOp::Remove => ask.head.members - 1,
+    let at = match request.head.op {
+        SweepOp::Join | SweepOp::FailedJoin => request.head.members,
+        SweepOp::Remove => request.head.members - 1,
     };
     &nodes[at]
 }
 
 /// Nodes that a cell needs.
 #[must_use]
-pub fn nodes_needed(head: &Head) -> usize {
+pub fn nodes_needed(head: &SweepHead) -> usize {
     use harness_core::sweep::SweepOp;
     match head.op {
         SweepOp::Join | SweepOp::FailedJoin => head.members + 1,

@@ -8,24 +8,24 @@ use harness_core::{
     membership::{JOIN, JoinValue, REMOVE, RemoveValue},
     meta::FunctionEntry,
     seed::Seed,
-    sweep::{CrashPoint, FailBy, OpEnd, PointResult, Strike, SweepOp, Victim},
+    sweep::{CrashPoint, FailBy, OpEnd, PointResult, SweepFault, SweepOp, Victim},
     verdict::Verdict,
 };
 use harness_nemesis::{faults, plan::Schedule};
 use harness_workloads::{
     judges,
-    workload::{Workload, membership::Parameters},
+    workload::{Workload, membership::MembershipParameters},
 };
 use serde_json::json;
 
-use super::{Ask, Cell, SweepError, Works, look, mend, subject};
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair, subject};
 use crate::{
-    cancel::Level,
+    cancel::CancelLevel,
     check::{Limits, judge},
     clock,
-    conduct::{self, Conducted, PointCourse, Setting},
-    heartbeat::Pace,
-    live::Live,
+    conduct::{self, CompletedRun, PointSetup, RunSetup},
+    heartbeat::HeartbeatTiming,
+    live::LiveProgress,
     load::LoadedRun,
     memory::MIB,
     store::RunFolder,
@@ -41,8 +41,8 @@ const JUDGE_LIMITS: Limits = Limits {
 };
 
 /// A finished run of the operation.
-pub(super) struct Done {
-    pub(super) conducted: Conducted,
+pub(super) struct OperationRun {
+    pub(super) conducted: CompletedRun,
     pub(super) run: LoadedRun,
     pub(super) operation: OpEnd,
     /// When it was invoked and completed, nanoseconds since the run started.
@@ -50,9 +50,9 @@ pub(super) struct Done {
 }
 
 /// The operation of a sweep, on the nodes of a cell.
-async fn operation(ask: &Ask, cell: &Cell) -> Result<OpSpec, SweepError> {
-    let member = subject(ask, &cell.nodes).name.to_string();
-    Ok(match ask.head.op {
+async fn operation(request: &SweepRequest, cell: &Cell) -> Result<OpSpec, SweepError> {
+    let member = subject(request, &cell.nodes).name.to_string();
+    Ok(match request.head.op {
         SweepOp::Remove => OpSpec::new(
             REMOVE,
             RemoveValue {
@@ -65,15 +65,15 @@ async fn operation(ask: &Ask, cell: &Cell) -> Result<OpSpec, SweepError> {
                 member,
                 ..JoinValue::default()
             };
-            match ask.head.fails_by() {
+            match request.head.fails_by() {
                 None => {}
                 Some(by @ FailBy::UnreachableMember) => {
-                    join.make_fail(by, cell.leader(ask).await?.name.as_str())
+                    join.make_fail(by, cell.leader(request).await?.name.as_str())
                 }
                 Some(by) => join.make_fail(by, &bystander(cell)),
             }
-            if ask.head.victim == Victim::Issuer {
-                join.issuer = Some(cell.victim(ask).await?.name.to_string());
+            if request.head.victim == Victim::Issuer {
+                join.issuer = Some(cell.victim(request).await?.name.to_string());
             }
             OpSpec::new(JOIN, join)
         }
@@ -86,12 +86,12 @@ fn bystander(cell: &Cell) -> String {
 }
 
 /// The plan of one fault at one function, on one node.
-fn plan(ask: &Ask, cell: &Cell, victim: &str, point: &CrashPoint) -> Schedule {
-    let kind = match ask.head.fault {
-        Strike::Kill => &faults::kill::FAULT,
-        Strike::PausePartition => &faults::partition::FAULT,
+fn plan(request: &SweepRequest, cell: &Cell, victim: &str, point: &CrashPoint) -> Schedule {
+    let kind = match request.head.fault {
+        SweepFault::Kill => &faults::kill::FAULT,
+        SweepFault::PausePartition => &faults::partition::FAULT,
     };
-    let on_ms = u64::try_from(ask.fault_on.as_millis()).unwrap_or(u64::MAX);
+    let on_ms = u64::try_from(request.fault_on.as_millis()).unwrap_or(u64::MAX);
     let entry = FunctionEntry {
         name: point.function.clone(),
         nth: point.nth,
@@ -107,21 +107,21 @@ pub(super) fn no_faults() -> Schedule {
 
 /// Runs the operation on the existing cluster with this fault plan.
 pub(super) async fn conduct(
-    works: &Works,
+    context: &SweepContext,
     cell: &Cell,
     name: &str,
     plan: Schedule,
-) -> Result<Done, SweepError> {
-    let ask = &works.ask;
-    let folder = works.runs.create(name, clock::wall_ns())?;
-    let kind = Arc::new(Parameters {
-        initial: Some(ask.head.members),
-        change_timeout: ask.op_timeout,
-        only: Some(operation(ask, cell).await?),
-        ..Parameters::default()
+) -> Result<OperationRun, SweepError> {
+    let request = &context.request;
+    let folder = context.runs.create(name, clock::wall_ns())?;
+    let kind = Arc::new(MembershipParameters {
+        initial: Some(request.head.members),
+        change_timeout: request.op_timeout,
+        only: Some(operation(request, cell).await?),
+        ..MembershipParameters::default()
     });
     let faults = plan.faults.iter().map(|fault| fault.kind.to_string());
-    let mut meta = ask.meta.clone();
+    let mut meta = request.meta.clone();
     folder.id().clone_into(&mut meta.id);
     meta.workload = kind.name().to_owned();
     meta.nemesis = match plan.faults.is_empty() {
@@ -130,9 +130,9 @@ pub(super) async fn conduct(
     };
     meta.started_wall_ns = clock::wall_ns();
     meta.workload_options = kind.options();
-    let recovery_ms = u64::try_from(ask.recovery_timeout.as_millis()).unwrap_or(u64::MAX);
+    let recovery_ms = u64::try_from(request.recovery_timeout.as_millis()).unwrap_or(u64::MAX);
     meta.workload_options["recovery_timeout_ms"] = json!(recovery_ms);
-    let setting = Setting {
+    let setting = RunSetup {
         system: Arc::clone(&cell.system),
         nodes: cell.nodes.clone(),
         workload: kind,
@@ -140,25 +140,25 @@ pub(super) async fn conduct(
         seed: Seed(meta.seed),
         concurrency: CLIENTS,
         rate: None,
-        time_limit: ask.op_timeout,
-        op_timeout: ask.op_timeout,
-        recovery_timeout: ask.recovery_timeout,
-        sample_interval: ask.sample_interval,
+        time_limit: request.op_timeout,
+        op_timeout: request.op_timeout,
+        recovery_timeout: request.recovery_timeout,
+        sample_interval: request.sample_interval,
         leave_running: true,
         meta,
         folder: folder.clone(),
         active_ledger: cell.active_ledger.clone(),
         agent_heals_after: harness_nemesis::exec::DEFAULT_LEASE,
-        pace: Pace::default(),
-        point: Some(PointCourse {
+        pace: HeartbeatTiming::default(),
+        point: Some(PointSetup {
             nodes: cell.described.clone(),
-            unchanged: ask.unchanged,
-            settle_limit: ask.settle_limit,
+            unchanged: request.unchanged,
+            settle_limit: request.settle_limit,
         }),
-        functions: Some(Arc::clone(&works.programs) as _),
+        functions: Some(Arc::clone(&context.programs) as _),
     };
-    let conducted = conduct::conduct(setting, &Live::default(), &works.cancel).await?;
-    if works.cancel.level() > Level::Run {
+    let conducted = conduct::conduct(setting, &LiveProgress::default(), &context.cancel).await?;
+    if context.cancel.level() > CancelLevel::Run {
         return Err(SweepError::Interrupted);
     }
     let run = load(folder).await?;
@@ -166,10 +166,10 @@ pub(super) async fn conduct(
         .history
         .operations
         .iter()
-        .find(|operation| is_the_one(operation));
+        .find(|operation| is_join_or_remove(operation));
     let found = found
         .ok_or_else(|| SweepError::Refused("the operation is not in the history".to_owned()))?;
-    Ok(Done {
+    Ok(OperationRun {
         conducted,
         operation: OpEnd::of(found),
         span_ns: (found.invoked_ns, found.completed_ns.unwrap_or(u64::MAX)),
@@ -177,7 +177,7 @@ pub(super) async fn conduct(
     })
 }
 
-fn is_the_one(operation: &Operation) -> bool {
+fn is_join_or_remove(operation: &Operation) -> bool {
     matches!(&*operation.f, JOIN | REMOVE)
 }
 
@@ -216,21 +216,21 @@ fn short(function: &str) -> &str {
 
 /// Tries one point.
 pub(super) async fn attempt(
-    works: &Works,
+    context: &SweepContext,
     cell: &Cell,
     point: &CrashPoint,
 ) -> Result<PointResult, SweepError> {
-    let (ask, began) = (&works.ask, Instant::now());
-    works.go_on()?;
-    let fresh = cell.put_back(ask).await?;
+    let (request, began) = (&context.request, Instant::now());
+    context.check_cancelled()?;
+    let fresh = cell.restore(request).await?;
     cell.close_ledger().await?;
-    works.go_on()?;
-    let victim = cell.victim(ask).await?;
-    let plan = plan(ask, cell, victim.name.as_str(), point);
+    context.check_cancelled()?;
+    let victim = cell.victim(request).await?;
+    let plan = plan(request, cell, victim.name.as_str(), point);
     let name = format!("{:03}-{}", point.number, short(&point.function));
-    let done = conduct(works, cell, &name, plan).await?;
+    let done = conduct(context, cell, &name, plan).await?;
     let (run, verdict, invalid) = judged(done.run).await?;
-    let left = look::left(ask, cell, &run.views);
+    let left = inspect::left(request, cell, &run.views);
     let fault = run.faults.iter().find(|fault| fault.planned == Some(1));
     let struck = fault.is_some_and(|fault| fault.observed_ns.is_some());
     let evidence = fault.map_or_else(
@@ -240,8 +240,8 @@ pub(super) async fn attempt(
             _ => fault.problems.join("; "),
         },
     );
-    let mends = match ask.mends && struck {
-        true => mend::mends(works, cell, &left).await?,
+    let mends = match request.try_repairs && struck {
+        true => repair::try_repairs(context, cell, &left).await?,
         false => Vec::new(),
     };
     let settled = done.conducted.settled;
@@ -260,7 +260,7 @@ pub(super) async fn attempt(
         invalid,
         mends,
         run: folder
-            .strip_prefix(&works.folder)
+            .strip_prefix(&context.folder)
             .unwrap_or(folder)
             .display()
             .to_string(),

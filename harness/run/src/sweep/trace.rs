@@ -16,13 +16,15 @@ use std::{
 use harness_core::sweep::{CrashPoint, OpEnd, SweepOp, Trace};
 use harness_lab::{BoxFuture, Node, capability};
 use harness_nemesis::{
-    points::{Program, Trace as Watch},
+    points::{ArmedTrace as Watch, ProgramFile},
     symbols::Function,
 };
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::{Cell, Points, SweepError, Works, cell, look, named, needed, point, subject};
+use super::{
+    Cell, PointSelection, SweepContext, SweepError, cell, inspect, named, needed, point, subject,
+};
 
 /// Pause between two reads of an idle cluster.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
@@ -36,7 +38,7 @@ const IDLE_MEMBERS: usize = 2;
 
 /// A function that a node entered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Entered {
+pub struct EnteredFunction {
     /// Nanoseconds from the invocation to the first entry.
     pub at_ns: u64,
     pub node: String,
@@ -55,7 +57,7 @@ pub struct Entered {
 
 /// A node that was watched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Watched {
+pub struct TracedNode {
     pub node: String,
     /// `joiner`, `removed`, `leader` or `member`.
     pub role: &'static str,
@@ -71,7 +73,7 @@ pub struct Watched {
 
 /// The trace of one operation.
 #[derive(Clone, Debug)]
-pub struct Traced {
+pub struct OperationTrace {
     /// How the operation ended.
     pub outcome: OpEnd,
     /// From invocation to completion, nanoseconds; none if it never completed.
@@ -81,9 +83,9 @@ pub struct Traced {
     /// Functions that the operation enters and an idle cluster too; they are left out of `entered`.
     pub idle: usize,
     /// The nodes, as the cluster was formed.
-    pub nodes: Vec<Watched>,
+    pub nodes: Vec<TracedNode>,
     /// In order of first entry.
-    pub entered: Vec<Entered>,
+    pub entered: Vec<EnteredFunction>,
 }
 
 /// Forms or restores the cluster, and traces the operation on every node.
@@ -92,36 +94,38 @@ pub struct Traced {
 /// [`SweepError::Refused`] if no function matches or the system lacks a capability; others if the cluster or
 /// a probe fails.
 pub fn traced(
-    works: Works,
+    context: SweepContext,
     cell: Cell,
     keep_idle: bool,
-) -> BoxFuture<'static, Result<Traced, SweepError>> {
+) -> BoxFuture<'static, Result<OperationTrace, SweepError>> {
     Box::pin(async move {
-        let works = Arc::new(works);
-        let ready = cell::make_ready(&works, vec![cell]).await?;
+        let context = Arc::new(context);
+        let ready = cell::make_ready(&context, vec![cell]).await?;
         let cell = ready
             .first()
             .ok_or_else(|| SweepError::Refused("nodes: there is no cell".to_owned()))?;
-        let mut tracer = Tracer::new(&works, cell).await?;
+        let mut tracer = Tracer::new(&context, cell).await?;
         if !keep_idle {
             tracer.restore("a fresh cluster, left idle").await?;
             tracer.learn_idle(&cell.nodes).await?;
         }
-        tracer.restore(&format!("a {}", works.ask.head.op)).await?;
+        tracer
+            .restore(&format!("a {}", context.request.head.op))
+            .await?;
         tracer.operation(&cell.nodes, "trace").await
     })
 }
 
 /// The crash points of a sweep, in the order in which the victim first enters them.
-pub(super) async fn points(works: &Works, cell: &Cell) -> Result<Trace, SweepError> {
-    let ask = &works.ask;
-    let mut tracer = Tracer::new(works, cell).await?;
-    if let Points::Named(names) = &ask.points {
+pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace, SweepError> {
+    let request = &context.request;
+    let mut tracer = Tracer::new(context, cell).await?;
+    if let PointSelection::Named(names) = &request.points {
         return Ok(named(names));
     }
     tracer.restore("a fresh cluster, left idle").await?;
-    let victim = cell.victim(ask).await?;
-    let members = cell.members(ask).iter().take(IDLE_MEMBERS);
+    let victim = cell.victim(request).await?;
+    let members = cell.members(request).iter().take(IDLE_MEMBERS);
     let mut watched: Vec<Node> = members
         .filter(|node| node.name != victim.name)
         .cloned()
@@ -131,15 +135,15 @@ pub(super) async fn points(works: &Works, cell: &Cell) -> Result<Trace, SweepErr
     let mut traces = Vec::new();
     for number in 1..=TRACES {
         tracer
-            .restore(&format!("a {}, {number} of {TRACES}", ask.head.op))
+            .restore(&format!("a {}, {number} of {TRACES}", request.head.op))
             .await?;
-        let (victim, name) = (cell.victim(ask).await?, format!("000-trace-{number}"));
+        let (victim, name) = (cell.victim(request).await?, format!("000-trace-{number}"));
         traces.push(crash_points(tracer.operation(&[victim], &name).await?));
     }
     Ok(Trace::union(traces).unwrap_or_default())
 }
 
-fn crash_points(traced: Traced) -> Trace {
+fn crash_points(traced: OperationTrace) -> Trace {
     let points = traced
         .entered
         .iter()
@@ -163,39 +167,39 @@ fn crash_points(traced: Traced) -> Trace {
 }
 
 struct Tracer<'a> {
-    works: &'a Works,
+    context: &'a SweepContext,
     cell: &'a Cell,
     daemon: Arc<dyn capability::Program>,
-    program: Program,
+    program: ProgramFile,
     functions: Vec<Function>,
     /// Addresses of the functions that an idle cluster enters.
     idle: BTreeSet<u64>,
 }
 
 impl<'a> Tracer<'a> {
-    async fn new(works: &'a Works, cell: &'a Cell) -> Result<Self, SweepError> {
+    async fn new(context: &'a SweepContext, cell: &'a Cell) -> Result<Self, SweepError> {
         let system = &*cell.system;
         let daemon = needed(
             "program with functions to watch",
             system,
             system.handles().program,
         )?;
-        works.now("trace: reading the program");
-        let program = works
+        context.report_status("trace: reading the program");
+        let program = context
             .programs
             .read(&cell.nodes[0], &daemon.program())
             .await?;
         let all = program.symbols.functions().iter();
-        let functions: Vec<Function> = match &works.ask.points {
-            Points::Own => all
+        let functions: Vec<Function> = match &context.request.points {
+            PointSelection::Own => all
                 .filter(|one| system.is_crash_point(&one.name, one.file.as_deref()))
                 .cloned()
                 .collect(),
-            Points::Matching(pattern) => all
+            PointSelection::Matching(pattern) => all
                 .filter(|one| pattern.is_match(&one.name))
                 .cloned()
                 .collect(),
-            Points::Named(names) => names
+            PointSelection::Named(names) => names
                 .iter()
                 .map(|name| program.symbols.find(name).cloned())
                 .collect::<Result<_, _>>()
@@ -207,7 +211,7 @@ impl<'a> Tracer<'a> {
             ));
         }
         Ok(Self {
-            works,
+            context,
             cell,
             daemon,
             program,
@@ -217,29 +221,29 @@ impl<'a> Tracer<'a> {
     }
 
     async fn restore(&self, step: &str) -> Result<(), SweepError> {
-        self.works.go_on()?;
-        self.works.now(format!("trace: {step}"));
-        self.cell.put_back(&self.works.ask).await.map(drop)
+        self.context.check_cancelled()?;
+        self.context.report_status(format!("trace: {step}"));
+        self.cell.restore(&self.context.request).await.map(drop)
     }
 
     async fn watch(&self, node: &Node, hits: u64) -> Result<Watch, SweepError> {
-        let (programs, functions) = (&self.works.programs, self.functions.clone());
+        let (programs, functions) = (&self.context.programs, self.functions.clone());
         Ok(programs.trace(node, &self.program, functions, hits).await?)
     }
 
     async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
-        let (ask, system) = (&self.works.ask, &*self.cell.system);
+        let (request, system) = (&self.context.request, &*self.cell.system);
         let sources = needed("sources", system, system.handles().sources)?;
         let membership = needed("membership", system, system.handles().membership)?;
         let mut watches = Vec::new();
         for node in nodes {
             watches.push(self.watch(node, 1).await?);
         }
-        let until = Instant::now() + ask.unchanged;
+        let until = Instant::now() + request.unchanged;
         while Instant::now() < until {
-            self.works.go_on()?;
-            look::views(&self.cell.nodes, &sources).await?;
-            for node in self.cell.members(ask) {
+            self.context.check_cancelled()?;
+            inspect::views(&self.cell.nodes, &sources).await?;
+            for node in self.cell.members(request) {
                 // Only the functions that it enters matter, not the answer.
                 let _ = membership.list(node, LIST_LIMIT).await;
             }
@@ -259,15 +263,15 @@ impl<'a> Tracer<'a> {
     }
 
     /// Runs the operation as a run called `name` and traces these nodes.
-    async fn operation(&self, nodes: &[Node], name: &str) -> Result<Traced, SweepError> {
-        let (works, cell) = (self.works, self.cell);
-        let leader = cell.leader(&works.ask).await.ok();
+    async fn operation(&self, nodes: &[Node], name: &str) -> Result<OperationTrace, SweepError> {
+        let (context, cell) = (self.context, self.cell);
+        let leader = cell.leader(&context.request).await.ok();
         let mut watches = Vec::new();
         for node in nodes {
             let before = self.daemon.newest_process(node).await?;
             watches.push((node, before, self.watch(node, REPORTED_HITS).await?));
         }
-        let done = point::conduct(works, cell, name, point::no_faults()).await?;
+        let done = point::conduct(context, cell, name, point::no_faults()).await?;
         let (invoked_ns, completed_ns) = done.span_ns;
         let took_ns = completed_ns.saturating_sub(invoked_ns);
         let signed = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
@@ -280,7 +284,7 @@ impl<'a> Tracer<'a> {
             let daemons = [before, self.daemon.newest_process(node).await?];
             let progress = watch.probe.progress();
             let zero_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);
-            let reported = progress.hits.iter().map(|hit| Entry {
+            let reported = progress.hits.iter().map(|hit| ReportedEntry {
                 site: hit.site,
                 at_ns: hit.wall_ns.saturating_sub(zero_ns),
                 nth: hit.hit,
@@ -300,9 +304,9 @@ impl<'a> Tracer<'a> {
                     unclear += 1;
                 }
             }
-            watched.push(Watched {
+            watched.push(TracedNode {
                 node: node.name.to_string(),
-                role: role(works, cell, node, leader.as_ref()),
+                role: role(context, cell, node, leader.as_ref()),
                 clock_bound_ns: offset.bound_ns,
                 unprobed: watch.probe.armed().unprobed.len(),
                 lost: end.lost.saturating_add(progress.dropped),
@@ -310,7 +314,7 @@ impl<'a> Tracer<'a> {
             });
         }
         entered.sort_by_key(|entered| entered.at_ns);
-        Ok(Traced {
+        Ok(OperationTrace {
             outcome: done.operation,
             took_ns: (completed_ns != u64::MAX).then_some(took_ns),
             functions: self.functions.len(),
@@ -334,10 +338,10 @@ fn full_name(function: &Function, all: &[Function]) -> String {
 }
 
 /// The node's role in the operation.
-fn role(works: &Works, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
-    let ask = &works.ask;
-    if node.name == subject(ask, &cell.nodes).name {
-        return match ask.head.op {
+fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
+    let request = &context.request;
+    if node.name == subject(request, &cell.nodes).name {
+        return match request.head.op {
             SweepOp::Remove => "removed",
             SweepOp::Join | SweepOp::FailedJoin => "joiner",
         };
@@ -349,7 +353,7 @@ fn role(works: &Works, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'sta
 }
 
 /// An entry, reported by a node: nanoseconds since the invocation, on our clock.
-struct Entry {
+struct ReportedEntry {
     site: u32,
     at_ns: i64,
     nth: u64,
@@ -358,7 +362,7 @@ struct Entry {
 
 /// The entries of one function on one node.
 #[derive(Debug, PartialEq, Eq)]
-struct Site {
+struct SiteEntries {
     first_ns: i64,
     nth: u64,
     pid: u32,
@@ -370,9 +374,9 @@ struct Site {
     beyond: bool,
 }
 
-impl Site {
-    fn entered(&self, node: &Node, function: String) -> Entered {
-        Entered {
+impl SiteEntries {
+    fn entered(&self, node: &Node, function: String) -> EnteredFunction {
+        EnteredFunction {
             at_ns: u64::try_from(self.first_ns).unwrap_or(0),
             node: node.name.to_string(),
             function,
@@ -396,13 +400,13 @@ impl Site {
 
 /// Folds the entries of one node, by site.
 fn entries(
-    reported: impl Iterator<Item = Entry>,
+    reported: impl Iterator<Item = ReportedEntry>,
     daemons: &[Option<u32>],
     took_ns: i64,
-) -> BTreeMap<u32, Site> {
-    let mut sites: BTreeMap<u32, Site> = BTreeMap::new();
+) -> BTreeMap<u32, SiteEntries> {
+    let mut sites: BTreeMap<u32, SiteEntries> = BTreeMap::new();
     for entry in reported {
-        let site = sites.entry(entry.site).or_insert(Site {
+        let site = sites.entry(entry.site).or_insert(SiteEntries {
             first_ns: i64::MAX,
             nth: entry.nth,
             pid: entry.pid,
@@ -431,11 +435,11 @@ mod tests {
     const AFTER: u32 = 20;
     const COMMAND: u32 = 11;
 
-    fn folded(reported: &[(u32, i64, u32)]) -> BTreeMap<u32, Site> {
+    fn folded(reported: &[(u32, i64, u32)]) -> BTreeMap<u32, SiteEntries> {
         let reported = reported
             .iter()
             .zip(1..)
-            .map(|((site, at_ns, pid), nth)| Entry {
+            .map(|((site, at_ns, pid), nth)| ReportedEntry {
                 nth,
                 site: *site,
                 at_ns: *at_ns,
@@ -463,7 +467,7 @@ mod tests {
         let entered = sites.iter().filter(|(_, site)| site.hits > 0);
         let entered: Vec<u32> = entered.map(|(number, _)| *number).collect();
         assert_eq!(entered, [4, 5]);
-        let expected = Site {
+        let expected = SiteEntries {
             first_ns: 30,
             nth: 5,
             pid: AFTER,
@@ -479,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_reported_to_the_end_is_said() {
+    fn truncated_reports_are_flagged() {
         let all_reported = |at_ns: i64| -> Vec<(u32, i64, u32)> {
             (0..REPORTED_HITS).map(|_| (1, at_ns, DAEMON)).collect()
         };

@@ -6,26 +6,26 @@
 
 use std::{ffi::c_void, io, ptr};
 
-use super::notes::Notes;
+use super::notes::PatchRecord;
 
 /// `clock_gettime` of a process.
 type Gettime = extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int;
 
 /// An executable copy of a process's vDSO. Only the code that the agent generated is ever called.
-pub struct Copy {
+pub struct VdsoCopy {
     start: *mut c_void,
     bytes: usize,
     /// Offset of `clock_gettime`. It leads to code from [`super::code`], which uses nothing outside the copy.
     gettime: usize,
 }
 
-impl Copy {
+impl VdsoCopy {
     /// Maps the image if it contains all recorded patches. Otherwise returns `None`.
     ///
     /// # Errors
     /// Mapping fails, or the recorded code is not what this agent generates.
-    pub fn of(image: &[u8], notes: &Notes) -> io::Result<Option<Self>> {
-        if !notes.are_ours() {
+    pub fn of(image: &[u8], notes: &PatchRecord) -> io::Result<Option<Self>> {
+        if !notes.matches_generated_code() {
             return Err(io::Error::other(
                 "the notes file does not match this agent's code",
             ));
@@ -91,7 +91,7 @@ impl Copy {
     }
 }
 
-impl Drop for Copy {
+impl Drop for VdsoCopy {
     fn drop(&mut self) {
         // SAFETY: this is the mapping that `map` created, and no pointer into it outlives `self`.
         let _ = unsafe { libc::munmap(self.start, self.bytes) };
@@ -102,7 +102,7 @@ impl Drop for Copy {
 mod tests {
     use super::*;
     use crate::{
-        clock::code::{Cave, Shift, Teller},
+        clock::code::{Cave, ClockFunction, Shift},
         node,
     };
 
@@ -147,7 +147,7 @@ mod tests {
     fn the_wall_clock_is_shifted_and_no_other() {
         for shift in shifts() {
             let cave = Cave::new(shift);
-            let copy = Copy::map(&cave.code, cave.entry(Teller::Gettime)).unwrap();
+            let copy = VdsoCopy::map(&cave.code, cave.entry(ClockFunction::Gettime)).unwrap();
             let read = |clock| copy.gettime(clock);
             let now = node::clock();
             let off_ns = shift.at_ns(now.monotonic_ns);
@@ -170,20 +170,22 @@ mod tests {
     }
 
     #[test]
-    fn the_other_functions_tell_the_same_and_take_null() {
+    fn gettimeofday_and_time_agree_and_accept_null() {
         type Gettimeofday = extern "C" fn(*mut libc::timeval, *mut libc::timezone) -> libc::c_int;
         type Time = extern "C" fn(*mut libc::time_t) -> libc::time_t;
         for shift in shifts() {
             let cave = Cave::new(shift);
-            let copy = Copy::map(&cave.code, cave.entry(Teller::Gettime)).unwrap();
+            let copy = VdsoCopy::map(&cave.code, cave.entry(ClockFunction::Gettime)).unwrap();
             let now = node::clock();
             let expected_ns = now.wall_ns + shift.at_ns(now.monotonic_ns);
             // SAFETY: functions of these types begin there, in the code that was just made.
             let (gettimeofday, time) = unsafe {
-                let at = |teller| copy.start.byte_add(cave.entry(teller));
+                let at = |function| copy.start.byte_add(cave.entry(function));
                 (
-                    std::mem::transmute::<*mut c_void, Gettimeofday>(at(Teller::Gettimeofday)),
-                    std::mem::transmute::<*mut c_void, Time>(at(Teller::Time)),
+                    std::mem::transmute::<*mut c_void, Gettimeofday>(at(
+                        ClockFunction::Gettimeofday,
+                    )),
+                    std::mem::transmute::<*mut c_void, Time>(at(ClockFunction::Time)),
                 )
             };
             let mut value = libc::timeval {
@@ -196,10 +198,10 @@ mod tests {
             near("gettimeofday", read_ns, expected_ns);
             assert_eq!(gettimeofday(ptr::null_mut(), ptr::null_mut()), 0);
             let mut kept = 0;
-            let told = time(&raw mut kept);
-            assert_eq!(told, kept);
-            assert!((told - expected_ns.div_euclid(1_000_000_000)).abs() <= 1);
-            assert!((time(ptr::null_mut()) - told).abs() <= 1);
+            let returned = time(&raw mut kept);
+            assert_eq!(returned, kept);
+            assert!((returned - expected_ns.div_euclid(1_000_000_000)).abs() <= 1);
+            assert!((time(ptr::null_mut()) - returned).abs() <= 1);
         }
     }
 }

@@ -88,7 +88,7 @@ fn rate(ppm: i64) -> i64 {
 
 /// A vDSO function that returns the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Teller {
+pub enum ClockFunction {
     /// `clock_gettime(2)`.
     Gettime,
     /// `gettimeofday(2)`.
@@ -110,7 +110,7 @@ pub struct Cave {
 impl Cave {
     #[must_use]
     pub fn new(shift: Shift) -> Self {
-        let mut code = Code::default();
+        let mut code = X86Assembler::default();
         let offset = code.offset(shift);
         let split = code.split();
         let gettime = code.gettime(offset, split);
@@ -126,11 +126,11 @@ impl Cave {
 
     /// Where a function begins in the code.
     #[must_use]
-    pub const fn entry(&self, teller: Teller) -> usize {
-        match teller {
-            Teller::Gettime => self.gettime,
-            Teller::Gettimeofday => self.gettimeofday,
-            Teller::Time => self.time,
+    pub const fn entry(&self, function: ClockFunction) -> usize {
+        match function {
+            ClockFunction::Gettime => self.gettime,
+            ClockFunction::Gettimeofday => self.gettimeofday,
+            ClockFunction::Time => self.time,
         }
     }
 }
@@ -146,11 +146,11 @@ pub fn jump(from: usize, to: usize) -> Option<[u8; JUMP_BYTES]> {
 
 /// A minimal assembler. In the instruction comments, `ns` is 1,000,000,000.
 #[derive(Default)]
-struct Code {
+struct X86Assembler {
     bytes: Vec<u8>,
 }
 
-impl Code {
+impl X86Assembler {
     fn put(&mut self, bytes: &[u8]) -> &mut Self {
         self.bytes.extend_from_slice(bytes);
         self
@@ -348,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shift_is_what_was_asked_for_at_each_time() {
+    fn each_shift_has_the_requested_offset_over_time() {
         let jump = Shift::Jump { by_ns: -7 };
         assert_eq!([jump.at_ns(0), jump.at_ns(i64::MAX)], [-7, -7]);
         let strobe = Shift::Strobe {

@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_micros(200);
 const EVENT_STOP: i32 = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct ThreadPosition {
     /// Its stack pointer.
     pub stack: u64,
     /// Its next instruction.
@@ -114,8 +114,8 @@ impl Halted {
     ///
     /// # Errors
     /// A thread's `syscall` file in `/proc` cannot be read or parsed.
-    pub fn places(&self) -> io::Result<Vec<Place>> {
-        let mut places = Vec::new();
+    pub fn positions(&self) -> io::Result<Vec<ThreadPosition>> {
+        let mut positions = Vec::new();
         for thread in self.threads.keys() {
             let path = format!("/proc/{}/task/{thread}/syscall", self.pid);
             let text = match fs::read_to_string(path) {
@@ -124,14 +124,14 @@ impl Halted {
                 Err(_) if has_ended(*thread) => continue,
                 Err(error) => return Err(error),
             };
-            let place = place(&text).ok_or_else(|| {
+            let position = parse_position(&text).ok_or_else(|| {
                 io::Error::other(format!(
                     "the kernel does not report the instruction pointer of thread {thread}"
                 ))
             })?;
-            places.push(place);
+            positions.push(position);
         }
-        Ok(places)
+        Ok(positions)
     }
 }
 
@@ -147,13 +147,13 @@ impl Drop for Halted {
 }
 
 /// `NUMBER ARGUMENTS STACK CODE` in a system call, `-1 STACK CODE` in the program.
-fn place(text: &str) -> Option<Place> {
+fn parse_position(text: &str) -> Option<ThreadPosition> {
     let words: Vec<&str> = text.split_ascii_whitespace().collect();
     let number = |word: &str| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok();
     let [.., stack, code] = words.as_slice() else {
         return None;
     };
-    Some(Place {
+    Some(ThreadPosition {
         stack: number(stack)?,
         code: number(code)?,
     })
@@ -191,14 +191,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_read_in_a_system_call_and_in_the_program() {
+    fn positions_are_parsed_inside_and_outside_system_calls() {
         let waiting = "7 0x7ffe 0x1 0xffffffff 0x0 0x0 0x0 0x7ffc1000 0x7f0a2000\n";
-        let expected = Some(Place {
+        let expected = Some(ThreadPosition {
             stack: 0x7ffc_1000,
             code: 0x7f0a_2000,
         });
-        assert_eq!(place(waiting), expected);
-        assert_eq!(place("-1 0x7ffc1000 0x7f0a2000\n"), expected);
-        assert_eq!(place("running\n"), None);
+        assert_eq!(parse_position(waiting), expected);
+        assert_eq!(parse_position("-1 0x7ffc1000 0x7f0a2000\n"), expected);
+        assert_eq!(parse_position("running\n"), None);
     }
 }

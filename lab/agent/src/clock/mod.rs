@@ -34,8 +34,8 @@ use std::{
 use crate::node::{self, OWN_BINARY};
 use code::Shift;
 use memory::Memory;
-use notes::Notes;
-use process::Seen;
+use notes::PatchRecord;
+use process::ClockObservation;
 
 /// The subcommand that shifts a process's clock.
 pub const SHIFT: &str = "clock-shift";
@@ -60,7 +60,7 @@ pub fn main(command: &str, arguments: &[String]) -> ExitCode {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match (command, arguments.as_slice()) {
         (SHIFT, [pid, notes, how @ ..]) => shift(pid, Path::new(notes), how),
-        (LOOK, [notes]) => look(Path::new(notes)),
+        (LOOK, [notes]) => observe(Path::new(notes)),
         (RESTORE, [notes]) => restore(Path::new(notes)),
         (CHECK, []) => check(None),
         (CHECK, [pid]) => check(Some(pid)),
@@ -113,36 +113,40 @@ fn shift(pid: &str, notes: &Path, how: &[&str]) -> io::Result<String> {
 }
 
 fn restore(notes: &Path) -> io::Result<String> {
-    let Some(notes) = Notes::read(notes)? else {
+    let Some(notes) = PatchRecord::read(notes)? else {
         return Ok("no clock was shifted".to_owned());
     };
     let pid = notes.pid;
-    let text = match (process::restore(&notes)?, process::look(&notes)?) {
-        (_, Seen::Gone) => format!("process {pid} is gone, and its clock with it"),
-        (_, Seen::Shifted { .. }) => {
+    let text = match (process::restore(&notes)?, process::observe(&notes)?) {
+        (_, ClockObservation::Gone) => format!("process {pid} is gone, and its clock with it"),
+        (_, ClockObservation::Shifted { .. }) => {
             return Err(io::Error::other(format!(
                 "the clock of process {pid} is still shifted"
             )));
         }
-        (true, Seen::Right) => {
+        (true, ClockObservation::Unshifted) => {
             format!("the clock functions of process {pid} are byte by byte as they were")
         }
-        (false, Seen::Right) => format!("the clock functions of process {pid} are its own"),
+        (false, ClockObservation::Unshifted) => {
+            format!("the clock functions of process {pid} are its own")
+        }
     };
     Ok(text)
 }
 
-fn look(notes: &Path) -> io::Result<String> {
-    let Some(notes) = Notes::read(notes)? else {
+fn observe(notes: &Path) -> io::Result<String> {
+    let Some(notes) = PatchRecord::read(notes)? else {
         return Ok("unseen nothing was rewritten".to_owned());
     };
     let pid = notes.pid;
-    let first = process::look(&notes)?;
+    let first = process::observe(&notes)?;
     let off = match first {
-        Seen::Gone => return Ok(format!("unseen process {pid} has ended")),
-        Seen::Right => return Ok(format!("unseen process {pid} has its own clock functions")),
-        Seen::Shifted { off_ns, .. } if first.holds() => off_ns,
-        Seen::Shifted {
+        ClockObservation::Gone => return Ok(format!("unseen process {pid} has ended")),
+        ClockObservation::Unshifted => {
+            return Ok(format!("unseen process {pid} has its own clock functions"));
+        }
+        ClockObservation::Shifted { off_ns, .. } if first.is_as_expected() => off_ns,
+        ClockObservation::Shifted {
             off_ns, meant_ns, ..
         } => {
             return Ok(format!(
@@ -152,27 +156,27 @@ fn look(notes: &Path) -> io::Result<String> {
             ));
         }
     };
-    let told = format!(
+    let prefix = format!(
         "the clock functions in the memory of process {pid}, run from a copy of it, return"
     );
     Ok(match notes.shift {
-        Shift::Jump { .. } => format!("seen {told} a time that is off by {} ms", ms(off)),
-        Shift::Strobe { period_ns, .. } => strobe(&notes, &told, period_ns)?,
-        Shift::Skew { rate_ppm, .. } => skew(&notes, &told, rate_ppm, off)?,
+        Shift::Jump { .. } => format!("seen {prefix} a time that is off by {} ms", ms(off)),
+        Shift::Strobe { period_ns, .. } => strobe(&notes, &prefix, period_ns)?,
+        Shift::Skew { rate_ppm, .. } => skew(&notes, &prefix, rate_ppm, off)?,
     })
 }
 
 /// Samples the clock until it has alternated, or until the timeout.
-fn strobe(notes: &Notes, told: &str, period_ns: u64) -> io::Result<String> {
+fn strobe(notes: &PatchRecord, prefix: &str, period_ns: u64) -> io::Result<String> {
     let period = Duration::from_nanos(period_ns);
     let until = Instant::now() + STROBE_LIMIT.min(period * 3);
     // Expected and measured offset, one entry per phase.
     let mut turns: Vec<(i64, i64)> = Vec::new();
     while Instant::now() < until && turns.len() < 3 {
-        if let seen @ Seen::Shifted {
+        if let observation @ ClockObservation::Shifted {
             off_ns, meant_ns, ..
-        } = process::look(notes)?
-            && seen.holds()
+        } = process::observe(notes)?
+            && observation.is_as_expected()
             && turns.last().is_none_or(|(meant, _)| *meant != meant_ns)
         {
             turns.push((meant_ns, off_ns));
@@ -184,29 +188,31 @@ fn strobe(notes: &Notes, told: &str, period_ns: u64) -> io::Result<String> {
     Ok(match words.as_slice() {
         [] => "unseen nothing could be read".to_owned(),
         [one] if period * 2 <= STROBE_LIMIT => format!("unseen its clock stays off by {one}"),
-        [one] => format!("seen {told} a time that is off by {one} now, and was not watched longer"),
+        [one] => {
+            format!("seen {prefix} a time that is off by {one} now, and was not watched longer")
+        }
         _ => format!(
-            "seen {told} a time that is off by {} in turn",
+            "seen {prefix} a time that is off by {} in turn",
             words.join(", ")
         ),
     })
 }
 
 /// A skew counts as observed once the offset exceeds the measurement error.
-fn skew(notes: &Notes, told: &str, rate_ppm: i64, before_ns: i64) -> io::Result<String> {
+fn skew(notes: &PatchRecord, prefix: &str, rate_ppm: i64, before_ns: i64) -> io::Result<String> {
     thread::sleep(SKEW_WATCH);
-    let seen = process::look(notes)?;
-    let Seen::Shifted {
+    let observation = process::observe(notes)?;
+    let ClockObservation::Shifted {
         off_ns, bound_ns, ..
-    } = seen
+    } = observation
     else {
         return Ok("unseen the clock was restored in the meantime".to_owned());
     };
-    if !seen.holds() || off_ns * rate_ppm.signum() <= 2 * bound_ns {
+    if !observation.is_as_expected() || off_ns * rate_ppm.signum() <= 2 * bound_ns {
         return Ok(format!("unseen its clock is off by {off_ns} ns so far"));
     }
     Ok(format!(
-        "seen {told} a time that is off by {} ms, {} µs more than {} ms before",
+        "seen {prefix} a time that is off by {} ms, {} µs more than {} ms before",
         ms(off_ns),
         (off_ns - before_ns) / 1_000,
         SKEW_WATCH.as_millis()
@@ -220,9 +226,9 @@ fn ms(ns: i64) -> i64 {
 }
 
 /// A child that is killed when this is dropped.
-struct Trial(Child);
+struct TrialChild(Child);
 
-impl Drop for Trial {
+impl Drop for TrialChild {
     fn drop(&mut self) {
         // It may have ended by itself.
         let _ = self.0.kill();
@@ -237,30 +243,30 @@ fn check(pid: Option<&str>) -> io::Result<String> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
-    let mut trial = Trial(child);
+    let mut trial = TrialChild(child);
     // The child's first byte proves that exec has finished.
     let output = trial.0.stdout.as_mut();
     let output = output.ok_or_else(|| io::Error::other("it has no output"))?;
     output.read_exact(&mut [0])?;
     let pid_of_trial = trial.0.id().cast_signed();
     let notes = process::shift(pid_of_trial, Shift::Jump { by_ns: TRIAL_NS }, None)?;
-    let seen = process::look(&notes)?;
-    if !seen.holds() {
+    let observation = process::observe(&notes)?;
+    if !observation.is_as_expected() {
         return Err(io::Error::other(format!(
-            "a test shift of the clock was not observed: {seen:?}"
+            "a test shift of the clock was not observed: {observation:?}"
         )));
     }
     process::restore(&notes)?;
-    if process::look(&notes)? != Seen::Right {
+    if process::observe(&notes)? != ClockObservation::Unshifted {
         return Err(io::Error::other("a clock could not be restored"));
     }
     if let Some(pid) = pid {
-        reach(number(pid)?)?;
+        check_memory_access(number(pid)?)?;
     }
     Ok(String::new())
 }
 
-fn reach(pid: i32) -> io::Result<()> {
+fn check_memory_access(pid: i32) -> io::Result<()> {
     match Memory::open(pid) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io::Error::other(format!(
             "the memory of process {pid} cannot be written: {error}"

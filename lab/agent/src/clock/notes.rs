@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::code::{Cave, Shift, Teller, jump};
+use super::code::{Cave, ClockFunction, Shift, jump};
 
 const LIMIT_BYTES: u64 = 1024 * 1024;
 
@@ -43,7 +43,7 @@ fn has(image: &[u8], at: usize, bytes: &[u8]) -> bool {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Notes {
+pub struct PatchRecord {
     pub pid: i32,
     /// Its start time, in clock ticks since boot.
     pub start_time: u64,
@@ -55,15 +55,18 @@ pub struct Notes {
     pub gettime: usize,
 }
 
-impl Notes {
+impl PatchRecord {
     /// Whether the cave holds the code that this agent generates, and `clock_gettime` jumps to it.
     #[must_use]
-    pub fn are_ours(&self) -> bool {
+    pub fn matches_generated_code(&self) -> bool {
         let cave = Cave::new(self.shift);
         if self.cave.is != cave.code {
             return false;
         }
-        let to = self.cave.at.saturating_add(cave.entry(Teller::Gettime));
+        let to = self
+            .cave
+            .at
+            .saturating_add(cave.entry(ClockFunction::Gettime));
         let meant = jump(self.gettime, to);
         let there = self.jumps.iter().find(|patch| patch.at == self.gettime);
         there.is_some_and(|patch| meant.is_some_and(|meant| patch.is == meant))

@@ -16,11 +16,11 @@ use std::{
 };
 
 use super::{
-    call::Copy,
-    code::{Cave, JUMP_BYTES, Shift, Teller, jump},
+    call::VdsoCopy,
+    code::{Cave, ClockFunction, JUMP_BYTES, Shift, jump},
     halt::Halted,
     memory::Memory,
-    notes::{Notes, Patch},
+    notes::{Patch, PatchRecord},
     vdso::Vdso,
 };
 use crate::{node, process::ProcessStat};
@@ -40,7 +40,7 @@ const FLAG_ALWAYS: u64 = 2;
 const CODE_SEGMENT: u64 = 0x33;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum ClockObservation {
     /// The vDSO is patched.
     Shifted {
         /// Measured offset of the wall clock.
@@ -53,15 +53,15 @@ pub enum Seen {
         bound_ns: i64,
     },
     /// The vDSO is not patched.
-    Right,
+    Unshifted,
     /// The process has exited.
     Gone,
 }
 
-impl Seen {
+impl ClockObservation {
     /// Whether the clock is shifted as expected, within the error bound.
     #[must_use]
-    pub fn holds(&self) -> bool {
+    pub fn is_as_expected(&self) -> bool {
         match self {
             Self::Shifted {
                 off_ns,
@@ -69,7 +69,7 @@ impl Seen {
                 monotonic_ns,
                 bound_ns,
             } => (off_ns - meant_ns).abs() <= *bound_ns && monotonic_ns.abs() <= *bound_ns,
-            Self::Right | Self::Gone => false,
+            Self::Unshifted | Self::Gone => false,
         }
     }
 }
@@ -78,9 +78,9 @@ impl Seen {
 ///
 /// # Errors
 /// The vDSO cannot be patched. The saved record covers any partial change.
-pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<Notes> {
+pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<PatchRecord> {
     let start_time = ProcessStat::read(pid)?.start_time;
-    let memory = Memory::open(pid).map_err(|error| may_not(pid, &error))?;
+    let memory = Memory::open(pid).map_err(|error| access_error(pid, &error))?;
     let (base, image) = memory.vdso()?;
     let vdso = Vdso::parse(&image).map_err(io::Error::other)?;
     if vdso.is_rewritten(&image) {
@@ -99,16 +99,16 @@ pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<Notes> {
     };
     let mut jumps = Vec::new();
     let mut gettime = None;
-    for (at, teller) in &vdso.tellers {
-        let to = room + cave.entry(*teller);
+    for (at, function) in &vdso.functions {
+        let to = room + cave.entry(*function);
         let bytes = jump(*at, to).ok_or_else(|| io::Error::other("its vDSO is too long"))?;
         jumps.push(patch(*at, bytes.to_vec())?);
-        if *teller == Teller::Gettime {
+        if *function == ClockFunction::Gettime {
             gettime = Some(*at);
         }
     }
     let gettime = gettime.ok_or_else(|| io::Error::other("its vDSO has no clock_gettime"))?;
-    let notes = Notes {
+    let notes = PatchRecord {
         pid,
         start_time,
         shift,
@@ -128,19 +128,19 @@ pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<Notes> {
 ///
 /// # Errors
 /// The memory cannot be written, or another program has modified the vDSO.
-pub fn restore(notes: &Notes) -> io::Result<bool> {
-    if !is_there(notes) {
+pub fn restore(notes: &PatchRecord) -> io::Result<bool> {
+    if !is_alive(notes) {
         return Ok(false);
     }
     match restore_there(notes) {
         // It ended meanwhile.
-        Err(_) if !is_there(notes) => Ok(false),
+        Err(_) if !is_alive(notes) => Ok(false),
         done => done,
     }
 }
 
-fn restore_there(notes: &Notes) -> io::Result<bool> {
-    let memory = Memory::open(notes.pid).map_err(|error| may_not(notes.pid, &error))?;
+fn restore_there(notes: &PatchRecord) -> io::Result<bool> {
+    let memory = Memory::open(notes.pid).map_err(|error| access_error(notes.pid, &error))?;
     let (base, image) = memory.vdso()?;
     let ours = |patch: &&Patch| patch.is_in(&image);
     let strange = std::iter::once(&notes.cave)
@@ -166,21 +166,21 @@ fn restore_there(notes: &Notes) -> io::Result<bool> {
 ///
 /// # Errors
 /// The vDSO cannot be read or run.
-pub fn look(notes: &Notes) -> io::Result<Seen> {
-    if !is_there(notes) {
-        return Ok(Seen::Gone);
+pub fn observe(notes: &PatchRecord) -> io::Result<ClockObservation> {
+    if !is_alive(notes) {
+        return Ok(ClockObservation::Gone);
     }
-    let memory = Memory::open(notes.pid).map_err(|error| may_not(notes.pid, &error))?;
+    let memory = Memory::open(notes.pid).map_err(|error| access_error(notes.pid, &error))?;
     let (_, image) = memory.vdso()?;
-    match Copy::of(&image, notes)? {
+    match VdsoCopy::of(&image, notes)? {
         Some(copy) => read(&copy, notes),
-        None => Ok(Seen::Right),
+        None => Ok(ClockObservation::Unshifted),
     }
 }
 
 /// The best of several readings, as some get preempted: first by matching the shift, then by error bound.
-fn read(copy: &Copy, notes: &Notes) -> io::Result<Seen> {
-    let mut best = (Seen::Right, (true, i64::MAX));
+fn read(copy: &VdsoCopy, notes: &PatchRecord) -> io::Result<ClockObservation> {
+    let mut best = (ClockObservation::Unshifted, (true, i64::MAX));
     for _ in 0..READINGS {
         let before = node::clock();
         let wall_ns = copy.gettime(libc::CLOCK_REALTIME)?;
@@ -188,7 +188,7 @@ fn read(copy: &Copy, notes: &Notes) -> io::Result<Seen> {
         let after = node::clock();
         let middle = |before: i64, after: i64| before + (after - before) / 2;
         let bound_ns = (after.monotonic_ns - before.monotonic_ns).saturating_add(NEAR_NS);
-        let seen = Seen::Shifted {
+        let seen = ClockObservation::Shifted {
             off_ns: wall_ns - middle(before.wall_ns, after.wall_ns),
             meant_ns: notes
                 .shift
@@ -196,7 +196,7 @@ fn read(copy: &Copy, notes: &Notes) -> io::Result<Seen> {
             monotonic_ns: monotonic_ns - middle(before.monotonic_ns, after.monotonic_ns),
             bound_ns,
         };
-        let rank = (!seen.holds(), bound_ns);
+        let rank = (!seen.is_as_expected(), bound_ns);
         if rank < best.1 {
             best = (seen, rank);
         }
@@ -204,12 +204,12 @@ fn read(copy: &Copy, notes: &Notes) -> io::Result<Seen> {
     Ok(best.0)
 }
 
-fn is_there(notes: &Notes) -> bool {
+fn is_alive(notes: &PatchRecord) -> bool {
     ProcessStat::read(notes.pid)
         .is_ok_and(|stat| stat.start_time == notes.start_time && !matches!(stat.state, 'Z' | 'X'))
 }
 
-fn may_not(pid: i32, error: &io::Error) -> io::Error {
+fn access_error(pid: i32, error: &io::Error) -> io::Error {
     io::Error::new(
         error.kind(),
         format!("the memory of process {pid} cannot be written: {error}"),
@@ -218,7 +218,7 @@ fn may_not(pid: i32, error: &io::Error) -> io::Error {
 
 /// Applies (`forth`) or reverts the patches once no thread is executing those bytes.
 fn swap(
-    notes: &Notes,
+    notes: &PatchRecord,
     memory: &Memory,
     base: u64,
     patches: &[&Patch],
@@ -235,15 +235,15 @@ fn swap(
                 );
                 io::Error::new(error.kind(), text)
             })?;
-            if !is_there(notes) {
+            if !is_alive(notes) {
                 return Err(io::Error::from_raw_os_error(libc::ESRCH));
             }
-            if !is_in(&halted, memory, &areas)? {
+            if !any_thread_in(&halted, memory, &areas)? {
                 for patch in patches {
                     let bytes = if forth { &patch.is } else { &patch.was };
                     memory
                         .write(base + patch.at as u64, bytes)
-                        .map_err(|error| may_not(notes.pid, &error))?;
+                        .map_err(|error| access_error(notes.pid, &error))?;
                 }
                 return Ok(());
             }
@@ -269,11 +269,11 @@ fn area(base: u64, patch: &Patch) -> Range<u64> {
     }
 }
 
-fn is_in(halted: &Halted, memory: &Memory, areas: &[Range<u64>]) -> io::Result<bool> {
-    let places = halted.places()?;
-    Ok(places
-        .iter()
-        .any(|place| within(place.code, areas) || comes_back(&memory.stack(place.stack), areas)))
+fn any_thread_in(halted: &Halted, memory: &Memory, areas: &[Range<u64>]) -> io::Result<bool> {
+    let positions = halted.positions()?;
+    Ok(positions.iter().any(|position| {
+        within(position.code, areas) || has_signal_frame_into(&memory.stack(position.stack), areas)
+    }))
 }
 
 fn within(address: u64, areas: &[Range<u64>]) -> bool {
@@ -281,7 +281,7 @@ fn within(address: u64, areas: &[Range<u64>]) -> bool {
 }
 
 /// Whether the stack has a signal frame that returns into `areas`. A frame has RIP, RFLAGS and CS in a row.
-fn comes_back(stack: &[u64], areas: &[Range<u64>]) -> bool {
+fn has_signal_frame_into(stack: &[u64], areas: &[Range<u64>]) -> bool {
     stack.windows(3).any(|frame| {
         let are_flags = frame[1] & !FLAGS == 0 && frame[1] & FLAG_ALWAYS != 0;
         within(frame[0], areas) && are_flags && frame[2] & 0xffff == CODE_SEGMENT
@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn at_a_jump_s_first_byte_one_may_stand_and_in_the_cave_nowhere() {
+    fn only_the_first_byte_of_a_jump_is_safe_for_a_thread() {
         let patch = |bytes: usize| Patch {
             at: 0x100,
             was: vec![0; bytes],
@@ -304,13 +304,16 @@ mod tests {
     }
 
     #[test]
-    fn whoever_comes_back_from_a_signal_is_seen_and_a_number_is_not_one() {
+    fn signal_frames_are_distinguished_from_other_stack_data() {
         let areas = [0x7000..0x7100, 0x9000..0x9004];
         let frame = [0x7ffc_0000, 0x7042, 0x246, 0x002b_0000_0000_0033, 0];
-        assert!(comes_back(&frame, &areas));
-        assert!(!comes_back(&[0x7042, 0x7043, 0x7044, 0x33], &areas));
-        assert!(!comes_back(&[0x7042, 0x244, 0x33], &areas));
-        assert!(!comes_back(&[0x7100, 0x246, 0x33], &areas));
-        assert!(!comes_back(&frame[..3], &areas));
+        assert!(has_signal_frame_into(&frame, &areas));
+        assert!(!has_signal_frame_into(
+            &[0x7042, 0x7043, 0x7044, 0x33],
+            &areas
+        ));
+        assert!(!has_signal_frame_into(&[0x7042, 0x244, 0x33], &areas));
+        assert!(!has_signal_frame_into(&[0x7100, 0x246, 0x33], &areas));
+        assert!(!has_signal_frame_into(&frame[..3], &areas));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Source: vdso(7), elf(5). Relies on section headers, which every x86-64 kernel includes.
 
-use super::code::{JUMP, JUMP_BYTES, Teller};
+use super::code::{ClockFunction, JUMP, JUMP_BYTES};
 
 pub const MAX_BYTES: usize = 64 * 1024;
 const MAX_SECTIONS: usize = 64;
@@ -17,19 +17,19 @@ const PT_LOAD: u32 = 1;
 const SHT_DYNSYM: u32 = 11;
 
 /// The exported names of each function.
-const NAMES: [(&str, Teller); 6] = [
-    ("__vdso_clock_gettime", Teller::Gettime),
-    ("clock_gettime", Teller::Gettime),
-    ("__vdso_gettimeofday", Teller::Gettimeofday),
-    ("gettimeofday", Teller::Gettimeofday),
-    ("__vdso_time", Teller::Time),
-    ("time", Teller::Time),
+const NAMES: [(&str, ClockFunction); 6] = [
+    ("__vdso_clock_gettime", ClockFunction::Gettime),
+    ("clock_gettime", ClockFunction::Gettime),
+    ("__vdso_gettimeofday", ClockFunction::Gettimeofday),
+    ("gettimeofday", ClockFunction::Gettimeofday),
+    ("__vdso_time", ClockFunction::Time),
+    ("time", ClockFunction::Time),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vdso {
     /// The wall clock functions with their offsets, sorted and without duplicates.
-    pub tellers: Vec<(usize, Teller)>,
+    pub functions: Vec<(usize, ClockFunction)>,
     /// End of the loaded segments. The program neither runs nor reads anything beyond it.
     loaded_end: usize,
     mapped_bytes: usize,
@@ -44,24 +44,27 @@ impl Vdso {
         if image.get(..6) != Some(b"\x7fELF\x02\x01") {
             return Err("its vDSO is not an ELF file of 64 bits".to_owned());
         }
-        let machine = half(image, 18).ok_or_else(cut)?;
+        let machine = half(image, 18).ok_or_else(truncated)?;
         if machine != MACHINE_X86_64 {
             return Err(format!(
                 "its vDSO is of ELF machine {machine}: only x86-64 can be rewritten"
             ));
         }
         let loaded_end = loaded_end(image)?;
-        let mut tellers = tellers(image)?;
-        tellers.sort_unstable();
-        tellers.dedup();
-        if !tellers.iter().any(|(_, teller)| *teller == Teller::Gettime) {
+        let mut functions = clock_functions(image)?;
+        functions.sort_unstable();
+        functions.dedup();
+        if !functions
+            .iter()
+            .any(|(_, function)| *function == ClockFunction::Gettime)
+        {
             return Err("its vDSO has no clock_gettime".to_owned());
         }
-        if tellers.iter().any(|(at, _)| at + JUMP_BYTES > loaded_end) {
+        if functions.iter().any(|(at, _)| at + JUMP_BYTES > loaded_end) {
             return Err("its vDSO has functions beyond its end".to_owned());
         }
         Ok(Self {
-            tellers,
+            functions,
             loaded_end,
             mapped_bytes: image.len(),
         })
@@ -70,7 +73,7 @@ impl Vdso {
     /// Whether a clock function already jumps beyond the loaded segments, as a patched one does.
     #[must_use]
     pub fn is_rewritten(&self, image: &[u8]) -> bool {
-        self.tellers.iter().any(|(at, _)| {
+        self.functions.iter().any(|(at, _)| {
             let Some([JUMP, far @ ..]) = image.get(*at..*at + JUMP_BYTES) else {
                 return false;
             };
@@ -97,7 +100,7 @@ impl Vdso {
     }
 }
 
-fn cut() -> String {
+fn truncated() -> String {
     "its vDSO is truncated".to_owned()
 }
 
@@ -118,16 +121,16 @@ fn long(image: &[u8], at: usize) -> Option<usize> {
 }
 
 fn loaded_end(image: &[u8]) -> Result<usize, String> {
-    let headers = long(image, 32).ok_or_else(cut)?;
-    let count = half(image, 56).ok_or_else(cut)?;
+    let headers = long(image, 32).ok_or_else(truncated)?;
+    let count = half(image, 56).ok_or_else(truncated)?;
     let mut end = 0;
     for number in 0..usize::from(count) {
         let at = headers.saturating_add(number * PROGRAM_HEADER_BYTES);
-        if word(image, at).ok_or_else(cut)? != PT_LOAD {
+        if word(image, at).ok_or_else(truncated)? != PT_LOAD {
             continue;
         }
-        let address = long(image, at + 16).ok_or_else(cut)?;
-        let bytes = long(image, at + 40).ok_or_else(cut)?;
+        let address = long(image, at + 16).ok_or_else(truncated)?;
+        let bytes = long(image, at + 40).ok_or_else(truncated)?;
         end = end.max(address.saturating_add(bytes));
     }
     // Addresses must be relative to the start, or symbol values would not be offsets into the image.
@@ -137,26 +140,28 @@ fn loaded_end(image: &[u8]) -> Result<usize, String> {
     Ok(end)
 }
 
-fn tellers(image: &[u8]) -> Result<Vec<(usize, Teller)>, String> {
-    let headers = long(image, 40).ok_or_else(cut)?;
-    let count = usize::from(half(image, 60).ok_or_else(cut)?).min(MAX_SECTIONS);
+fn clock_functions(image: &[u8]) -> Result<Vec<(usize, ClockFunction)>, String> {
+    let headers = long(image, 40).ok_or_else(truncated)?;
+    let count = usize::from(half(image, 60).ok_or_else(truncated)?).min(MAX_SECTIONS);
     let header = |number: usize| headers.saturating_add(number * SECTION_BYTES);
     let symbols = (0..count).find(|number| word(image, header(*number) + 4) == Some(SHT_DYNSYM));
     let symbols = header(symbols.ok_or("its vDSO has no symbol table")?);
-    let strings = usize::try_from(word(image, symbols + 40).ok_or_else(cut)?).unwrap_or(count);
+    let strings =
+        usize::try_from(word(image, symbols + 40).ok_or_else(truncated)?).unwrap_or(count);
     if strings >= count {
         return Err("its vDSO has no string table".to_owned());
     }
-    let names = long(image, header(strings) + 24).ok_or_else(cut)?;
-    let table = long(image, symbols + 24).ok_or_else(cut)?;
-    let entries = (long(image, symbols + 32).ok_or_else(cut)? / SYMBOL_BYTES).min(MAX_SYMBOLS);
+    let names = long(image, header(strings) + 24).ok_or_else(truncated)?;
+    let table = long(image, symbols + 24).ok_or_else(truncated)?;
+    let entries =
+        (long(image, symbols + 32).ok_or_else(truncated)? / SYMBOL_BYTES).min(MAX_SYMBOLS);
     let mut found = Vec::new();
     for number in 0..entries {
         let at = table.saturating_add(number * SYMBOL_BYTES);
-        let name = usize::try_from(word(image, at).ok_or_else(cut)?).unwrap_or(usize::MAX);
-        let value = long(image, at + 8).ok_or_else(cut)?;
-        let bytes = long(image, at + 16).ok_or_else(cut)?;
-        let Some((name, teller)) = named(image, names.saturating_add(name)) else {
+        let name = usize::try_from(word(image, at).ok_or_else(truncated)?).unwrap_or(usize::MAX);
+        let value = long(image, at + 8).ok_or_else(truncated)?;
+        let bytes = long(image, at + 16).ok_or_else(truncated)?;
+        let Some((name, function)) = named(image, names.saturating_add(name)) else {
             continue;
         };
         if value == 0 {
@@ -165,12 +170,12 @@ fn tellers(image: &[u8]) -> Result<Vec<(usize, Teller)>, String> {
         if bytes < JUMP_BYTES {
             return Err(format!("its vDSO has only {bytes} bytes for {name}"));
         }
-        found.push((value, teller));
+        found.push((value, function));
     }
     Ok(found)
 }
 
-fn named(image: &[u8], at: usize) -> Option<(&'static str, Teller)> {
+fn named(image: &[u8], at: usize) -> Option<(&'static str, ClockFunction)> {
     let rest = image.get(at..)?;
     let end = rest.iter().position(|byte| *byte == 0)?;
     let found = NAMES
@@ -215,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_are_found_under_both_names_and_told_once() {
+    fn aliased_functions_are_listed_once() {
         let image = image(&[
             ("clock_gettime", 0xaf0, 902),
             ("__vdso_clock_gettime", 0xaf0, 902),
@@ -225,11 +230,11 @@ mod tests {
         ]);
         let vdso = Vdso::parse(&image).unwrap();
         let expected = [
-            (0x810, Teller::Gettimeofday),
-            (0xac0, Teller::Time),
-            (0xaf0, Teller::Gettime),
+            (0x810, ClockFunction::Gettimeofday),
+            (0xac0, ClockFunction::Time),
+            (0xaf0, ClockFunction::Gettime),
         ];
-        assert_eq!(vdso.tellers, expected);
+        assert_eq!(vdso.functions, expected);
         assert!(!vdso.is_rewritten(&image));
         let mut rewritten = image.clone();
         rewritten[0xaf0..0xaf5].copy_from_slice(&crate::clock::code::jump(0xaf0, 0x1e40).unwrap());
@@ -241,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_such_vdso_is_refused_and_never_panics() {
+    fn malformed_images_are_refused_without_a_panic() {
         let good = image(&[("clock_gettime", 0xaf0, 902)]);
         for end in 0..good.len() {
             let _ = Vdso::parse(&good[..end]);
@@ -269,7 +274,7 @@ mod tests {
         let memory = crate::clock::memory::Memory::open(std::process::id().cast_signed()).unwrap();
         let (_, image) = memory.vdso().unwrap();
         let vdso = Vdso::parse(&image).unwrap();
-        assert!(vdso.tellers.len() >= 3, "{vdso:?}");
+        assert!(vdso.functions.len() >= 3, "{vdso:?}");
         assert!(vdso.room(512).is_ok(), "{vdso:?}");
     }
 }

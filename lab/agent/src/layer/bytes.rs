@@ -25,12 +25,12 @@ use rustix::{
 
 use super::{
     Layer,
-    gate::Work,
-    table::{Handle, Inode},
-    undo::{Old, Undo},
+    gate::IoKind,
+    table::{FuseHandle, Inode},
+    undo::{OldBytes, Undo},
     wire::{
-        Answer, FSYNC_DATA_ONLY, OPEN_DSYNC, Request, WRITE_KILL_SUIDGID, WRITE_MAX_BYTES,
-        forget_content,
+        FSYNC_DATA_ONLY, FuseReply, FuseRequest, OPEN_DSYNC, WRITE_KILL_SUIDGID, WRITE_MAX_BYTES,
+        invalidate_inode,
     },
 };
 
@@ -45,7 +45,7 @@ const SEEK_HOLE: u32 = 4;
 
 /// The effect of rolling back one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost {
+pub struct RolledBackFile {
     /// Its name in the folder.
     pub name: String,
     /// Bytes restored to their old contents.
@@ -57,38 +57,38 @@ pub struct Lost {
 }
 
 impl Layer {
-    fn file(&self, number: u64) -> Result<Arc<Handle>, Errno> {
+    fn file(&self, number: u64) -> Result<Arc<FuseHandle>, Errno> {
         self.handles().get(number)
     }
 
-    pub(super) fn open(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn open(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
         let flags = OFlags::from_bits_retain(request.u32()?);
         // Drop `O_APPEND` and `O_DIRECT`: the kernel supplies offsets. Saving old bytes needs read access.
         let fd = inode.open(flags.intersects(OFlags::WRONLY | OFlags::RDWR))?;
-        let handle = self.handles().add(Handle::file(inode, fd, flags));
-        Ok(Answer::default().open(handle))
+        let handle = self.handles().add(FuseHandle::file(inode, fd, flags));
+        Ok(FuseReply::default().open(handle))
     }
 
-    pub(super) fn opendir(&self, request: &Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn opendir(&self, request: &FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
-        let handle = Handle::Folder {
+        let handle = FuseHandle::Folder {
             inode,
             entries: std::sync::Mutex::default(),
         };
-        Ok(Answer::default().open(self.handles().add(handle)))
+        Ok(FuseReply::default().open(self.handles().add(handle)))
     }
 
-    pub(super) fn release(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn release(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let handle = request.u64()?;
         self.handles().remove(handle);
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
-    pub(super) fn readdir(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn readdir(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, offset, size) = (request.u64()?, request.u64()?, request.u32()?);
         let handle = self.file(handle)?;
-        let Handle::Folder { inode, entries } = &*handle else {
+        let FuseHandle::Folder { inode, entries } = &*handle else {
             return Err(Errno::NOTDIR);
         };
         let mut entries = entries.lock().unwrap_or_else(PoisonError::into_inner);
@@ -103,7 +103,7 @@ impl Layer {
                 entries.push((entry.ino(), kind, entry.file_name().to_bytes().to_vec()));
             }
         }
-        let mut answer = Answer::default();
+        let mut answer = FuseReply::default();
         let from = usize::try_from(offset).map_err(|_| Errno::INVAL)?;
         for (at, (ino, kind, name)) in entries.iter().enumerate().skip(from) {
             if !answer.add_entry(size as usize, *ino, at as u64 + 1, *kind, name) {
@@ -113,13 +113,13 @@ impl Layer {
         Ok(answer)
     }
 
-    pub(super) fn read(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn read(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, offset, size) = (request.u64()?, request.u64()?, request.u32()?);
         let handle = self.file(handle)?;
-        let Handle::File { inode, fd, .. } = &*handle else {
+        let FuseHandle::File { inode, fd, .. } = &*handle else {
             return Err(Errno::ISDIR);
         };
-        self.gate.pass(Work::Read, inode.ours)?;
+        self.gate.pass(IoKind::Read, inode.ours)?;
         let mut buffer = vec![0; (size as usize).min(WRITE_MAX_BYTES)];
         let mut count = 0;
         while count < buffer.len() {
@@ -131,33 +131,33 @@ impl Layer {
             }
         }
         buffer.truncate(count);
-        Ok(Answer(buffer))
+        Ok(FuseReply(buffer))
     }
 
-    pub(super) fn write(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn write(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, offset, size) = (request.u64()?, request.u64()?, request.u32()?);
         let (how, _lock_owner) = (request.u32()?, request.u64()?);
         let (flags, _padding) = (request.u32()?, request.u32()?);
         let data = request.bytes(size as usize)?;
         let handle = self.file(handle)?;
-        let Handle::File { inode, fd, .. } = &*handle else {
+        let FuseHandle::File { inode, fd, .. } = &*handle else {
             return Err(Errno::ISDIR);
         };
-        let at_once = flags & OPEN_DSYNC != 0;
-        self.gate.pass(Work::Write, inode.ours)?;
+        let synchronous = flags & OPEN_DSYNC != 0;
+        self.gate.pass(IoKind::Write, inode.ours)?;
         if how & WRITE_KILL_SUIDGID != 0 {
-            self.take_rights_away(request.node)?;
+            self.clear_setid_bits(request.node)?;
         }
         // If the sync part fails, the data is still written, but is not durable.
-        let refused = at_once.then(|| self.gate.pass(Work::Sync, inode.ours).err());
+        let refused = synchronous.then(|| self.gate.pass(IoKind::Sync, inode.ours).err());
         let refused = refused.flatten();
-        let at_once = at_once && refused.is_none();
+        let synchronous = synchronous && refused.is_none();
         let mut undo = inode.undo();
         let (from, to) = (offset, offset + u64::from(size));
-        if !at_once {
+        if !synchronous {
             self.keep(inode, &mut undo, from, to)?;
         }
-        let sync = if at_once {
+        let sync = if synchronous {
             ReadWriteFlags::DSYNC
         } else {
             ReadWriteFlags::empty()
@@ -176,26 +176,26 @@ impl Layer {
                 Err(error) => return Err(error),
             }
         }
-        if at_once {
+        if synchronous {
             inode.change(&mut undo, |undo| {
                 if let Some(undo) = undo {
-                    undo.settle(from, to);
+                    undo.record_sync_write(from, to);
                 }
             });
         }
         match refused {
             Some(error) => Err(error),
-            None => Ok(Answer::default().u32(size).u32(0)),
+            None => Ok(FuseReply::default().u32(size).u32(0)),
         }
     }
 
-    pub(super) fn fsync(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn fsync(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, flags) = (request.u64()?, request.u32()?);
         let handle = self.file(handle)?;
-        let Handle::File { inode, fd, .. } = &*handle else {
+        let FuseHandle::File { inode, fd, .. } = &*handle else {
             return Err(Errno::ISDIR);
         };
-        self.gate.pass(Work::Sync, inode.ours)?;
+        self.gate.pass(IoKind::Sync, inode.ours)?;
         let mut undo = inode.undo();
         if flags & FSYNC_DATA_ONLY != 0 {
             fdatasync(fd)?;
@@ -203,20 +203,20 @@ impl Layer {
             fsync(fd)?;
         }
         inode.change(&mut undo, |undo| *undo = None);
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
-    pub(super) fn fsyncdir(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn fsyncdir(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let handle = self.file(request.u64()?)?;
-        let Handle::Folder { inode, .. } = &*handle else {
+        let FuseHandle::Folder { inode, .. } = &*handle else {
             return Err(Errno::NOTDIR);
         };
-        self.gate.pass(Work::Sync, inode.ours)?;
+        self.gate.pass(IoKind::Sync, inode.ours)?;
         fsync(inode.open(false)?)?;
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
-    pub(super) fn fallocate(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn fallocate(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, offset, length) = (request.u64()?, request.u64()?, request.u64()?);
         let mode = FallocateFlags::from_bits(request.u32()?).ok_or(Errno::OPNOTSUPP)?;
         let known =
@@ -225,42 +225,45 @@ impl Layer {
             return Err(Errno::OPNOTSUPP);
         }
         let handle = self.file(handle)?;
-        let Handle::File {
-            inode, fd, at_once, ..
+        let FuseHandle::File {
+            inode,
+            fd,
+            at_once: synchronous,
+            ..
         } = &*handle
         else {
             return Err(Errno::ISDIR);
         };
-        self.gate.pass(Work::Write, inode.ours)?;
-        let refused = at_once.then(|| self.gate.pass(Work::Sync, inode.ours).err());
+        self.gate.pass(IoKind::Write, inode.ours)?;
+        let refused = synchronous.then(|| self.gate.pass(IoKind::Sync, inode.ours).err());
         let refused = refused.flatten();
         // As on ext4 and xfs, allocation with `O_DSYNC` is durable. Raft relies on this for new segments.
-        let at_once = *at_once && refused.is_none();
+        let synchronous = *synchronous && refused.is_none();
         let mut undo = inode.undo();
         let changes = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
         let end = offset.checked_add(length).ok_or(Errno::FBIG)?;
         let end = if changes { end } else { offset };
-        if !at_once {
+        if !synchronous {
             self.keep(inode, &mut undo, offset, end)?;
         }
         fallocate(fd, mode, offset, length)?;
-        if at_once {
+        if synchronous {
             fdatasync(fd)?;
             let length = inode.stat()?.st_size.cast_unsigned();
             inode.change(&mut undo, |undo| {
                 if let Some(undo) = undo {
-                    undo.settle(offset, end.min(length));
-                    undo.reach(length);
+                    undo.record_sync_write(offset, end.min(length));
+                    undo.extend_durable(length);
                 }
             });
         }
-        refused.map_or(Ok(Answer::default()), Err)
+        refused.map_or(Ok(FuseReply::default()), Err)
     }
 
-    pub(super) fn lseek(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn lseek(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (handle, offset, whence) = (request.u64()?, request.u64()?, request.u32()?);
         let handle = self.file(handle)?;
-        let Handle::File { fd, .. } = &*handle else {
+        let FuseHandle::File { fd, .. } = &*handle else {
             return Err(Errno::ISDIR);
         };
         let to = match whence {
@@ -268,7 +271,7 @@ impl Layer {
             SEEK_HOLE => SeekFrom::Hole(offset),
             _ => return Err(Errno::INVAL),
         };
-        Ok(Answer::default().u64(seek(fd, to)?))
+        Ok(FuseReply::default().u64(seek(fd, to)?))
     }
 
     pub(super) fn resize(&self, inode: &Inode, length: u64) -> Result<(), Errno> {
@@ -307,7 +310,7 @@ impl Layer {
             read_up_to(&fd, &mut old, from)?;
             inode.change(undo, |undo| {
                 if let Some(undo) = undo {
-                    undo.keep(from, Old::Bytes(old));
+                    undo.keep(from, OldBytes::Bytes(old));
                 }
             });
         }
@@ -339,14 +342,14 @@ impl Layer {
     }
 
     /// Rolls back all unsynced changes and returns them, sorted by file name. All writers must have exited.
-    pub(super) fn lose(&self) -> Result<Vec<Lost>, Errno> {
+    pub(super) fn lose(&self) -> Result<Vec<RolledBackFile>, Errno> {
         let all = self.table().all();
         let (mut lost, mut changed) = (Vec::new(), Vec::new());
         for inode in &all {
             let mut held = inode.undo();
             if let Some(undo) = held.as_ref()
                 && inode.stat()?.st_nlink > 0
-                && let Some(one) = self.go_back(inode, undo)?
+                && let Some(one) = self.roll_back(inode, undo)?
             {
                 lost.push(one);
                 changed.push(inode.node);
@@ -356,20 +359,20 @@ impl Layer {
         self.table().tidy();
         // Hold no lock here: the kernel may write back pages before it invalidates them.
         for node in changed {
-            self.say(&forget_content(node));
+            self.notify(&invalidate_inode(node));
         }
         lost.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(lost)
     }
 
     /// Rolls back one file. Returns `None` if it was unchanged.
-    fn go_back(&self, inode: &Inode, undo: &Undo) -> Result<Option<Lost>, Errno> {
+    fn roll_back(&self, inode: &Inode, undo: &Undo) -> Result<Option<RolledBackFile>, Errno> {
         let fd = inode.open(true)?;
         let length = inode.stat()?.st_size;
         for (at, old) in undo.old() {
             match old {
-                Old::Bytes(bytes) => write_all(&fd, bytes, at)?,
-                Old::Zeros(count) => {
+                OldBytes::Bytes(bytes) => write_all(&fd, bytes, at)?,
+                OldBytes::Zeros(count) => {
                     let mut at = at;
                     let end = at + count;
                     while at < end {
@@ -382,7 +385,7 @@ impl Layer {
         }
         ftruncate(&fd, undo.durable_bytes())?;
         fsync(&fd)?;
-        let lost = Lost {
+        let lost = RolledBackFile {
             name: inode.name(&self.folder),
             put_back_bytes: undo.old_bytes(),
             cut_off_bytes: length - undo.durable_bytes().cast_signed(),

@@ -20,34 +20,35 @@ use std::{
     time::Duration,
 };
 
-use super::{Layer, gate::Rule};
+use super::{Layer, gate::IoErrorRule};
 
 /// Timeout for a reply. It is long because `lose` writes old bytes back.
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
 /// Timeout for a client to send its command.
-const QUESTION_LIMIT: Duration = Duration::from_secs(5);
-const QUESTION_BYTES: u64 = 1024;
+const COMMAND_LIMIT: Duration = Duration::from_secs(5);
+const COMMAND_BYTES: u64 = 1024;
 const ANSWER_BYTES: u64 = 4 << 20;
 
 /// The path `FOLDER.layer/NAME`.
-pub fn beside(folder: &Path, name: &str) -> PathBuf {
+pub fn state_path(folder: &Path, name: &str) -> PathBuf {
     let mut whole = folder.as_os_str().to_owned();
     whole.push(".layer");
     Path::new(&whole).join(name)
 }
 
 /// Sends a command to the folder's layer and returns the reply after `ok`.
-pub fn ask(folder: &Path, words: &str) -> io::Result<String> {
-    let mut stream = UnixStream::connect(beside(folder, "control"))?;
+pub fn send_command(folder: &Path, words: &str) -> io::Result<String> {
+    let mut stream = UnixStream::connect(state_path(folder, "control"))?;
     stream.set_read_timeout(Some(ANSWER_LIMIT))?;
     stream.write_all(format!("{words}\n").as_bytes())?;
-    let mut said = String::new();
-    stream.take(ANSWER_BYTES).read_to_string(&mut said)?;
-    match said.strip_prefix("ok\n") {
+    let mut reply = String::new();
+    stream.take(ANSWER_BYTES).read_to_string(&mut reply)?;
+    match reply.strip_prefix("ok\n") {
         Some(rest) => Ok(rest.to_owned()),
         None => Err(io::Error::other(
-            said.strip_prefix("error ")
-                .unwrap_or(&said)
+            reply
+                .strip_prefix("error ")
+                .unwrap_or(&reply)
                 .trim()
                 .to_owned(),
         )),
@@ -55,13 +56,13 @@ pub fn ask(folder: &Path, words: &str) -> io::Result<String> {
 }
 
 /// `layer-tell FOLDER WORD...`: sends a command and prints the reply.
-pub fn main_tell(arguments: &[String]) -> ExitCode {
+pub fn main_control(arguments: &[String]) -> ExitCode {
     let [folder, words @ ..] = arguments else {
         return ExitCode::FAILURE;
     };
-    match ask(Path::new(folder), &words.join(" ")) {
-        Ok(said) => {
-            print!("{said}");
+    match send_command(Path::new(folder), &words.join(" ")) {
+        Ok(reply) => {
+            print!("{reply}");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -78,43 +79,43 @@ impl Layer {
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 // Ignore clients that disconnect.
-                let _ = layer.hear(&stream);
+                let _ = layer.serve_control(&stream);
             }
         });
     }
 
-    fn hear(&self, mut stream: &UnixStream) -> io::Result<()> {
-        stream.set_read_timeout(Some(QUESTION_LIMIT))?;
+    fn serve_control(&self, mut stream: &UnixStream) -> io::Result<()> {
+        stream.set_read_timeout(Some(COMMAND_LIMIT))?;
         let mut line = String::new();
-        BufReader::new(stream.take(QUESTION_BYTES)).read_line(&mut line)?;
+        BufReader::new(stream.take(COMMAND_BYTES)).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
-        let said = match self.obey(&words) {
-            Ok(said) => format!("ok\n{said}"),
+        let reply = match self.execute(&words) {
+            Ok(reply) => format!("ok\n{reply}"),
             Err(why) => format!("error {why}\n"),
         };
-        stream.write_all(said.as_bytes())
+        stream.write_all(reply.as_bytes())
     }
 
-    fn obey(&self, words: &[&str]) -> Result<String, String> {
+    fn execute(&self, words: &[&str]) -> Result<String, String> {
         match words {
-            ["look"] => Ok(self.look()),
+            ["look"] => Ok(self.status()),
             ["refuse", rule @ ..] => {
-                let rule = Rule::parse(rule).ok_or("invalid rule")?;
+                let rule = IoErrorRule::parse(rule).ok_or("invalid rule")?;
                 self.gate.set(Some(rule));
                 Ok(String::new())
             }
             ["pass"] => {
                 self.gate.set(None);
-                Ok(self.look())
+                Ok(self.status())
             }
             ["lose"] => {
                 self.wait_for_writers()?;
                 let lost = self.lose().map_err(|error| error.to_string())?;
-                let mut said = String::new();
+                let mut reply = String::new();
                 for one in lost {
                     // Writing to a String cannot fail.
                     let _ = writeln!(
-                        said,
+                        reply,
                         "lost {} {} {} {}",
                         one.name.replace(char::is_whitespace, "?"),
                         one.put_back_bytes,
@@ -122,16 +123,16 @@ impl Layer {
                         one.length_bytes
                     );
                 }
-                Ok(said + &self.look())
+                Ok(reply + &self.status())
             }
             _ => Err("the commands are look, refuse, pass and lose".to_owned()),
         }
     }
 
-    fn look(&self) -> String {
+    fn status(&self) -> String {
         format!(
             "{}unsynced {}\ngiven-up {}\n",
-            self.gate.tell(),
+            self.gate.status(),
             self.unsynced(),
             self.given_up.load(Ordering::Relaxed)
         )

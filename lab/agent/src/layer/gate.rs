@@ -15,7 +15,7 @@ use rustix::io::Errno;
 use crate::random::mix;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Work {
+pub enum IoKind {
     Read,
     /// Writing bytes, and changing a file's length or what is allocated to it.
     Write,
@@ -23,7 +23,7 @@ pub enum Work {
     Sync,
 }
 
-impl Work {
+impl IoKind {
     const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Sync];
 
     const fn word(self) -> &'static str {
@@ -34,7 +34,7 @@ impl Work {
         }
     }
 
-    const fn place(self) -> usize {
+    const fn index(self) -> usize {
         match self {
             Self::Read => 0,
             Self::Write => 1,
@@ -52,14 +52,14 @@ const ERRORS: [(&str, Errno); 4] = [
 
 /// Which kinds of I/O fail, how often, and with which errno.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rule {
+pub struct IoErrorRule {
     errno: Errno,
-    /// Indexed by [`Work::place`].
+    /// Indexed by [`IoKind::index`].
     fails: [bool; 3],
     share_percent: u64,
 }
 
-impl Rule {
+impl IoErrorRule {
     /// Reads `EIO read+sync 30`: an error, `read`, `write`, `sync` joined by `+` or `all`, and percent.
     pub fn parse(words: &[&str]) -> Option<Self> {
         let [errno, works, share] = words else {
@@ -68,8 +68,8 @@ impl Rule {
         let errno = ERRORS.iter().find(|(name, _)| name == errno)?.1;
         let mut fails = [*works == "all"; 3];
         for word in works.split('+').filter(|word| *word != "all") {
-            let work = Work::ALL.into_iter().find(|work| work.word() == word)?;
-            fails[work.place()] = true;
+            let work = IoKind::ALL.into_iter().find(|work| work.word() == word)?;
+            fails[work.index()] = true;
         }
         let share_percent = share
             .parse()
@@ -83,13 +83,13 @@ impl Rule {
     }
 }
 
-impl fmt::Display for Rule {
+impl fmt::Display for IoErrorRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = ERRORS.iter().find(|(_, errno)| *errno == self.errno);
-        let works = Work::ALL
+        let works = IoKind::ALL
             .into_iter()
-            .filter(|work| self.fails[work.place()]);
-        let works: Vec<_> = works.map(Work::word).collect();
+            .filter(|work| self.fails[work.index()]);
+        let works: Vec<_> = works.map(IoKind::word).collect();
         write!(
             f,
             "{} {} {}",
@@ -103,16 +103,16 @@ impl fmt::Display for Rule {
 /// Decides for each I/O request whether it fails.
 #[derive(Debug, Default)]
 pub struct Gate {
-    rule: Mutex<Option<Rule>>,
+    rule: Mutex<Option<IoErrorRule>>,
     draws: AtomicU64,
-    /// Failures since the rule was set, indexed by [`Work::place`].
+    /// Failures since the rule was set, indexed by [`IoKind::index`].
     refused: [AtomicU64; 3],
     refused_ours: AtomicU64,
 }
 
 impl Gate {
     /// Sets or clears the rule. Setting one resets the counters.
-    pub fn set(&self, rule: Option<Rule>) {
+    pub fn set(&self, rule: Option<IoErrorRule>) {
         let mut held = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
         if rule.is_some() {
             self.refused_ours.store(0, Ordering::Relaxed);
@@ -124,9 +124,9 @@ impl Gate {
     }
 
     /// Returns the error to inject, if any. `ours` marks a file of the harness.
-    pub fn pass(&self, work: Work, ours: bool) -> Result<(), Errno> {
+    pub fn pass(&self, work: IoKind, ours: bool) -> Result<(), Errno> {
         let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(rule) = rule.as_ref().filter(|rule| rule.fails[work.place()]) else {
+        let Some(rule) = rule.as_ref().filter(|rule| rule.fails[work.index()]) else {
             return Ok(());
         };
         let draw = mix(self.draws.fetch_add(1, Ordering::Relaxed));
@@ -136,7 +136,7 @@ impl Gate {
         let count = if ours {
             &self.refused_ours
         } else {
-            &self.refused[work.place()]
+            &self.refused[work.index()]
         };
         count.fetch_add(1, Ordering::Relaxed);
         Err(rule.errno)
@@ -144,9 +144,11 @@ impl Gate {
 
     /// `rule EIO write+sync 100` or `rule none`, and `refused READS WRITES SYNCS` of the system since it was
     /// set.
-    pub fn tell(&self) -> String {
+    pub fn status(&self) -> String {
         let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
-        let rule = rule.as_ref().map_or("none".to_owned(), Rule::to_string);
+        let rule = rule
+            .as_ref()
+            .map_or("none".to_owned(), IoErrorRule::to_string);
         let [reads, writes, syncs] = &self.refused;
         let number = |count: &AtomicU64| count.load(Ordering::Relaxed);
         format!(
@@ -170,11 +172,11 @@ mod tests {
             "EROFS read+sync 50",
         ] {
             let words: Vec<&str> = text.split(' ').collect();
-            assert_eq!(Rule::parse(&words).unwrap().to_string(), text);
+            assert_eq!(IoErrorRule::parse(&words).unwrap().to_string(), text);
         }
         assert_eq!(
-            Rule::parse(&["EIO", "all", "100"]),
-            Rule::parse(&["EIO", "sync+read+write", "100"])
+            IoErrorRule::parse(&["EIO", "all", "100"]),
+            IoErrorRule::parse(&["EIO", "sync+read+write", "100"])
         );
         for bad in [
             &["EIO", "all"][..],
@@ -184,24 +186,28 @@ mod tests {
             &["EIO", "all", "0"],
             &["EIO", "all", "101"],
         ] {
-            assert_eq!(Rule::parse(bad), None, "{bad:?}");
+            assert_eq!(IoErrorRule::parse(bad), None, "{bad:?}");
         }
     }
 
     #[test]
-    fn what_fails_is_what_was_asked_for_in_its_share() {
+    fn requested_io_fails_at_the_requested_rate() {
         let gate = Gate::default();
-        assert_eq!(gate.pass(Work::Write, false), Ok(()));
-        gate.set(Rule::parse(&["EIO", "write", "100"]));
-        assert_eq!(gate.pass(Work::Write, false), Err(Errno::IO));
-        assert_eq!(gate.pass(Work::Write, true), Err(Errno::IO));
-        assert_eq!(gate.pass(Work::Read, false), Ok(()));
-        assert_eq!(gate.tell(), "rule EIO write 100\nrefused 0 1 0\n");
-        gate.set(Rule::parse(&["ENOSPC", "sync", "30"]));
-        let failed = (0..10_000).filter(|_| gate.pass(Work::Sync, false).is_err());
-        assert!((2_800..3_200).contains(&failed.count()), "{}", gate.tell());
+        assert_eq!(gate.pass(IoKind::Write, false), Ok(()));
+        gate.set(IoErrorRule::parse(&["EIO", "write", "100"]));
+        assert_eq!(gate.pass(IoKind::Write, false), Err(Errno::IO));
+        assert_eq!(gate.pass(IoKind::Write, true), Err(Errno::IO));
+        assert_eq!(gate.pass(IoKind::Read, false), Ok(()));
+        assert_eq!(gate.status(), "rule EIO write 100\nrefused 0 1 0\n");
+        gate.set(IoErrorRule::parse(&["ENOSPC", "sync", "30"]));
+        let failed = (0..10_000).filter(|_| gate.pass(IoKind::Sync, false).is_err());
+        assert!(
+            (2_800..3_200).contains(&failed.count()),
+            "{}",
+            gate.status()
+        );
         gate.set(None);
-        assert_eq!(gate.pass(Work::Sync, false), Ok(()));
-        assert!(gate.tell().starts_with("rule none\nrefused 0 0 "));
+        assert_eq!(gate.pass(IoKind::Sync, false), Ok(()));
+        assert!(gate.status().starts_with("rule none\nrefused 0 0 "));
     }
 }

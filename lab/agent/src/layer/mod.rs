@@ -36,7 +36,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
 };
 
-pub use control::main_tell;
+pub use control::main_control;
 pub use mount::{main_mount, main_serve};
 use rustix::{
     fs::AtFlags,
@@ -45,8 +45,8 @@ use rustix::{
 
 use self::{
     gate::Gate,
-    table::{Handles, Table},
-    wire::{Answer, Op, REQUEST_BYTES, Request, answer_head},
+    table::{Handles, InodeTable},
+    wire::{FuseOpcode, FuseReply, FuseRequest, REQUEST_BYTES, answer_head},
 };
 
 /// The subcommand that mounts a layer over a folder, unless one is running.
@@ -61,7 +61,7 @@ struct Layer {
     /// The open `/dev/fuse`.
     channel: OwnedFd,
     gate: Gate,
-    table: Mutex<Table>,
+    table: Mutex<InodeTable>,
     handles: Mutex<Handles>,
     /// How often a file's rollback data exceeded the memory limit, so that its changes count as durable.
     given_up: AtomicU64,
@@ -73,14 +73,14 @@ impl Layer {
             folder,
             channel,
             gate: Gate::default(),
-            table: Mutex::new(Table::new(root)?),
+            table: Mutex::new(InodeTable::new(root)?),
             handles: Mutex::default(),
             given_up: AtomicU64::new(0),
         })
     }
 
     /// Hold this lock only briefly.
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, InodeTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -95,7 +95,7 @@ impl Layer {
         loop {
             match read(&self.channel, &mut buffer[..]) {
                 Ok(count) => {
-                    if let Some(request) = Request::parse(&buffer[..count]) {
+                    if let Some(request) = FuseRequest::parse(&buffer[..count]) {
                         self.serve(request);
                     }
                 }
@@ -107,25 +107,25 @@ impl Layer {
         }
     }
 
-    fn serve(&self, mut request: Request<'_>) {
+    fn serve(&self, mut request: FuseRequest<'_>) {
         let unique = request.unique;
         let answer = match request.op {
-            Op::Forget => {
+            FuseOpcode::Forget => {
                 if let Ok(times) = request.u64() {
                     self.table().forget(request.node, times);
                 }
                 return;
             }
-            Op::BatchForget => {
+            FuseOpcode::BatchForget => {
                 let _ = self.forget_many(&mut request);
                 return;
             }
             // The interrupted request completes and is answered as usual.
-            Op::Interrupt => return,
+            FuseOpcode::Interrupt => return,
             _ => self.answer(&mut request),
         };
         let (errno, own) = match answer {
-            Ok(Answer(own)) => (None, own),
+            Ok(FuseReply(own)) => (None, own),
             Err(errno) => (Some(errno), Vec::new()),
         };
         let head = answer_head(unique, errno, own.len());
@@ -133,43 +133,46 @@ impl Layer {
         let _ = writev(&self.channel, &[IoSlice::new(&head), IoSlice::new(&own)]);
     }
 
-    fn answer(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    fn answer(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         match request.op {
-            Op::Init => wire::init(request),
-            Op::Lookup => self.lookup(request),
-            Op::Getattr => self.getattr(request),
-            Op::Setattr => self.setattr(request),
-            Op::Readlink => self.readlink(request),
-            Op::Symlink => self.symlink(request),
-            Op::Mknod => self.mknod(request),
-            Op::Mkdir => self.mkdir(request),
-            Op::Unlink => self.unlink(request, AtFlags::empty()),
-            Op::Rmdir => self.unlink(request, AtFlags::REMOVEDIR),
-            Op::Rename => self.rename(request, false),
-            Op::Rename2 => self.rename(request, true),
-            Op::Link => self.link(request),
-            Op::Create => self.create(request),
-            Op::Open => self.open(request),
-            Op::Opendir => self.opendir(request),
-            Op::Read => self.read(request),
-            Op::Write => self.write(request),
-            Op::Readdir => self.readdir(request),
-            Op::Release | Op::Releasedir => self.release(request),
-            Op::Fsync => self.fsync(request),
-            Op::Fsyncdir => self.fsyncdir(request),
-            Op::Fallocate => self.fallocate(request),
-            Op::Lseek => self.lseek(request),
-            Op::Statfs => self.statfs(),
-            Op::Setxattr => self.setxattr(request),
-            Op::Getxattr => self.getxattr(request, true),
-            Op::Listxattr => self.getxattr(request, false),
-            Op::Removexattr => self.removexattr(request),
-            Op::Flush | Op::Destroy => Ok(Answer::default()),
-            Op::Forget | Op::BatchForget | Op::Interrupt | Op::Other => Err(Errno::NOSYS),
+            FuseOpcode::Init => wire::init(request),
+            FuseOpcode::Lookup => self.lookup(request),
+            FuseOpcode::Getattr => self.getattr(request),
+            FuseOpcode::Setattr => self.setattr(request),
+            FuseOpcode::Readlink => self.readlink(request),
+            FuseOpcode::Symlink => self.symlink(request),
+            FuseOpcode::Mknod => self.mknod(request),
+            FuseOpcode::Mkdir => self.mkdir(request),
+            FuseOpcode::Unlink => self.unlink(request, AtFlags::empty()),
+            FuseOpcode::Rmdir => self.unlink(request, AtFlags::REMOVEDIR),
+            FuseOpcode::Rename => self.rename(request, false),
+            FuseOpcode::Rename2 => self.rename(request, true),
+            FuseOpcode::Link => self.link(request),
+            FuseOpcode::Create => self.create(request),
+            FuseOpcode::Open => self.open(request),
+            FuseOpcode::Opendir => self.opendir(request),
+            FuseOpcode::Read => self.read(request),
+            FuseOpcode::Write => self.write(request),
+            FuseOpcode::Readdir => self.readdir(request),
+            FuseOpcode::Release | FuseOpcode::Releasedir => self.release(request),
+            FuseOpcode::Fsync => self.fsync(request),
+            FuseOpcode::Fsyncdir => self.fsyncdir(request),
+            FuseOpcode::Fallocate => self.fallocate(request),
+            FuseOpcode::Lseek => self.lseek(request),
+            FuseOpcode::Statfs => self.statfs(),
+            FuseOpcode::Setxattr => self.setxattr(request),
+            FuseOpcode::Getxattr => self.getxattr(request, true),
+            FuseOpcode::Listxattr => self.getxattr(request, false),
+            FuseOpcode::Removexattr => self.removexattr(request),
+            FuseOpcode::Flush | FuseOpcode::Destroy => Ok(FuseReply::default()),
+            FuseOpcode::Forget
+            | FuseOpcode::BatchForget
+            | FuseOpcode::Interrupt
+            | FuseOpcode::Other => Err(Errno::NOSYS),
         }
     }
 
-    fn forget_many(&self, request: &mut Request<'_>) -> Result<(), Errno> {
+    fn forget_many(&self, request: &mut FuseRequest<'_>) -> Result<(), Errno> {
         let (count, _padding) = (request.u32()?, request.u32()?);
         for _ in 0..count {
             let (node, times) = (request.u64()?, request.u64()?);
@@ -179,7 +182,7 @@ impl Layer {
     }
 
     /// Sends a FUSE notification.
-    fn say(&self, message: &[u8]) {
+    fn notify(&self, message: &[u8]) {
         // Fails if the kernel has already forgotten the inode.
         let _ = write(&self.channel, message);
     }

@@ -28,7 +28,7 @@ use rustix::{
 
 use super::{
     Layer, SERVE,
-    control::{ask, beside},
+    control::{send_command, state_path},
 };
 use crate::node::OWN_BINARY;
 
@@ -38,7 +38,7 @@ const DEVICE: &str = "/dev/fuse";
 /// How many requests are worked on at a time.
 const WORKERS: usize = 8;
 /// Timeout for a new layer to respond.
-const BEGIN_LIMIT: Duration = Duration::from_secs(15);
+const START_LIMIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(10);
 /// Maximum number of stacked stale mounts to remove.
 const DEAD_MAX: usize = 16;
@@ -58,36 +58,36 @@ pub fn main_mount(arguments: &[String]) -> ExitCode {
 }
 
 fn make(folder: &Path) -> io::Result<()> {
-    let own = beside(folder, "");
+    let own = state_path(folder, "");
     DirBuilder::new().recursive(true).mode(0o700).create(own)?;
-    let lock = File::create(beside(folder, "lock"))?;
+    let lock = File::create(state_path(folder, "lock"))?;
     flock(&lock, FlockOperation::LockExclusive)?;
     for _ in 0..DEAD_MAX {
         if !is_mounted(folder)? {
             break;
         }
-        if ask(folder, "look").is_ok() {
+        if send_command(folder, "look").is_ok() {
             return Ok(());
         }
         // A stale mount: its server has exited, and files open on it are unusable.
         unmount(folder, UnmountFlags::DETACH)?;
     }
-    let said = beside(folder, "said");
+    let stderr_path = state_path(folder, "said");
     let mut child = Command::new(OWN_BINARY)
         .arg(SERVE)
         .arg(folder)
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(File::create(&said)?)
+        .stderr(File::create(&stderr_path)?)
         .spawn()?;
-    let give_up = Instant::now() + BEGIN_LIMIT;
+    let give_up = Instant::now() + START_LIMIT;
     loop {
-        if is_mounted(folder)? && ask(folder, "look").is_ok() {
+        if is_mounted(folder)? && send_command(folder, "look").is_ok() {
             return Ok(());
         }
         if child.try_wait()?.is_some() {
-            let why = fs::read_to_string(&said).unwrap_or_default();
+            let why = fs::read_to_string(&stderr_path).unwrap_or_default();
             return Err(io::Error::other(why.trim().to_owned()));
         }
         if Instant::now() >= give_up {
@@ -154,7 +154,7 @@ fn serve(folder: PathBuf) -> io::Result<()> {
         .map_err(|error| io::Error::new(error.kind(), format!("{DEVICE}: {error}")))?;
     let path = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let root = open(&folder, path, Mode::empty())?;
-    let control = beside(&folder, "control");
+    let control = state_path(&folder, "control");
     match fs::remove_file(&control) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}

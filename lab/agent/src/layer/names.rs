@@ -23,9 +23,9 @@ use rustix::{
 
 use super::{
     Layer,
-    gate::Work,
-    table::Handle,
-    wire::{Answer, ROOT, Request, decode_device},
+    gate::IoKind,
+    table::FuseHandle,
+    wire::{FuseReply, FuseRequest, ROOT, decode_device},
 };
 
 /// The `FATTR_*` bits of linux/fuse.h.
@@ -61,16 +61,16 @@ impl Layer {
         Ok((inode.node, stat))
     }
 
-    pub(super) fn lookup(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn lookup(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (node, stat) = self.find(request.node, request.name()?)?;
-        Ok(Answer::entry(node, &stat))
+        Ok(FuseReply::entry(node, &stat))
     }
 
-    pub(super) fn getattr(&self, request: &Request<'_>) -> Result<Answer, Errno> {
-        Ok(Answer::stat(&self.table().get(request.node)?.stat()?))
+    pub(super) fn getattr(&self, request: &FuseRequest<'_>) -> Result<FuseReply, Errno> {
+        Ok(FuseReply::stat(&self.table().get(request.node)?.stat()?))
     }
 
-    pub(super) fn setattr(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn setattr(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
         let valid = request.u32()?;
         let (_, _handle) = (request.u32()?, request.u64()?);
@@ -83,7 +83,7 @@ impl Layer {
         let (uid, gid) = (request.u32()?, request.u32()?);
         let is = |what: u32| valid & what != 0;
         if is(SET_SIZE) {
-            self.gate.pass(Work::Write, inode.ours)?;
+            self.gate.pass(IoKind::Write, inode.ours)?;
             self.resize(&inode, size)?;
         }
         if is(SET_UID) || is(SET_GID) {
@@ -109,40 +109,42 @@ impl Layer {
             };
             utimensat(CWD, inode.link(), &times, AtFlags::empty())?;
         }
-        Ok(Answer::stat(&inode.stat()?))
+        Ok(FuseReply::stat(&inode.stat()?))
     }
 
-    pub(super) fn readlink(&self, request: &Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn readlink(&self, request: &FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
-        Ok(Answer(readlinkat(&inode.fd, "", Vec::new())?.into_bytes()))
+        Ok(FuseReply(
+            readlinkat(&inode.fd, "", Vec::new())?.into_bytes(),
+        ))
     }
 
     /// Makes the caller the owner of a new file. In a setgid directory, the file keeps the inherited group.
-    fn give_to(&self, request: &Request<'_>, name: &[u8]) -> Result<(), Errno> {
+    fn set_owner(&self, request: &FuseRequest<'_>, name: &[u8]) -> Result<(), Errno> {
         if request.uid == 0 && request.gid == 0 {
             return Ok(());
         }
         let parent = self.table().get(request.node)?;
-        let hands_on = parent.stat()?.st_mode & 0o2000 != 0;
-        let gid = (!hands_on).then(|| Gid::from_raw(request.gid));
+        let is_setgid = parent.stat()?.st_mode & 0o2000 != 0;
+        let gid = (!is_setgid).then(|| Gid::from_raw(request.gid));
         let uid = Some(Uid::from_raw(request.uid));
         chownat(&parent.fd, os(name), uid, gid, AtFlags::SYMLINK_NOFOLLOW)
     }
 
-    fn made(&self, request: &Request<'_>, name: &[u8]) -> Result<Answer, Errno> {
-        self.give_to(request, name)?;
+    fn made(&self, request: &FuseRequest<'_>, name: &[u8]) -> Result<FuseReply, Errno> {
+        self.set_owner(request, name)?;
         let (node, stat) = self.find(request.node, name)?;
-        Ok(Answer::entry(node, &stat))
+        Ok(FuseReply::entry(node, &stat))
     }
 
-    pub(super) fn symlink(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn symlink(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (name, target) = (request.name()?, request.name()?);
         let parent = self.table().get(request.node)?;
         symlinkat(os(target), &parent.fd, os(name))?;
         self.made(request, name)
     }
 
-    pub(super) fn mknod(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn mknod(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (mode, device) = (request.u32()?, request.u32()?);
         let _umask_and_padding = request.u64()?;
         let name = request.name()?;
@@ -153,7 +155,7 @@ impl Layer {
         self.made(request, name)
     }
 
-    pub(super) fn mkdir(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn mkdir(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (mode, _umask) = (request.u32()?, request.u32()?);
         let name = request.name()?;
         let parent = self.table().get(request.node)?;
@@ -161,13 +163,21 @@ impl Layer {
         self.made(request, name)
     }
 
-    pub(super) fn unlink(&self, request: &mut Request<'_>, at: AtFlags) -> Result<Answer, Errno> {
+    pub(super) fn unlink(
+        &self,
+        request: &mut FuseRequest<'_>,
+        at: AtFlags,
+    ) -> Result<FuseReply, Errno> {
         let parent = self.table().get(request.node)?;
         unlinkat(&parent.fd, os(request.name()?), at)?;
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
-    pub(super) fn rename(&self, request: &mut Request<'_>, flags: bool) -> Result<Answer, Errno> {
+    pub(super) fn rename(
+        &self,
+        request: &mut FuseRequest<'_>,
+        flags: bool,
+    ) -> Result<FuseReply, Errno> {
         let to = self.table().get(request.u64()?)?;
         let flags = if flags {
             let bits = request.u32()?;
@@ -179,20 +189,20 @@ impl Layer {
         let from = self.table().get(request.node)?;
         let (old, new) = (request.name()?, request.name()?);
         renameat_with(&from.fd, os(old), &to.fd, os(new), flags)?;
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
-    pub(super) fn link(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn link(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.u64()?)?;
         let name = request.name()?;
         let parent = self.table().get(request.node)?;
         let follow = AtFlags::SYMLINK_FOLLOW;
         linkat(CWD, inode.link(), &parent.fd, os(name), follow)?;
         let (node, stat) = self.find(request.node, name)?;
-        Ok(Answer::entry(node, &stat))
+        Ok(FuseReply::entry(node, &stat))
     }
 
-    pub(super) fn create(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn create(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (flags, mode) = (request.u32()?, request.u32()?);
         let _umask_and_flags = request.u64()?;
         let name = request.name()?;
@@ -202,33 +212,37 @@ impl Layer {
         let how = how | (flags & OFlags::EXCL);
         let rights = Mode::from_raw_mode(mode & 0o7777);
         let fd = openat(&parent.fd, os(name), how, rights)?;
-        self.give_to(request, name)?;
+        self.set_owner(request, name)?;
         // Go through the descriptor: the name may already refer to another file.
         let link = format!("/proc/self/fd/{}", fd.as_raw_fd());
         let named = openat(CWD, link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
         let (node, stat) = self.enter(name, named)?;
         let inode = self.table().get(node)?;
-        let handle = self.handles().add(Handle::file(inode, fd, flags));
-        Ok(Answer::entry(node, &stat).open(handle))
+        let handle = self.handles().add(FuseHandle::file(inode, fd, flags));
+        Ok(FuseReply::entry(node, &stat).open(handle))
     }
 
-    pub(super) fn statfs(&self) -> Result<Answer, Errno> {
+    pub(super) fn statfs(&self) -> Result<FuseReply, Errno> {
         let root = self.table().get(ROOT)?;
-        Ok(Answer::statfs(&fstatvfs(&root.fd)?))
+        Ok(FuseReply::statfs(&fstatvfs(&root.fd)?))
     }
 
-    pub(super) fn setxattr(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn setxattr(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
         let (size, flags) = (request.u32()?, request.u32()?);
         let name = request.name()?;
         let value = request.bytes(size as usize)?;
         let flags = XattrFlags::from_bits(flags).ok_or(Errno::INVAL)?;
         setxattr(inode.link(), os(name), value, flags)?;
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
     /// Serves `getxattr` if `one` is set, otherwise `listxattr`.
-    pub(super) fn getxattr(&self, request: &mut Request<'_>, one: bool) -> Result<Answer, Errno> {
+    pub(super) fn getxattr(
+        &self,
+        request: &mut FuseRequest<'_>,
+        one: bool,
+    ) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
         let (size, _) = (request.u32()?, request.u32()?);
         let mut buffer = vec![0; XATTR_MAX_BYTES];
@@ -240,23 +254,23 @@ impl Layer {
         };
         if size == 0 {
             let count = u32::try_from(count).map_err(|_| Errno::TOOBIG)?;
-            return Ok(Answer::default().u32(count).u32(0));
+            return Ok(FuseReply::default().u32(count).u32(0));
         }
         if count > size as usize {
             return Err(Errno::RANGE);
         }
         buffer.truncate(count);
-        Ok(Answer(buffer))
+        Ok(FuseReply(buffer))
     }
 
-    pub(super) fn removexattr(&self, request: &mut Request<'_>) -> Result<Answer, Errno> {
+    pub(super) fn removexattr(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.node)?;
         removexattr(inode.link(), os(request.name()?))?;
-        Ok(Answer::default())
+        Ok(FuseReply::default())
     }
 
     /// Clears setuid and setgid, as a write by an unprivileged user must.
-    pub(super) fn take_rights_away(&self, node: u64) -> Result<(), Errno> {
+    pub(super) fn clear_setid_bits(&self, node: u64) -> Result<(), Errno> {
         let inode = self.table().get(node)?;
         let mode = inode.stat()?.st_mode & 0o7777;
         if mode & SET_ID_BITS != 0 {

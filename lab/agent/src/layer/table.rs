@@ -89,7 +89,7 @@ impl Inode {
 }
 
 #[derive(Debug)]
-struct Known {
+struct InodeEntry {
     inode: Arc<Inode>,
     /// Device and inode number in the backing folder.
     file: (u64, u64),
@@ -99,19 +99,19 @@ struct Known {
 
 /// The inodes that the kernel has looked up.
 #[derive(Debug)]
-pub struct Table {
-    by_node: HashMap<u64, Known>,
+pub struct InodeTable {
+    by_node: HashMap<u64, InodeEntry>,
     by_file: HashMap<(u64, u64), u64>,
     last: u64,
     memory_bytes: Arc<AtomicU64>,
 }
 
-impl Table {
+impl InodeTable {
     pub fn new(root: OwnedFd) -> Result<Self, Errno> {
         let stat = fstat(&root)?;
         let file = (stat.st_dev, stat.st_ino);
         let memory_bytes = Arc::default();
-        let known = Known {
+        let known = InodeEntry {
             inode: Arc::new(Inode {
                 node: ROOT,
                 ours: false,
@@ -154,7 +154,7 @@ impl Table {
             undo: Mutex::default(),
             memory_bytes: Arc::clone(&self.memory_bytes),
         });
-        let known = Known {
+        let known = InodeEntry {
             inode: Arc::clone(&inode),
             file,
             lookups: 1,
@@ -170,7 +170,7 @@ impl Table {
             return;
         };
         known.lookups = known.lookups.saturating_sub(times);
-        if known.lookups == 0 && !is_owed(&known.inode) {
+        if known.lookups == 0 && !has_unsynced_changes(&known.inode) {
             self.remove(node);
         }
     }
@@ -178,7 +178,7 @@ impl Table {
     /// Drops forgotten inodes that have no unsynced changes left.
     pub fn tidy(&mut self) {
         let done = self.by_node.values().filter(|known| known.lookups == 0);
-        let done = done.filter(|known| !is_owed(&known.inode));
+        let done = done.filter(|known| !has_unsynced_changes(&known.inode));
         let done: Vec<u64> = done.map(|known| known.inode.node).collect();
         for node in done {
             self.remove(node);
@@ -202,12 +202,12 @@ impl Table {
     }
 }
 
-fn is_owed(inode: &Inode) -> bool {
+fn has_unsynced_changes(inode: &Inode) -> bool {
     inode.undo().is_some() && inode.stat().is_ok_and(|stat| stat.st_nlink > 0)
 }
 
 #[derive(Debug)]
-pub enum Handle {
+pub enum FuseHandle {
     File {
         inode: Arc<Inode>,
         fd: OwnedFd,
@@ -224,7 +224,7 @@ pub enum Handle {
     },
 }
 
-impl Handle {
+impl FuseHandle {
     pub fn file(inode: Arc<Inode>, fd: OwnedFd, flags: OFlags) -> Self {
         let at_once = flags.bits() & OPEN_DSYNC != 0;
         Self::File {
@@ -238,26 +238,26 @@ impl Handle {
 
 #[derive(Debug, Default)]
 pub struct Handles {
-    open: HashMap<u64, Arc<Handle>>,
+    open: HashMap<u64, Arc<FuseHandle>>,
     last: u64,
 }
 
 impl Handles {
     /// Returns the id of the new handle.
-    pub fn add(&mut self, handle: Handle) -> u64 {
+    pub fn add(&mut self, handle: FuseHandle) -> u64 {
         self.last += 1;
         self.open.insert(self.last, Arc::new(handle));
         self.last
     }
 
-    pub fn get(&self, number: u64) -> Result<Arc<Handle>, Errno> {
+    pub fn get(&self, number: u64) -> Result<Arc<FuseHandle>, Errno> {
         self.open.get(&number).cloned().ok_or(Errno::BADF)
     }
 
     /// Any file that is open for writing.
     pub fn written(&self) -> Option<Arc<Inode>> {
         self.open.values().find_map(|handle| match &**handle {
-            Handle::File {
+            FuseHandle::File {
                 inode,
                 writes: true,
                 ..

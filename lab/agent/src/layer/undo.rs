@@ -14,13 +14,13 @@
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Old {
+pub enum OldBytes {
     Bytes(Vec<u8>),
     /// A run of zeros of this length.
     Zeros(u64),
 }
 
-impl Old {
+impl OldBytes {
     fn len(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
@@ -53,7 +53,7 @@ impl Old {
 pub struct Undo {
     durable_bytes: u64,
     /// Old bytes by offset. The ranges are disjoint and end within `durable_bytes`.
-    old: BTreeMap<u64, Old>,
+    old: BTreeMap<u64, OldBytes>,
     memory_bytes: u64,
 }
 
@@ -75,14 +75,14 @@ impl Undo {
     }
 
     /// The ranges to restore, with their offsets.
-    pub fn old(&self) -> impl Iterator<Item = (u64, &Old)> {
+    pub fn old(&self) -> impl Iterator<Item = (u64, &OldBytes)> {
         self.old.iter().map(|(at, old)| (*at, old))
     }
 
     /// How many bytes are to be put back.
     #[must_use]
     pub fn old_bytes(&self) -> u64 {
-        self.old.values().map(Old::len).sum()
+        self.old.values().map(OldBytes::len).sum()
     }
 
     #[must_use]
@@ -96,7 +96,7 @@ impl Undo {
         let to = to.min(self.durable_bytes);
         let mut missing = Vec::new();
         let mut next = from;
-        for (at, old) in self.around(from, to) {
+        for (at, old) in self.overlapping(from, to) {
             if next < at {
                 missing.push((next, at));
             }
@@ -109,7 +109,7 @@ impl Undo {
     }
 
     /// Saves the old bytes of a range that [`Undo::missing`] returned.
-    pub fn keep(&mut self, at: u64, old: Old) {
+    pub fn keep(&mut self, at: u64, old: OldBytes) {
         if old.len() > 0 {
             self.memory_bytes += old.memory_bytes();
             self.old.insert(at, old);
@@ -117,11 +117,11 @@ impl Undo {
     }
 
     /// Records a synchronous write of `from..to`.
-    pub fn settle(&mut self, from: u64, to: u64) {
+    pub fn record_sync_write(&mut self, from: u64, to: u64) {
         if from >= to {
             return;
         }
-        let touched: Vec<u64> = self.around(from, to).map(|(at, _)| at).collect();
+        let touched: Vec<u64> = self.overlapping(from, to).map(|(at, _)| at).collect();
         for at in touched {
             let Some(old) = self.old.remove(&at) else {
                 continue;
@@ -135,21 +135,21 @@ impl Undo {
                 self.keep(to, old.part(to - at, end - to));
             }
         }
-        self.reach(from);
+        self.extend_durable(from);
         self.durable_bytes = self.durable_bytes.max(to);
     }
 
     /// Extends the durable length, filling the gap with zeros.
-    pub fn reach(&mut self, length: u64) {
+    pub fn extend_durable(&mut self, length: u64) {
         if length > self.durable_bytes {
-            let gap = Old::Zeros(length - self.durable_bytes);
+            let gap = OldBytes::Zeros(length - self.durable_bytes);
             self.keep(self.durable_bytes, gap);
             self.durable_bytes = length;
         }
     }
 
     /// The saved ranges that overlap `from..to`, in order.
-    fn around(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Old)> {
+    fn overlapping(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &OldBytes)> {
         let before = self.old.range(..from).next_back();
         let before = before.filter(move |(at, old)| *at + old.len() > from);
         let within = (from < to).then(|| self.old.range(from..to));
@@ -182,7 +182,7 @@ mod tests {
         fn keep(&mut self, from: usize, to: usize) {
             for (from, to) in self.undo().missing(from as u64, to as u64) {
                 let old = self.now[from as usize..to as usize].to_vec();
-                self.undo().keep(from, Old::Bytes(old));
+                self.undo().keep(from, OldBytes::Bytes(old));
             }
         }
 
@@ -199,7 +199,7 @@ mod tests {
                     self.now.resize(self.now.len().max(end), 0);
                     self.now[at..end].fill(byte);
                     if at_once {
-                        self.undo().settle(at as u64, end as u64);
+                        self.undo().record_sync_write(at as u64, end as u64);
                         if length > 0 {
                             self.durable.resize(self.durable.len().max(end), 0);
                             self.durable[at..end].fill(byte);
@@ -229,8 +229,8 @@ mod tests {
                 end = at + old.len();
                 let place = &mut back[at as usize..end as usize];
                 match old {
-                    Old::Bytes(bytes) => place.copy_from_slice(bytes),
-                    Old::Zeros(_) => place.fill(0),
+                    OldBytes::Bytes(bytes) => place.copy_from_slice(bytes),
+                    OldBytes::Zeros(_) => place.fill(0),
                 }
             }
             back
@@ -271,7 +271,7 @@ mod tests {
     fn old_bytes_are_kept_once() {
         let mut undo = Undo::new(100);
         assert_eq!(undo.missing(10, 20), [(10, 20)]);
-        undo.keep(10, Old::Bytes(vec![1; 10]));
+        undo.keep(10, OldBytes::Bytes(vec![1; 10]));
         assert_eq!(undo.missing(5, 30), [(5, 10), (20, 30)]);
         assert_eq!(undo.missing(12, 18), []);
         assert_eq!(undo.missing(90, 200), [(90, 100)]);
@@ -280,20 +280,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_durable_at_once_is_not_undone() {
+    fn synchronous_writes_are_not_undone() {
         let mut undo = Undo::new(30);
-        undo.keep(0, Old::Bytes((0..30).collect()));
-        undo.settle(10, 20);
+        undo.keep(0, OldBytes::Bytes((0..30).collect()));
+        undo.record_sync_write(10, 20);
         let kept: Vec<_> = undo.old().collect();
         assert_eq!(
             kept,
             [
-                (0, &Old::Bytes((0..10).collect())),
-                (20, &Old::Bytes((20..30).collect()))
+                (0, &OldBytes::Bytes((0..10).collect())),
+                (20, &OldBytes::Bytes((20..30).collect()))
             ]
         );
-        undo.settle(40, 50);
+        undo.record_sync_write(40, 50);
         assert_eq!((undo.durable_bytes(), undo.memory_bytes()), (50, 20));
-        assert_eq!(undo.old().last(), Some((30, &Old::Zeros(10))));
+        assert_eq!(undo.old().last(), Some((30, &OldBytes::Zeros(10))));
     }
 }

@@ -42,7 +42,7 @@ pub const OPEN_DSYNC: u32 = libc::O_DSYNC.cast_unsigned();
 pub const FSYNC_DATA_ONLY: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Op {
+pub enum FuseOpcode {
     Lookup,
     Forget,
     Getattr,
@@ -82,7 +82,7 @@ pub enum Op {
     Other,
 }
 
-impl Op {
+impl FuseOpcode {
     const fn from_number(number: u32) -> Self {
         match number {
             1 => Self::Lookup,
@@ -127,8 +127,8 @@ impl Op {
 
 /// A request header and a cursor over the body.
 #[derive(Debug)]
-pub struct Request<'a> {
-    pub op: Op,
+pub struct FuseRequest<'a> {
+    pub op: FuseOpcode,
     /// The request id, which the reply repeats.
     pub unique: u64,
     /// The node id of the inode.
@@ -139,12 +139,12 @@ pub struct Request<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Request<'a> {
+impl<'a> FuseRequest<'a> {
     /// Parses the header. Returns `None` if it is truncated or its length is wrong.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (head, rest) = bytes.split_at_checked(HEAD_BYTES)?;
-        let mut head = Request {
-            op: Op::Other,
+        let mut head = FuseRequest {
+            op: FuseOpcode::Other,
             unique: 0,
             node: 0,
             uid: 0,
@@ -152,12 +152,12 @@ impl<'a> Request<'a> {
             rest: head,
         };
         let len = head.u32().ok()? as usize;
-        head.op = Op::from_number(head.u32().ok()?);
+        head.op = FuseOpcode::from_number(head.u32().ok()?);
         head.unique = head.u64().ok()?;
         head.node = head.u64().ok()?;
         head.uid = head.u32().ok()?;
         head.gid = head.u32().ok()?;
-        (len == bytes.len()).then_some(Request { rest, ..head })
+        (len == bytes.len()).then_some(FuseRequest { rest, ..head })
     }
 
     pub fn u32(&mut self) -> Result<u32, Errno> {
@@ -190,9 +190,9 @@ impl<'a> Request<'a> {
 
 /// The body of a reply.
 #[derive(Debug, Default)]
-pub struct Answer(pub Vec<u8>);
+pub struct FuseReply(pub Vec<u8>);
 
-impl Answer {
+impl FuseReply {
     #[must_use]
     pub fn u16(mut self, number: u16) -> Self {
         self.0.extend_from_slice(&number.to_ne_bytes());
@@ -293,7 +293,7 @@ impl Answer {
 }
 
 /// Replies to `FUSE_INIT`. Returns [`Errno::PROTO`] for an unsupported version.
-pub fn init(request: &mut Request<'_>) -> Result<Answer, Errno> {
+pub fn init(request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
     let (major, minor) = (request.u32()?, request.u32()?);
     let (readahead, flags) = (request.u32()?, request.u32()?);
     if major != MAJOR || minor < MINOR_MIN {
@@ -301,7 +301,7 @@ pub fn init(request: &mut Request<'_>) -> Result<Answer, Errno> {
     }
     let write_max = u32::try_from(WRITE_MAX_BYTES).unwrap_or(u32::MAX);
     let pages_max = u16::try_from(WRITE_MAX_BYTES / PAGE_BYTES).unwrap_or(u16::MAX);
-    Ok(Answer::default()
+    Ok(FuseReply::default()
         .u32(MAJOR)
         .u32(minor.min(MINOR))
         .u32(readahead)
@@ -327,14 +327,14 @@ pub fn answer_head(unique: u64, errno: Option<Errno>, own_bytes: usize) -> [u8; 
 
 /// A notification that invalidates the kernel's cached data and attributes of a file.
 #[must_use]
-pub fn forget_content(node: u64) -> Vec<u8> {
+pub fn invalidate_inode(node: u64) -> Vec<u8> {
     const INVALIDATE_INODE: i32 = 2;
     let mut message = Vec::with_capacity(40);
     message.extend_from_slice(&40_u32.to_ne_bytes());
     message.extend_from_slice(&INVALIDATE_INODE.to_ne_bytes());
     message.extend_from_slice(&0_u64.to_ne_bytes());
     // Offset 0 and length 0 mean the whole file.
-    Answer(message).u64(node).u64(0).u64(0).0
+    FuseReply(message).u64(node).u64(0).u64(0).0
 }
 
 /// Converts a device number to FUSE's 32-bit encoding.
@@ -356,7 +356,7 @@ mod tests {
 
     fn request(opcode: u32, rest: &[u8]) -> Vec<u8> {
         let len = u32::try_from(HEAD_BYTES + rest.len()).unwrap();
-        let head = Answer::default().u32(len).u32(opcode).u64(7).u64(3);
+        let head = FuseReply::default().u32(len).u32(opcode).u64(7).u64(3);
         let mut bytes = head.u32(1000).u32(1001).u32(42).u32(0).0;
         bytes.extend_from_slice(rest);
         bytes
@@ -365,10 +365,10 @@ mod tests {
     #[test]
     fn a_request_is_read_to_its_end_and_not_beyond() {
         let bytes = request(12, b"\x05\0\0\0\0\0\0\0old\0new\0");
-        let mut read = Request::parse(&bytes).unwrap();
+        let mut read = FuseRequest::parse(&bytes).unwrap();
         assert_eq!(
             (read.op, read.unique, read.node, read.uid, read.gid),
-            (Op::Rename, 7, 3, 1000, 1001)
+            (FuseOpcode::Rename, 7, 3, 1000, 1001)
         );
         assert_eq!(read.u64(), Ok(5));
         assert_eq!(read.name(), Ok(&b"old"[..]));
@@ -378,7 +378,7 @@ mod tests {
         assert_eq!(read.bytes(1), Err(Errno::INVAL));
         for length in 0..bytes.len() {
             assert!(
-                Request::parse(&bytes[..length]).is_none(),
+                FuseRequest::parse(&bytes[..length]).is_none(),
                 "{length} of {}",
                 bytes.len()
             );
@@ -386,11 +386,11 @@ mod tests {
     }
 
     #[test]
-    fn the_first_words_take_what_both_know() {
+    fn init_negotiates_version_and_capabilities() {
         let hello = |major: u32, minor: u32| {
-            let own = Answer::default().u32(major).u32(minor).u32(131_072);
+            let own = FuseReply::default().u32(major).u32(minor).u32(131_072);
             let bytes = request(26, &own.u32(u32::MAX).0);
-            init(&mut Request::parse(&bytes).unwrap()).map(|answer| answer.0)
+            init(&mut FuseRequest::parse(&bytes).unwrap()).map(|answer| answer.0)
         };
         let answer = hello(7, 45).unwrap();
         assert_eq!(answer.len(), 64);
@@ -405,25 +405,25 @@ mod tests {
     #[test]
     fn answers_have_the_sizes_of_the_protocol() {
         let stat = rustix::fs::stat("/").unwrap();
-        assert_eq!(Answer::entry(1, &stat).0.len(), 128);
-        assert_eq!(Answer::entry(1, &stat).open(9).0.len(), 144);
-        assert_eq!(Answer::stat(&stat).0.len(), 104);
+        assert_eq!(FuseReply::entry(1, &stat).0.len(), 128);
+        assert_eq!(FuseReply::entry(1, &stat).open(9).0.len(), 144);
+        assert_eq!(FuseReply::stat(&stat).0.len(), 104);
         let statfs = rustix::fs::statvfs("/").unwrap();
-        assert_eq!(Answer::statfs(&statfs).0.len(), 80);
+        assert_eq!(FuseReply::statfs(&statfs).0.len(), 80);
         assert_eq!(
             answer_head(7, Some(Errno::IO), 0)[4..8],
             (-5_i32).to_ne_bytes()
         );
-        let mut folder = Answer::default();
+        let mut folder = FuseReply::default();
         assert!(folder.add_entry(64, 1, 1, 4, b"12345678"));
         assert!(folder.add_entry(64, 2, 2, 8, b"a"));
         assert_eq!(folder.0.len(), 64);
         assert!(!folder.add_entry(64, 3, 3, 8, b"b"));
-        assert_eq!(forget_content(5).len(), 40);
+        assert_eq!(invalidate_inode(5).len(), 40);
     }
 
     #[test]
-    fn devices_survive() {
+    fn device_numbers_round_trip() {
         for (major, minor) in [(1, 3), (10, 229), (259, 70_000)] {
             let device = rustix::fs::makedev(major, minor);
             assert_eq!(decode_device(encode_device(device)), device);

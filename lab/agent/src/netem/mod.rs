@@ -34,8 +34,8 @@ use std::{
 use rustix::{io::Errno, process::setsid};
 
 use self::{
-    relay::{Counts, Relay},
-    shape::Shape,
+    relay::{Relay, RelayCounts},
+    shape::Impairment,
 };
 use crate::{node::OWN_BINARY, process::ProcessStat};
 
@@ -49,20 +49,20 @@ pub const SERVE: &str = "netem-serve";
 /// The relay's group id, by which the nft rules recognize its packets.
 const GID: u32 = 18_497;
 /// Timeout for a relay to start.
-const BEGIN_LIMIT: Duration = Duration::from_secs(10);
+const START_LIMIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(5);
 
 /// The arguments of a relay: `NOTES TABLE MTU SHAPE...`.
-struct Asked<'a> {
+struct RelayArguments<'a> {
     /// The fault's state folder. The relay uses the files `pid`, `counts` and `said` (its stderr).
     notes: &'a Path,
     /// The table, of family ip, with a chain `held`.
     table: &'a str,
     mtu: usize,
-    shape: Shape,
+    shape: Impairment,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> RelayArguments<'a> {
     fn parse(arguments: &'a [String]) -> Option<Self> {
         let [notes, table, mtu, shape @ ..] = arguments else {
             return None;
@@ -72,7 +72,7 @@ impl<'a> Asked<'a> {
             notes: Path::new(notes),
             table,
             mtu: mtu.parse().ok()?,
-            shape: Shape::parse(&words)?,
+            shape: Impairment::parse(&words)?,
         })
     }
 }
@@ -105,14 +105,14 @@ pub fn main_check(arguments: &[String]) -> ExitCode {
 
 /// `netem-start NOTES TABLE MTU SHAPE...`: starts a relay and waits for it, or prints the error.
 pub fn main_start(arguments: &[String]) -> ExitCode {
-    match Asked::parse(arguments) {
-        Some(asked) => exit(start(&asked, arguments)),
+    match RelayArguments::parse(arguments) {
+        Some(options) => exit(start(&options, arguments)),
         None => usage(),
     }
 }
 
-fn start(asked: &Asked<'_>, arguments: &[String]) -> io::Result<()> {
-    let said = asked.notes.join("said");
+fn start(options: &RelayArguments<'_>, arguments: &[String]) -> io::Result<()> {
+    let stderr_path = options.notes.join("said");
     let mut child = Command::new(OWN_BINARY)
         .arg(SERVE)
         .args(arguments)
@@ -120,18 +120,18 @@ fn start(asked: &Asked<'_>, arguments: &[String]) -> io::Result<()> {
         .current_dir("/")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(fs::File::create(&said)?)
+        .stderr(fs::File::create(&stderr_path)?)
         .spawn()?;
     let pid = i32::try_from(child.id()).map_err(|_| Errno::OVERFLOW)?;
     let begun = ProcessStat::read(pid)?.start_time;
-    fs::write(asked.notes.join("pid"), format!("{pid} {begun}\n"))?;
-    let give_up = Instant::now() + BEGIN_LIMIT;
+    fs::write(options.notes.join("pid"), format!("{pid} {begun}\n"))?;
+    let give_up = Instant::now() + START_LIMIT;
     loop {
-        if asked.notes.join("counts").exists() {
+        if options.notes.join("counts").exists() {
             return Ok(());
         }
         if child.try_wait()?.is_some() {
-            let why = fs::read_to_string(&said).unwrap_or_default();
+            let why = fs::read_to_string(&stderr_path).unwrap_or_default();
             return Err(io::Error::other(why.trim().to_owned()));
         }
         if Instant::now() >= give_up {
@@ -145,38 +145,38 @@ fn start(asked: &Asked<'_>, arguments: &[String]) -> io::Result<()> {
 
 /// `netem-serve NOTES TABLE MTU SHAPE...`: runs the relay until `NOTES` is removed.
 pub fn main_serve(arguments: &[String]) -> ExitCode {
-    match Asked::parse(arguments) {
-        Some(asked) => exit(serve(&asked)),
+    match RelayArguments::parse(arguments) {
+        Some(options) => exit(serve(&options)),
         None => usage(),
     }
 }
 
-fn serve(asked: &Asked<'_>) -> io::Result<()> {
+fn serve(options: &RelayArguments<'_>) -> io::Result<()> {
     // Fails if this process already leads a group, as when started by hand.
     let _ = setsid();
-    let mut relay = Relay::open(asked.table, asked.mtu)?;
-    let mut told = None;
-    while asked.notes.is_dir() {
+    let mut relay = Relay::open(options.table, options.mtu)?;
+    let mut written = None;
+    while options.notes.is_dir() {
         let counts = relay.counts();
-        if told.as_ref() != Some(&counts) {
-            tell(asked.notes, &counts)?;
-            told = Some(counts);
+        if written.as_ref() != Some(&counts) {
+            write_counts(options.notes, &counts)?;
+            written = Some(counts);
         }
-        relay.work(&asked.shape, TELL_EVERY)?;
+        relay.work(&options.shape, COUNTS_INTERVAL)?;
     }
     Ok(())
 }
 
 /// Interval between updates of the file `counts`.
-const TELL_EVERY: Duration = Duration::from_millis(100);
+const COUNTS_INTERVAL: Duration = Duration::from_millis(100);
 
-fn tell(notes: &Path, counts: &Counts) -> io::Result<()> {
+fn write_counts(notes: &Path, counts: &RelayCounts) -> io::Result<()> {
     let new = notes.join("counts.new");
-    let told =
+    let written =
         fs::write(&new, counts.to_string()).and_then(|()| fs::rename(&new, notes.join("counts")));
-    match told {
+    match written {
         // The state folder was just removed.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        told => told,
+        written => written,
     }
 }

@@ -19,8 +19,8 @@ use rustix::{
 };
 
 use super::{
-    shape::Shape,
-    wire::{self, Said, Verdict},
+    shape::Impairment,
+    wire::{self, NetlinkMessage, PacketVerdict},
 };
 use crate::{node, random::mix};
 
@@ -40,7 +40,7 @@ const LENGTH: std::ops::Range<usize> = 2..4;
 const DESTINATION: std::ops::Range<usize> = 16..20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct RelayCounts {
     /// Packets captured.
     taken: u64,
     /// Captured packets that the fault affected.
@@ -56,7 +56,7 @@ pub struct Counts {
 }
 
 /// `TAKEN TOUCHED SENT LEAST_US MOST_US LOST PASSED`.
-impl fmt::Display for Counts {
+impl fmt::Display for RelayCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (least, most) = self.late_us.unwrap_or_default();
         writeln!(
@@ -67,7 +67,7 @@ impl fmt::Display for Counts {
     }
 }
 
-struct Held {
+struct DelayedPacket {
     taken: Instant,
     copies: u8,
     bytes: Vec<u8>,
@@ -78,9 +78,9 @@ pub struct Relay {
     out: OwnedFd,
     mtu: usize,
     /// Ordered by due time, then by arrival.
-    held: BTreeMap<(Instant, u64), Held>,
+    held: BTreeMap<(Instant, u64), DelayedPacket>,
     drawn: u64,
-    counts: Counts,
+    counts: RelayCounts,
     buffer: Vec<u8>,
 }
 
@@ -101,7 +101,7 @@ fn netfilter() -> Result<OwnedFd, Errno> {
 }
 
 /// Sends a netlink request and waits for its acknowledgement.
-fn ask(socket: &OwnedFd, request: &[u8]) -> Result<(), Errno> {
+fn send_and_await_ack(socket: &OwnedFd, request: &[u8]) -> Result<(), Errno> {
     send(socket, request, SendFlags::empty())?;
     let give_up = Instant::now() + ANSWER_LIMIT;
     let mut buffer = vec![0; MESSAGE_BYTES];
@@ -110,8 +110,8 @@ fn ask(socket: &OwnedFd, request: &[u8]) -> Result<(), Errno> {
             return Err(Errno::TIMEDOUT);
         }
         let (count, _) = recv(socket, &mut buffer[..], RecvFlags::DONTWAIT)?;
-        for said in wire::read(&buffer[..count]) {
-            if let Said::Answered(answer) = said {
+        for message in wire::read(&buffer[..count]) {
+            if let NetlinkMessage::Ack(answer) = message {
                 return answer;
             }
         }
@@ -138,7 +138,7 @@ impl Relay {
         .map_err(explain("cannot open a raw socket"))?;
         let queue = netfilter().map_err(explain("cannot open a netfilter socket"))?;
         for request in wire::listen(QUEUE) {
-            ask(&queue, &request)
+            send_and_await_ack(&queue, &request)
                 .map_err(explain("cannot bind a packet queue (nfnetlink_queue)"))?;
         }
         sockopt::set_socket_recv_buffer_size_force(&queue, BUFFER_BYTES)
@@ -147,7 +147,7 @@ impl Relay {
             .map_err(explain("cannot enlarge the send buffer"))?;
         let rule = wire::rule(table, "held", QUEUE);
         netfilter()
-            .and_then(|socket| ask(&socket, &rule))
+            .and_then(|socket| send_and_await_ack(&socket, &rule))
             .map_err(explain(
                 "cannot add the queue rule (xt_NFQUEUE, nft_compat)",
             ))?;
@@ -157,17 +157,17 @@ impl Relay {
             mtu,
             held: BTreeMap::new(),
             drawn: 0,
-            counts: Counts::default(),
+            counts: RelayCounts::default(),
             buffer: vec![0; MESSAGE_BYTES],
         })
     }
 
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> RelayCounts {
         self.counts
     }
 
     /// Relays packets for the duration `time`.
-    pub fn work(&mut self, shape: &Shape, time: Duration) -> io::Result<()> {
+    pub fn work(&mut self, shape: &Impairment, time: Duration) -> io::Result<()> {
         let end = Instant::now() + time;
         loop {
             self.send_due();
@@ -180,12 +180,12 @@ impl Relay {
                 .first_key_value()
                 .map_or(end, |((due, _), _)| *due);
             if is_readable(&self.queue, &node::until(next.min(end)))? {
-                self.take(shape)?;
+                self.receive(shape)?;
             }
         }
     }
 
-    fn take(&mut self, shape: &Shape) -> io::Result<()> {
+    fn receive(&mut self, shape: &Impairment) -> io::Result<()> {
         let count = match recv(&self.queue, &mut self.buffer[..], RecvFlags::DONTWAIT) {
             Ok((count, _)) => count,
             // On overflow the kernel lets packets pass (fail-open).
@@ -194,16 +194,16 @@ impl Relay {
         };
         let taken = Instant::now();
         let mut verdicts = Vec::new();
-        for said in wire::read(&self.buffer[..count]) {
-            let Said::Packet { id, bytes } = said else {
+        for message in wire::read(&self.buffer[..count]) {
+            let NetlinkMessage::Packet { id, bytes } = message else {
                 continue;
             };
             if bytes.len() > self.mtu || !is_whole(bytes) {
                 self.counts.passed += 1;
-                verdicts.push(wire::verdict(QUEUE, id, Verdict::Accept));
+                verdicts.push(wire::verdict(QUEUE, id, PacketVerdict::Accept));
                 continue;
             }
-            verdicts.push(wire::verdict(QUEUE, id, Verdict::Drop));
+            verdicts.push(wire::verdict(QUEUE, id, PacketVerdict::Drop));
             self.counts.taken += 1;
             if self.held.len() >= HELD_MAX {
                 self.counts.lost += 1;
@@ -216,13 +216,13 @@ impl Relay {
                 mix(*drawn)
             });
             self.counts.touched += u64::from(fate.touched);
-            let held = Held {
+            let held = DelayedPacket {
                 taken,
                 copies: fate.copies,
                 bytes,
             };
             self.held
-                .insert((taken + fate.late, self.counts.taken), held);
+                .insert((taken + fate.delay, self.counts.taken), held);
         }
         for verdict in verdicts {
             send(&self.queue, &verdict, SendFlags::empty())?;

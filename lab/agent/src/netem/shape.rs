@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum Impairment {
     /// Delays every packet, uniformly within `delay` ± `jitter`.
     Slow { delay: Duration, jitter: Duration },
     /// Sends `share` percent of the packets twice.
@@ -16,14 +16,14 @@ pub enum Shape {
 
 /// The decision for one packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate {
-    pub late: Duration,
+pub struct PacketAction {
+    pub delay: Duration,
     pub copies: u8,
     /// Whether the packet was selected for the fault. Always true for `Slow`.
     pub touched: bool,
 }
 
-impl Shape {
+impl Impairment {
     /// Reads `slow 100 20`, `duplicate 10`, `reorder 25 50` or `corrupt 10`: milliseconds and percent.
     pub fn parse(words: &[&str]) -> Option<Self> {
         let ms = |word: &str| word.parse().ok().map(Duration::from_millis);
@@ -44,9 +44,9 @@ impl Shape {
     }
 
     /// Decides how to send an IPv4 packet. May corrupt it in place.
-    pub fn treat(&self, packet: &mut [u8], mut draw: impl FnMut() -> u64) -> Fate {
-        let mut fate = Fate {
-            late: Duration::ZERO,
+    pub fn treat(&self, packet: &mut [u8], mut draw: impl FnMut() -> u64) -> PacketAction {
+        let mut fate = PacketAction {
+            delay: Duration::ZERO,
             copies: 1,
             touched: true,
         };
@@ -55,7 +55,7 @@ impl Shape {
                 let spread = jitter.saturating_mul(2).as_nanos();
                 let more = u128::from(draw()).checked_rem(spread + 1).unwrap_or(0);
                 let more = Duration::from_nanos(u64::try_from(more).unwrap_or(u64::MAX));
-                fate.late = (delay + more).saturating_sub(jitter);
+                fate.delay = (delay + more).saturating_sub(jitter);
             }
             Self::Duplicate { share } => {
                 fate.touched = draw() % 100 < share;
@@ -63,7 +63,7 @@ impl Shape {
             }
             Self::Reorder { share, delay } => {
                 fate.touched = draw() % 100 < share;
-                fate.late = if fate.touched { Duration::ZERO } else { delay };
+                fate.delay = if fate.touched { Duration::ZERO } else { delay };
             }
             Self::Corrupt { share } => {
                 fate.touched = draw() % 100 < share && flip(packet, draw());
@@ -104,7 +104,7 @@ mod tests {
         packet
     }
 
-    fn fates(shape: Shape) -> Vec<(Fate, Vec<u8>)> {
+    fn fates(shape: Impairment) -> Vec<(PacketAction, Vec<u8>)> {
         let mut count = 0;
         let mut draw = || {
             count += 1;
@@ -118,12 +118,12 @@ mod tests {
             .collect()
     }
 
-    fn shape(text: &str) -> Shape {
-        Shape::parse(&text.split(' ').collect::<Vec<_>>()).unwrap()
+    fn shape(text: &str) -> Impairment {
+        Impairment::parse(&text.split(' ').collect::<Vec<_>>()).unwrap()
     }
 
     #[test]
-    fn what_makes_no_sense_is_no_shape() {
+    fn invalid_arguments_are_rejected() {
         for bad in [
             "",
             "slow",
@@ -134,16 +134,16 @@ mod tests {
             "reorder 5",
         ] {
             let words: Vec<&str> = bad.split(' ').collect();
-            assert_eq!(Shape::parse(&words), None, "{bad}");
+            assert_eq!(Impairment::parse(&words), None, "{bad}");
         }
     }
 
     #[test]
-    fn all_are_late_by_what_was_asked_for_and_as_much_less_as_more() {
+    fn delays_are_uniform_around_the_requested_value() {
         let fates = fates(shape("slow 100 20"));
         let late: Vec<u128> = fates
             .iter()
-            .map(|(fate, _)| fate.late.as_micros())
+            .map(|(fate, _)| fate.delay.as_micros())
             .collect();
         let (least, most) = (late.iter().min().unwrap(), late.iter().max().unwrap());
         assert!((80_000..80_200).contains(least) && (119_800..=120_000).contains(most));
@@ -156,7 +156,7 @@ mod tests {
         );
         // With more jitter than delay, the delay is clamped to zero.
         let fates = self::fates(shape("slow 1 20"));
-        assert!(fates.iter().any(|(fate, _)| fate.late.is_zero()));
+        assert!(fates.iter().any(|(fate, _)| fate.delay.is_zero()));
     }
 
     #[test]
@@ -182,17 +182,23 @@ mod tests {
                 let is = |asked: bool| asked && fate.touched;
                 assert_eq!(
                     fate.copies == 2,
-                    is(matches!(shape, Shape::Duplicate { .. }))
+                    is(matches!(shape, Impairment::Duplicate { .. }))
                 );
-                assert_eq!(flipped == 1, is(matches!(shape, Shape::Corrupt { .. })));
-                let waits = matches!(shape, Shape::Reorder { .. }) && !fate.touched;
-                assert_eq!(fate.late, Duration::from_millis(if waits { 50 } else { 0 }));
+                assert_eq!(
+                    flipped == 1,
+                    is(matches!(shape, Impairment::Corrupt { .. }))
+                );
+                let waits = matches!(shape, Impairment::Reorder { .. }) && !fate.touched;
+                assert_eq!(
+                    fate.delay,
+                    Duration::from_millis(if waits { 50 } else { 0 })
+                );
             }
         }
     }
 
     #[test]
-    fn what_has_no_body_is_not_damaged() {
+    fn packets_without_payload_are_not_corrupted() {
         for mut bare in [Vec::new(), packet()[..20].to_vec(), vec![0x4f; 20]] {
             let before = bare.clone();
             let fate = shape("corrupt 100").treat(&mut bare, || 7);

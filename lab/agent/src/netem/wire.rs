@@ -40,15 +40,15 @@ const WAITING_MAX: u32 = 4096;
 const FAIL_OPEN: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum PacketVerdict {
     Drop,
     Accept,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Said<'a> {
+pub enum NetlinkMessage<'a> {
     /// The acknowledgement or error for a request.
-    Answered(Result<(), Errno>),
+    Ack(Result<(), Errno>),
     /// A packet waits for its verdict.
     Packet {
         id: u32,
@@ -141,30 +141,30 @@ pub fn listen(queue: u16) -> [Vec<u8>; 2] {
     ]
 }
 
-pub fn verdict(queue: u16, id: u32, verdict: Verdict) -> Vec<u8> {
+pub fn verdict(queue: u16, id: u32, verdict: PacketVerdict) -> Vec<u8> {
     let word: u32 = match verdict {
-        Verdict::Drop => 0,
-        Verdict::Accept => 1,
+        PacketVerdict::Drop => 0,
+        PacketVerdict::Accept => 1,
     };
     let body = [word.to_be_bytes(), id.to_be_bytes()].concat();
     message(VERDICT, 0, 0, queue, &attribute(2, &body))
 }
 
 /// Parses the messages of one datagram.
-pub fn read(mut bytes: &[u8]) -> Vec<Said<'_>> {
-    let mut said = Vec::new();
+pub fn read(mut bytes: &[u8]) -> Vec<NetlinkMessage<'_>> {
+    let mut messages = Vec::new();
     while let Some(length) = number(bytes, 0) {
         let length = length as usize;
         let Some(whole) = bytes.get(..length).filter(|_| length >= HEADER_BYTES) else {
             break;
         };
-        said.push(read_one(whole).unwrap_or(Said::Other));
+        messages.push(read_one(whole).unwrap_or(NetlinkMessage::Other));
         bytes = bytes.get(length + padding(length)..).unwrap_or_default();
     }
-    said
+    messages
 }
 
-fn read_one(message: &[u8]) -> Option<Said<'_>> {
+fn read_one(message: &[u8]) -> Option<NetlinkMessage<'_>> {
     let kind = u16::from_ne_bytes(message.get(4..6)?.try_into().ok()?);
     let body = &message[HEADER_BYTES..];
     match kind {
@@ -174,14 +174,14 @@ fn read_one(message: &[u8]) -> Option<Said<'_>> {
                 0 => Ok(()),
                 code => Err(Errno::from_raw_os_error(code.checked_neg()?)),
             };
-            Some(Said::Answered(answer))
+            Some(NetlinkMessage::Ack(answer))
         }
         PACKET => packet(body.get(FAMILY_BYTES..)?),
         _ => None,
     }
 }
 
-fn packet(mut attributes: &[u8]) -> Option<Said<'_>> {
+fn packet(mut attributes: &[u8]) -> Option<NetlinkMessage<'_>> {
     const HEADER: u16 = 1;
     const PAYLOAD: u16 = 10;
     let (mut id, mut bytes) = (None, &[][..]);
@@ -198,7 +198,7 @@ fn packet(mut attributes: &[u8]) -> Option<Said<'_>> {
             .get(length + padding(length)..)
             .unwrap_or_default();
     }
-    Some(Said::Packet { id: id?, bytes })
+    Some(NetlinkMessage::Packet { id: id?, bytes })
 }
 
 fn number(bytes: &[u8], at: usize) -> Option<u32> {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_kernel_says_is_read() {
+    fn packets_and_errors_are_parsed() {
         let mut packet = Vec::new();
         packet.extend(attribute(1, &[0, 0, 0, 9, 8, 0, 3]));
         packet.extend(attribute(10, b"hello"));
@@ -237,22 +237,22 @@ mod tests {
         bytes.extend(&refused);
         let read_back = read(&bytes);
         let expected = [
-            Said::Packet {
+            NetlinkMessage::Packet {
                 id: 9,
                 bytes: b"hello",
             },
-            Said::Answered(Err(Errno::NOENT)),
+            NetlinkMessage::Ack(Err(Errno::NOENT)),
         ];
         assert_eq!(read_back, expected);
     }
 
     #[test]
-    fn bytes_that_make_no_sense_are_no_packets() {
+    fn malformed_messages_yield_no_packets() {
         assert_eq!(read(&[]), []);
         assert_eq!(read(&[255; 40]), []);
         assert_eq!(read(&[0; 40]), []);
         let torn = message(PACKET, 0, IPV4, 7, &attribute(10, b"without a number"));
-        assert_eq!(read(&torn), [Said::Other]);
+        assert_eq!(read(&torn), [NetlinkMessage::Other]);
         assert_eq!(read(&torn[..torn.len() - 1]), []);
     }
 }

@@ -18,7 +18,7 @@ use rustix::io::Errno;
 
 use super::{
     ENOTSUPP, failure, kernel,
-    program::{self, Plan},
+    program::{self, BpfProgramSpec},
     refuse,
 };
 
@@ -34,7 +34,11 @@ pub struct Attached {
     pub unprobed: Vec<u32>,
 }
 
-pub fn attach(plan: &Plan, file: &File, request: &ProbeRequest) -> Result<Attached, Failure> {
+pub fn attach(
+    plan: &BpfProgramSpec,
+    file: &File,
+    request: &ProbeRequest,
+) -> Result<Attached, Failure> {
     // Probe the file that was verified, even if its path has since been replaced.
     let path = CString::new(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
     let offsets: Vec<u64> = request.sites.iter().map(|site| site.offset).collect();

@@ -50,7 +50,7 @@ pub const DESCRIPTORS: usize = 4;
 
 /// The state sent with the descriptors.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct State {
+pub struct KeptProbeState {
     /// The report from when the probe was armed.
     pub said: ProbeArmed,
     /// Whether a signal is sent at the hit that fires.
@@ -60,9 +60,9 @@ pub struct State {
 }
 
 /// A probe's descriptors, in the order of [`DESCRIPTORS`], and its state.
-pub struct Given {
+pub struct KeptProbe {
     pub descriptors: [OwnedFd; DESCRIPTORS],
-    pub state: State,
+    pub state: KeptProbeState,
 }
 
 /// Beside the agent's binary.
@@ -78,7 +78,7 @@ fn is_name(key: &str) -> bool {
 }
 
 /// The socket on which the next agent requests the probe.
-pub struct Door {
+pub struct HandoverSocket {
     listener: UnixListener,
     path: PathBuf,
     /// How long the probe is kept without a channel.
@@ -87,14 +87,14 @@ pub struct Door {
 }
 
 #[derive(Debug)]
-pub enum Answer {
+pub enum HandoverOutcome {
     /// The probe was handed over or must be detached. The peer waits for this connection to close.
     Gone(UnixStream),
     /// This agent still owns the probe.
     Ours,
 }
 
-impl Door {
+impl HandoverSocket {
     pub fn open(keep: &Keep) -> io::Result<Self> {
         Self::open_in(&own_folder()?, keep)
     }
@@ -120,33 +120,35 @@ impl Door {
     }
 
     /// Whether the socket file still exists. Removing the agent from the node deletes it.
-    pub fn is_there(&self) -> bool {
+    pub fn exists(&self) -> bool {
         self.path.exists()
     }
 
     /// Serves one pending connection, if any.
     pub fn answer(
         &mut self,
-        state: &State,
+        state: &KeptProbeState,
         descriptors: [BorrowedFd<'_>; DESCRIPTORS],
-    ) -> io::Result<Answer> {
-        let mut visitor = match self.listener.accept() {
-            Ok((visitor, _)) => visitor,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Answer::Ours),
+    ) -> io::Result<HandoverOutcome> {
+        let mut peer = match self.listener.accept() {
+            Ok((peer, _)) => peer,
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Ok(HandoverOutcome::Ours);
+            }
             Err(error) => return Err(error),
         };
-        visitor.set_nonblocking(false)?;
-        visitor.set_read_timeout(Some(ANSWER_LIMIT))?;
-        visitor.set_write_timeout(Some(ANSWER_LIMIT))?;
-        let mut wish = [0];
-        if visitor.read_exact(&mut wish).is_err() {
-            return Ok(Answer::Ours);
+        peer.set_nonblocking(false)?;
+        peer.set_read_timeout(Some(ANSWER_LIMIT))?;
+        peer.set_write_timeout(Some(ANSWER_LIMIT))?;
+        let mut command = [0];
+        if peer.read_exact(&mut command).is_err() {
+            return Ok(HandoverOutcome::Ours);
         }
         self.close()?;
-        if wish == [GIVE] {
-            send(&visitor, state, descriptors)?;
+        if command == [GIVE] {
+            send(&peer, state, descriptors)?;
         }
-        Ok(Answer::Gone(visitor))
+        Ok(HandoverOutcome::Gone(peer))
     }
 
     fn close(&mut self) -> io::Result<()> {
@@ -157,32 +159,32 @@ impl Door {
     }
 }
 
-impl Drop for Door {
+impl Drop for HandoverSocket {
     fn drop(&mut self) {
         // The agent's folder may already have been removed.
         let _ = self.close();
     }
 }
 
-impl AsFd for Door {
+impl AsFd for HandoverSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.listener.as_fd()
     }
 }
 
 /// The probe that is kept under this key, if there is one.
-pub fn take(keep: &Keep) -> Option<Given> {
+pub fn take_over(keep: &Keep) -> Option<KeptProbe> {
     own_folder()
         .and_then(|folder| take_from(&folder, keep))
         .ok()
 }
 
-fn take_from(folder: &Path, keep: &Keep) -> io::Result<Given> {
+fn take_from(folder: &Path, keep: &Keep) -> io::Result<KeptProbe> {
     if !is_name(&keep.key) {
         return Err(Errno::INVAL.into());
     }
-    let door = knock(&folder.join(&keep.key), GIVE)?;
-    receive(&door)
+    let socket = send_command(&folder.join(&keep.key), GIVE)?;
+    receive(&socket)
 }
 
 /// Detaches all kept probes on this node and waits until they are gone.
@@ -191,9 +193,9 @@ pub fn end_all() {
         return;
     };
     for entry in entries.flatten() {
-        let ended = knock(&entry.path(), END).and_then(|mut door| {
+        let ended = send_command(&entry.path(), END).and_then(|mut socket| {
             // The owner closes the connection after detaching.
-            door.read_to_end(&mut Vec::new())
+            socket.read_to_end(&mut Vec::new())
         });
         if ended.is_err() {
             // A stale socket.
@@ -202,17 +204,17 @@ pub fn end_all() {
     }
 }
 
-fn knock(path: &Path, wish: u8) -> io::Result<UnixStream> {
-    let mut door = UnixStream::connect(path)?;
-    door.set_read_timeout(Some(ANSWER_LIMIT))?;
-    door.set_write_timeout(Some(ANSWER_LIMIT))?;
-    door.write_all(&[wish])?;
-    Ok(door)
+fn send_command(path: &Path, command: u8) -> io::Result<UnixStream> {
+    let mut socket = UnixStream::connect(path)?;
+    socket.set_read_timeout(Some(ANSWER_LIMIT))?;
+    socket.set_write_timeout(Some(ANSWER_LIMIT))?;
+    socket.write_all(&[command])?;
+    Ok(socket)
 }
 
 fn send(
     to: &UnixStream,
-    state: &State,
+    state: &KeptProbeState,
     descriptors: [BorrowedFd<'_>; DESCRIPTORS],
 ) -> io::Result<()> {
     let bytes = serde_json::to_vec(state)?;
@@ -233,7 +235,7 @@ fn send(
     Ok(())
 }
 
-fn receive(from: &UnixStream) -> io::Result<Given> {
+fn receive(from: &UnixStream) -> io::Result<KeptProbe> {
     let mut bytes = [0; STATE_BYTES];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -251,7 +253,7 @@ fn receive(from: &UnixStream) -> io::Result<Given> {
     }
     let state = serde_json::from_slice(&bytes[..received.bytes])?;
     let descriptors = descriptors.try_into().map_err(|_| Errno::BADMSG)?;
-    Ok(Given { descriptors, state })
+    Ok(KeptProbe { descriptors, state })
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -276,8 +278,8 @@ mod tests {
         }
     }
 
-    fn state() -> State {
-        State {
+    fn state() -> KeptProbeState {
+        KeptProbeState {
             said: ProbeArmed {
                 method: ProbeMethod::UprobePmu,
                 unprobed: Vec::new(),
@@ -292,12 +294,15 @@ mod tests {
     }
 
     /// Serves one connection. The thread returns whether the probe was given up.
-    fn answer(mut door: Door, files: [fs::File; DESCRIPTORS]) -> thread::JoinHandle<bool> {
+    fn answer(
+        mut socket: HandoverSocket,
+        files: [fs::File; DESCRIPTORS],
+    ) -> thread::JoinHandle<bool> {
         thread::spawn(move || {
-            door.listener.set_nonblocking(false).unwrap();
+            socket.listener.set_nonblocking(false).unwrap();
             let [a, b, c, d] = &files;
             let files = [a.as_fd(), b.as_fd(), c.as_fd(), d.as_fd()];
-            matches!(door.answer(&state(), files), Ok(Answer::Gone(_)))
+            matches!(socket.answer(&state(), files), Ok(HandoverOutcome::Gone(_)))
         })
     }
 
@@ -312,9 +317,9 @@ mod tests {
     fn the_very_descriptors_are_handed_over_in_order() {
         let folder = tempfile::tempdir().unwrap();
         let kept = folder.path().join("kept");
-        let door = Door::open_in(&kept, &keep("run-1")).unwrap();
-        let path = door.path.clone();
-        let answering = answer(door, files(folder.path()));
+        let socket = HandoverSocket::open_in(&kept, &keep("run-1")).unwrap();
+        let path = socket.path.clone();
+        let answering = answer(socket, files(folder.path()));
         let given = take_from(&kept, &keep("run-1")).unwrap();
         assert!(answering.join().unwrap());
         assert!(!path.exists());
@@ -331,14 +336,14 @@ mod tests {
     }
 
     #[test]
-    fn who_is_told_to_end_gives_nothing() {
+    fn the_end_command_hands_over_nothing() {
         let folder = tempfile::tempdir().unwrap();
         let kept = folder.path().join("kept");
-        let door = Door::open_in(&kept, &keep("run-2")).unwrap();
-        let path = door.path.clone();
-        let answering = answer(door, files(folder.path()));
-        let mut visitor = knock(&path, END).unwrap();
-        assert_eq!(visitor.read_to_end(&mut Vec::new()).unwrap(), 0);
+        let socket = HandoverSocket::open_in(&kept, &keep("run-2")).unwrap();
+        let path = socket.path.clone();
+        let answering = answer(socket, files(folder.path()));
+        let mut peer = send_command(&path, END).unwrap();
+        assert_eq!(peer.read_to_end(&mut Vec::new()).unwrap(), 0);
         assert!(answering.join().unwrap());
     }
 
@@ -346,13 +351,16 @@ mod tests {
     fn a_key_is_a_plain_name_and_the_time_has_a_limit() {
         let folder = tempfile::tempdir().unwrap();
         for key in ["", "../x", "a/b", "a b", &"x".repeat(65)] {
-            assert!(Door::open_in(folder.path(), &keep(key)).is_err(), "{key}");
+            assert!(
+                HandoverSocket::open_in(folder.path(), &keep(key)).is_err(),
+                "{key}"
+            );
             assert!(take_from(folder.path(), &keep(key)).is_err(), "{key}");
         }
         let long = Keep {
             for_ms: MAX_KEEP_MS + 1,
             ..keep("run")
         };
-        assert!(Door::open_in(folder.path(), &long).is_err());
+        assert!(HandoverSocket::open_in(folder.path(), &long).is_err());
     }
 }

@@ -163,9 +163,9 @@ fn address<T: ?Sized>(of: &T) -> u64 {
 }
 
 /// An array of counters, all zero.
-pub struct Counters(OwnedFd);
+pub struct BpfCounters(OwnedFd);
 
-impl Counters {
+impl BpfCounters {
     pub fn new(count: u32) -> io::Result<Self> {
         let mut attr = MapCreate {
             map_type: MAP_TYPE_ARRAY,
@@ -225,12 +225,12 @@ pub fn load(code: &[[u8; 8]], multi: bool) -> io::Result<OwnedFd> {
     match bpf(PROG_LOAD, &mut attr) {
         Ok(descriptor) => Ok(owned(descriptor)),
         Err(error) => {
-            let said = String::from_utf8_lossy(&log);
-            let said = said.trim_end_matches('\0').trim();
-            if said.is_empty() {
+            let log_text = String::from_utf8_lossy(&log);
+            let log_text = log_text.trim_end_matches('\0').trim();
+            if log_text.is_empty() {
                 return Err(error);
             }
-            let last: Vec<&str> = said.lines().rev().take(4).collect();
+            let last: Vec<&str> = log_text.lines().rev().take(4).collect();
             Err(io::Error::new(
                 error.kind(),
                 format!("{error}; verifier log: {}", last.join(" | ")),
@@ -394,7 +394,7 @@ impl Ring {
     }
 
     /// Returns the next report without blocking.
-    pub fn take(&mut self) -> Option<[u8; EVENT_BYTES]> {
+    pub fn next_event(&mut self) -> Option<[u8; EVENT_BYTES]> {
         // SAFETY: the page's first word is the position that only we write; it is aligned and lives as long
         // as the mapping.
         let consumer = unsafe { AtomicU64::from_ptr(self.consumer.start.cast()) };
@@ -440,7 +440,7 @@ impl Ring {
     }
 }
 
-impl AsFd for Counters {
+impl AsFd for BpfCounters {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }

@@ -25,7 +25,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Kind,
+    CHUNK_BYTES, FrameKind,
     message::{End, Failure},
     probe::{MAX_SITES, ProbeArmed, ProbeEnd, ProbeHit, ProbeReport, ProbeRequest},
 };
@@ -40,9 +40,9 @@ use crate::{
 };
 
 use attach::attach;
-use kept::{Answer, Door, Given, State};
-use kernel::{Counters, Ring};
-use program::{Event, Plan};
+use kept::{HandoverOutcome, HandoverSocket, KeptProbe, KeptProbeState};
+use kernel::{BpfCounters, Ring};
+use program::{BpfEvent, BpfProgramSpec};
 
 /// Maximum reports queued for the controller. Further ones stay in the ring.
 const MAX_WAITING: usize = 4096;
@@ -53,9 +53,9 @@ const ENOTSUPP: i32 = 524;
 
 /// Arms the probes and streams their hits until the controller closes the stream or disconnects.
 pub fn run(stream: &Stream, request: &ProbeRequest) {
-    let kept = request.keep.as_ref().and_then(kept::take);
+    let kept = request.keep.as_ref().and_then(kept::take_over);
     let armed = match kept {
-        Some(given) => Armed::go_on(given, request),
+        Some(given) => Armed::resume(given, request),
         None => Armed::new(request),
     };
     match armed {
@@ -69,7 +69,7 @@ pub fn run(stream: &Stream, request: &ProbeRequest) {
 
 /// Describes the error, with a remedy if one is known.
 fn failure(what: &str, error: &io::Error) -> Failure {
-    let mend = match error.raw_os_error() {
+    let remedy = match error.raw_os_error() {
         Some(libc::EPERM | libc::EACCES) => {
             " (remedy: the agent needs CAP_SYS_ADMIN, or CAP_BPF and CAP_PERFMON, in the machine's first user namespace: a \
              privileged container or a virtual machine, with no seccomp profile that denies bpf and perf_event_open; or \
@@ -85,7 +85,7 @@ fn failure(what: &str, error: &io::Error) -> Failure {
     };
     Failure {
         errno: error.raw_os_error(),
-        message: format!("{what}: {error}{mend}"),
+        message: format!("{what}: {error}{remedy}"),
     }
 }
 
@@ -100,37 +100,37 @@ struct Armed {
     /// Declared first, so that the probes are detached first on drop.
     probes: Vec<OwnedFd>,
     ring: Ring,
-    counters: Counters,
+    counters: BpfCounters,
     sites: u32,
     signalled: bool,
-    said: ProbeArmed,
+    report: ProbeArmed,
     monotonic_offset_ns: i64,
     waiting: VecDeque<u8>,
     waiting_lines: usize,
     /// The hit that fired, if it has.
     fired: Option<ProbeHit>,
     /// The handover socket, if the probe is to be kept.
-    door: Option<Door>,
+    handover: Option<HandoverSocket>,
     /// Dropped last, because the peer waits on this connection until the probe is released.
-    visitor: Option<UnixStream>,
+    peer: Option<UnixStream>,
 }
 
 /// Interval for checking that a kept probe's socket still exists.
-const KEEP_LOOK_EVERY: Duration = Duration::from_millis(200);
+const KEEP_POLL: Duration = Duration::from_millis(200);
 
 impl Armed {
     /// Resumes a probe that another agent kept.
-    fn go_on(given: Given, request: &ProbeRequest) -> Result<Self, Failure> {
-        let Given { descriptors, state } = given;
+    fn resume(given: KeptProbe, request: &ProbeRequest) -> Result<Self, Failure> {
+        let KeptProbe { descriptors, state } = given;
         let [probe, program, ring, counters] = descriptors;
         let ring = Ring::of(ring).map_err(|error| failure("take over the ring", &error))?;
         let mut armed = Self {
             probes: vec![probe, program],
             ring,
-            counters: Counters::of(counters),
+            counters: BpfCounters::of(counters),
             sites: 1,
             signalled: state.signalled,
-            said: ProbeArmed {
+            report: ProbeArmed {
                 kept: true,
                 ..state.said
             },
@@ -138,10 +138,10 @@ impl Armed {
             waiting: VecDeque::new(),
             waiting_lines: 0,
             fired: state.fired,
-            door: None,
-            visitor: None,
+            handover: None,
+            peer: None,
         };
-        armed.door = door(request)?;
+        armed.handover = open_handover_socket(request)?;
         Ok(armed)
     }
 
@@ -161,10 +161,10 @@ impl Armed {
         let file = check_file(request)?;
         let ring = Ring::new().map_err(|error| failure("create the ring buffer", &error))?;
         let counters =
-            Counters::new(sites + 2).map_err(|error| failure("create the counters", &error))?;
+            BpfCounters::new(sites + 2).map_err(|error| failure("create the counters", &error))?;
         let namespace =
             pid_namespace().map_err(|error| failure("identify the pid namespace", &error))?;
-        let plan = Plan {
+        let plan = BpfProgramSpec {
             namespace,
             counters: counters.descriptor(),
             ring: ring.descriptor(),
@@ -173,7 +173,7 @@ impl Armed {
             report_hits: request.report_hits,
             fire: request.fire,
         };
-        let door = door(request)?;
+        let handover = open_handover_socket(request)?;
         let begun = Instant::now();
         let attached = attach(&plan, &file, request)?;
         let clock = node::clock();
@@ -183,7 +183,7 @@ impl Armed {
             counters,
             sites,
             signalled: request.fire.is_some_and(|fire| fire.signal.is_some()),
-            said: ProbeArmed {
+            report: ProbeArmed {
                 method: attached.method,
                 unprobed: attached.unprobed,
                 attach_ns: u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX),
@@ -195,13 +195,13 @@ impl Armed {
             waiting: VecDeque::new(),
             waiting_lines: 0,
             fired: None,
-            door,
-            visitor: None,
+            handover,
+            peer: None,
         })
     }
 
     fn serve(mut self, stream: &Stream) -> io::Result<ProbeEnd> {
-        self.queue(&ProbeReport::Armed(self.said.clone()));
+        self.queue(&ProbeReport::Armed(self.report.clone()));
         // The original report may have been lost with the previous channel.
         if let Some(fired) = self.fired {
             self.queue(&ProbeReport::Hit(fired));
@@ -216,7 +216,7 @@ impl Armed {
                 }
                 return Err(Errno::CANCELED.into());
             }
-            match stream.take() {
+            match stream.next_inbound() {
                 Inbound::Eof => break,
                 Inbound::Data(bytes) => stream.consumed(bytes.len()),
                 Inbound::Nothing => {}
@@ -229,15 +229,15 @@ impl Armed {
             if self.waiting_lines < MAX_WAITING {
                 fds.push(PollFd::new(&self.ring, PollFlags::IN));
             }
-            if let Some(door) = &self.door {
-                fds.push(PollFd::new(door, PollFlags::IN));
+            if let Some(handover) = &self.handover {
+                fds.push(PollFd::new(handover, PollFlags::IN));
             }
             match poll(&mut fds, None) {
                 Ok(_) | Err(Errno::INTR) => stream.clear_wake(),
                 Err(error) => return Err(error.into()),
             }
             // A new agent may request the probe before this one notices that its channel is lost.
-            if self.is_gone()? {
+            if self.serve_handover()? {
                 return Err(Errno::CANCELED.into());
             }
         }
@@ -256,36 +256,37 @@ impl Armed {
 
     /// Keeps the probe armed without a channel, until it is handed over or expires.
     fn keep(&mut self) -> io::Result<()> {
-        let Some(limit) = self.door.as_ref().map(|door| door.limit) else {
+        let Some(limit) = self.handover.as_ref().map(|handover| handover.limit) else {
             return Ok(());
         };
         let end = Instant::now() + limit;
         loop {
-            let Some(door) = self.door.as_ref().filter(|door| door.is_there()) else {
+            let Some(handover) = self.handover.as_ref().filter(|handover| handover.exists()) else {
                 return Ok(());
             };
             let now = Instant::now();
             if now >= end {
                 return Ok(());
             }
-            let look = node::until((now + KEEP_LOOK_EVERY).min(end));
-            match poll(&mut [PollFd::new(door, PollFlags::IN)], Some(&look)) {
+            let timeout = node::until((now + KEEP_POLL).min(end));
+            match poll(&mut [PollFd::new(handover, PollFlags::IN)], Some(&timeout)) {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
-            if self.is_gone()? {
+            if self.serve_handover()? {
                 return Ok(());
             }
         }
     }
 
     /// Serves a pending handover request. Returns whether this agent has given up the probe.
-    fn is_gone(&mut self) -> io::Result<bool> {
-        let (Some(mut door), [probe, program]) = (self.door.take(), &self.probes[..]) else {
+    fn serve_handover(&mut self) -> io::Result<bool> {
+        let (Some(mut handover), [probe, program]) = (self.handover.take(), &self.probes[..])
+        else {
             return Ok(false);
         };
-        let state = State {
-            said: self.said.clone(),
+        let state = KeptProbeState {
+            said: self.report.clone(),
             signalled: self.signalled,
             fired: self.fired,
         };
@@ -295,12 +296,12 @@ impl Armed {
             self.ring.as_fd(),
             self.counters.as_fd(),
         ];
-        let answer = door.answer(&state, descriptors)?;
-        self.door = Some(door);
-        if let Answer::Gone(visitor) = answer {
-            self.visitor = Some(visitor);
+        let answer = handover.answer(&state, descriptors)?;
+        self.handover = Some(handover);
+        if let HandoverOutcome::Gone(peer) = answer {
+            self.peer = Some(peer);
         }
-        Ok(self.visitor.is_some())
+        Ok(self.peer.is_some())
     }
 
     /// Sends all reports from the ring and the queue.
@@ -320,16 +321,16 @@ impl Armed {
 
     fn take_reports(&mut self) {
         while self.waiting_lines < MAX_WAITING {
-            let Some(bytes) = self.ring.take() else {
+            let Some(bytes) = self.ring.next_event() else {
                 return;
             };
-            let hit = self.hit(&Event::parse(&bytes));
+            let hit = self.hit(&BpfEvent::parse(&bytes));
             self.fired = self.fired.or(hit.fired.then_some(hit));
             self.queue(&ProbeReport::Hit(hit));
         }
     }
 
-    fn hit(&self, event: &Event) -> ProbeHit {
+    fn hit(&self, event: &BpfEvent) -> ProbeHit {
         let clock = node::clock();
         let time_ns = i64::try_from(event.time_ns).unwrap_or(i64::MAX);
         let monotonic_ns = time_ns.saturating_add(self.monotonic_offset_ns);
@@ -368,13 +369,13 @@ impl Armed {
         }
         let bytes: Vec<u8> = self.waiting.drain(..room).collect();
         self.waiting_lines -= bytes.iter().filter(|byte| **byte == b'\n').count();
-        stream.send(Kind::Data, &bytes);
+        stream.send(FrameKind::Data, &bytes);
         true
     }
 }
 
 /// Opens the handover socket if the probe is to be kept.
-fn door(request: &ProbeRequest) -> Result<Option<Door>, Failure> {
+fn open_handover_socket(request: &ProbeRequest) -> Result<Option<HandoverSocket>, Failure> {
     let Some(keep) = &request.keep else {
         return Ok(None);
     };
@@ -382,8 +383,8 @@ fn door(request: &ProbeRequest) -> Result<Option<Door>, Failure> {
         let message = "only a probe of one function can be kept".into();
         return Err(refuse(Errno::INVAL, message));
     }
-    let opened =
-        Door::open(keep).map_err(|error| failure("open the probe's handover socket", &error))?;
+    let opened = HandoverSocket::open(keep)
+        .map_err(|error| failure("open the probe's handover socket", &error))?;
     Ok(Some(opened))
 }
 

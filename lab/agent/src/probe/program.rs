@@ -44,7 +44,7 @@ mod helper {
 const SIGKILL: i32 = 9;
 const SIGSTOP: i32 = 19;
 
-pub struct Plan {
+pub struct BpfProgramSpec {
     /// The pid namespace's device as the kernel numbers it, and its inode.
     pub namespace: (u64, u64),
     /// File descriptor of the array of counters.
@@ -63,7 +63,7 @@ pub struct Plan {
 
 /// One report as the program wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct BpfEvent {
     /// The kernel's monotonic clock in nanoseconds.
     pub time_ns: u64,
     /// The number of this hit at its site, from 1.
@@ -81,7 +81,7 @@ pub struct Event {
     pub result: i64,
 }
 
-impl Event {
+impl BpfEvent {
     pub fn parse(bytes: &[u8; EVENT_BYTES]) -> Self {
         let word = |at: usize| {
             let bytes = bytes[at..].first_chunk().copied();
@@ -137,13 +137,13 @@ enum Label {
 }
 
 #[derive(Default)]
-struct Code {
+struct BpfAssembler {
     bytes: Vec<[u8; 8]>,
     jumps: Vec<(usize, Label)>,
     labels: Vec<(Label, usize)>,
 }
 
-impl Code {
+impl BpfAssembler {
     fn push(&mut self, opcode: u8, to: u8, from: u8, offset: i16, value: i32) {
         let [o0, o1] = offset.to_le_bytes();
         let [v0, v1, v2, v3] = value.to_le_bytes();
@@ -256,8 +256,8 @@ impl Code {
     }
 }
 
-pub fn assemble(plan: &Plan) -> Vec<[u8; 8]> {
-    let mut code = Code::default();
+pub fn assemble(plan: &BpfProgramSpec) -> Vec<[u8; 8]> {
+    let mut code = BpfAssembler::default();
     code.copy(CONTEXT, R1);
     code.set_wide(R1, 0, plan.namespace.0);
     code.set_wide(R2, 0, plan.namespace.1);
@@ -339,7 +339,7 @@ mod tests {
     fn every_jump_goes_forward_to_an_instruction_of_the_program() {
         for cookies in [false, true] {
             for signal in [None, Some(ProbeSignal::Kill), Some(ProbeSignal::Stop)] {
-                let plan = Plan {
+                let plan = BpfProgramSpec {
                     namespace: (4, 4_026_531_836),
                     counters: 5,
                     ring: 6,
@@ -379,7 +379,7 @@ mod tests {
         for (at, byte) in bytes.iter_mut().enumerate() {
             *byte = u8::try_from(at).unwrap();
         }
-        let event = Event::parse(&bytes);
+        let event = BpfEvent::parse(&bytes);
         assert_eq!(event.tid.to_ne_bytes(), [24, 25, 26, 27]);
         assert_eq!(event.pid.to_ne_bytes(), [28, 29, 30, 31]);
         assert_eq!(event.result.to_ne_bytes(), [40, 41, 42, 43, 44, 45, 46, 47]);

@@ -18,7 +18,7 @@ impl Glob {
 
     /// Matches a path given as its components.
     pub(super) fn matches(&self, path: &[&str]) -> bool {
-        whole(&self.names, path)
+        matches_path(&self.names, path)
     }
 
     /// Whether a path below `folder` can match.
@@ -33,16 +33,18 @@ impl Glob {
     }
 }
 
-fn whole(names: &[String], path: &[&str]) -> bool {
+fn matches_path(names: &[String], path: &[&str]) -> bool {
     match (names.split_first(), path.split_first()) {
         (None, None) => true,
         (Some((name, rest)), _) if name == "**" => {
-            whole(rest, path)
+            matches_path(rest, path)
                 || path
                     .split_first()
-                    .is_some_and(|(_, deeper)| whole(names, deeper))
+                    .is_some_and(|(_, deeper)| matches_path(names, deeper))
         }
-        (Some((name, names)), Some((first, path))) => one(name, first) && whole(names, path),
+        (Some((name, names)), Some((first, path))) => {
+            matches_component(name, first) && matches_path(names, path)
+        }
         _ => false,
     }
 }
@@ -51,13 +53,15 @@ fn leads(names: &[String], folder: &[&str]) -> bool {
     match (names.split_first(), folder.split_first()) {
         (Some((name, _)), _) if name == "**" => true,
         (Some(_), None) => true,
-        (Some((name, names)), Some((first, folder))) => one(name, first) && leads(names, folder),
+        (Some((name, names)), Some((first, folder))) => {
+            matches_component(name, first) && leads(names, folder)
+        }
         (None, _) => false,
     }
 }
 
 /// Matches one path component.
-fn one(pattern: &str, name: &str) -> bool {
+fn matches_component(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<char>, Vec<char>) =
         (pattern.chars().collect(), name.chars().collect());
     let (mut at, mut to) = (0, 0);
@@ -94,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn globs_mean_paths() {
+    fn globs_match_paths() {
         for (glob, path, means) in [
             ("/a/b", "/a/b", true),
             ("/a/b", "/a/bc", false),

@@ -14,11 +14,11 @@ use harness_core::frame::{
 use regex_lite::Regex;
 use rustix::fs::inotify::{ReadFlags, WatchFlags};
 
-use super::{Event, Notifier, failure, refuse};
+use super::{InotifyEvent, Notifier, failure, refuse};
 
 const READ_BYTES: usize = 64 * 1024;
 
-pub(super) struct Lines {
+pub(super) struct LogFollower {
     followed: Vec<Followed>,
     pattern: Regex,
 }
@@ -29,10 +29,10 @@ struct Followed {
     open: Option<File>,
     offset: u64,
     /// An incomplete last line.
-    begun: Vec<u8>,
+    partial_line: Vec<u8>,
 }
 
-impl Lines {
+impl LogFollower {
     pub(super) fn new(
         notifier: &Notifier,
         paths: &[String],
@@ -76,10 +76,10 @@ impl Lines {
         Ok(())
     }
 
-    pub(super) fn look(
+    pub(super) fn handle_events(
         &mut self,
         notifier: &Notifier,
-        events: &[Event],
+        events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
     ) -> Result<(), Failure> {
         let moved = ReadFlags::ISDIR | ReadFlags::IGNORED | ReadFlags::DELETE_SELF;
@@ -109,7 +109,7 @@ impl Followed {
             path: path.into(),
             open: None,
             offset: 0,
-            begun: Vec::new(),
+            partial_line: Vec::new(),
         }
     }
 
@@ -129,26 +129,26 @@ impl Followed {
                 return Ok(());
             };
             let Some(file) = &self.open else {
-                self.open_anew()?;
+                self.reopen()?;
                 continue;
             };
             let known = file.metadata()?;
             if (known.dev(), known.ino()) != (now.dev(), now.ino()) {
-                self.open_anew()?;
+                self.reopen()?;
             } else if now.len() < self.offset {
                 self.offset = 0;
-                self.begun.clear();
+                self.partial_line.clear();
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn open_anew(&mut self) -> io::Result<()> {
+    fn reopen(&mut self) -> io::Result<()> {
         // It may be gone again.
         self.open = found(File::open(&self.path))?;
         self.offset = 0;
-        self.begun.clear();
+        self.partial_line.clear();
         Ok(())
     }
 
@@ -169,11 +169,12 @@ impl Followed {
             for piece in buffer[..count].split_inclusive(|byte| *byte == b'\n') {
                 let ended = piece.last() == Some(&b'\n');
                 let text = &piece[..piece.len() - usize::from(ended)];
-                let room = MAX_LINE_BYTES.saturating_sub(self.begun.len());
-                self.begun.extend_from_slice(&text[..text.len().min(room)]);
+                let room = MAX_LINE_BYTES.saturating_sub(self.partial_line.len());
+                self.partial_line
+                    .extend_from_slice(&text[..text.len().min(room)]);
                 if ended {
-                    line(&self.begun);
-                    self.begun.clear();
+                    line(&self.partial_line);
+                    self.partial_line.clear();
                 }
             }
         }

@@ -12,7 +12,7 @@ use std::{ffi::OsString, io, mem::MaybeUninit, os::fd::OwnedFd, path::Path};
 
 use harness_core::frame::{
     message::{End, Failure},
-    watch::{MAX_TOLD_CHARS, WatchEnd, WatchHit, WatchRequest, WatchTarget},
+    watch::{MAX_REPORTED_CHARS, WatchEnd, WatchHit, WatchRequest, WatchTarget},
 };
 use rustix::{
     event::{PollFd, PollFlags, poll},
@@ -20,7 +20,7 @@ use rustix::{
     io::Errno,
 };
 
-use self::{lines::Lines, tree::Tree};
+use self::{lines::LogFollower, tree::Tree};
 use crate::{
     node,
     stream::{Inbound, Stream},
@@ -36,37 +36,37 @@ pub fn run(stream: &Stream, request: &WatchRequest) {
     }
 }
 
-struct Event {
+struct InotifyEvent {
     folder: i32,
     flags: ReadFlags,
     name: OsString,
 }
 
-enum Watched {
-    Lines(Lines),
+enum InotifyWatch {
+    Lines(LogFollower),
     Tree(Tree),
 }
 
-impl Watched {
+impl InotifyWatch {
     fn new(notifier: &Notifier, what: &WatchTarget) -> Result<Self, Failure> {
         match what {
             WatchTarget::Log { paths, pattern } => {
-                Lines::new(notifier, paths, pattern).map(Self::Lines)
+                LogFollower::new(notifier, paths, pattern).map(Self::Lines)
             }
             WatchTarget::File { glob, event } => Tree::new(notifier, glob, *event).map(Self::Tree),
         }
     }
 
     /// Calls `seen` with the path and text of each match.
-    fn look(
+    fn handle_events(
         &mut self,
         notifier: &Notifier,
-        events: &[Event],
+        events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
     ) -> Result<(), Failure> {
         match self {
-            Self::Lines(lines) => lines.look(notifier, events, seen),
-            Self::Tree(tree) => tree.look(notifier, events, seen),
+            Self::Lines(lines) => lines.handle_events(notifier, events, seen),
+            Self::Tree(tree) => tree.handle_events(notifier, events, seen),
         }
     }
 }
@@ -76,21 +76,21 @@ fn serve(stream: &Stream, request: &WatchRequest) -> Result<WatchEnd, Failure> {
         return Err(refuse("matches are counted from 1, so there is no match 0"));
     }
     let notifier = Notifier::new()?;
-    let mut watched = Watched::new(&notifier, &request.what)?;
+    let mut watched = InotifyWatch::new(&notifier, &request.what)?;
     stream.opened();
     let mut end = WatchEnd::default();
     loop {
         if stream.cancelled() {
             return Err(failure("watch", &Errno::CANCELED.into()));
         }
-        match stream.take() {
+        match stream.next_inbound() {
             Inbound::Eof => return Ok(end),
             Inbound::Data(bytes) => stream.consumed(bytes.len()),
             Inbound::Nothing => {}
         }
-        let events = notifier.take()?;
+        let events = notifier.read_events()?;
         if !events.is_empty() {
-            watched.look(&notifier, &events, &mut |path, text| {
+            watched.handle_events(&notifier, &events, &mut |path, text| {
                 end.seen += 1;
                 if end.seen == request.nth {
                     end.hit = Some(hit(path, text));
@@ -114,7 +114,7 @@ fn serve(stream: &Stream, request: &WatchRequest) -> Result<WatchEnd, Failure> {
 
 fn hit(path: &Path, text: &str) -> WatchHit {
     let clock = node::clock();
-    let cut = |text: &str| text.chars().take(MAX_TOLD_CHARS).collect();
+    let cut = |text: &str| text.chars().take(MAX_REPORTED_CHARS).collect();
     WatchHit {
         path: cut(&path.to_string_lossy()),
         text: cut(text),
@@ -148,7 +148,7 @@ impl Notifier {
     }
 
     /// Reads pending events without blocking.
-    fn take(&self) -> Result<Vec<Event>, Failure> {
+    fn read_events(&self) -> Result<Vec<InotifyEvent>, Failure> {
         let mut buffer = [MaybeUninit::uninit(); EVENT_BYTES];
         let mut reader = inotify::Reader::new(&self.0, &mut buffer);
         let mut events = Vec::new();
@@ -166,7 +166,7 @@ impl Notifier {
             }
             let name = event.file_name().map(|name| name.to_bytes().to_vec());
             let name = name.unwrap_or_default();
-            events.push(Event {
+            events.push(InotifyEvent {
                 folder: event.wd(),
                 flags: event.events(),
                 name: std::os::unix::ffi::OsStringExt::from_vec(name),
@@ -180,14 +180,14 @@ impl Notifier {
 
 /// Describes the error, with a remedy if one is known.
 fn failure(what: &str, error: &io::Error) -> Failure {
-    let mend = match error.raw_os_error() {
+    let remedy = match error.raw_os_error() {
         Some(libc::EMFILE) => " (remedy: raise fs.inotify.max_user_instances)",
         Some(libc::ENOSPC) => " (remedy: raise fs.inotify.max_user_watches)",
         _ => "",
     };
     Failure {
         errno: error.raw_os_error(),
-        message: format!("{what}: {error}{mend}"),
+        message: format!("{what}: {error}{remedy}"),
     }
 }
 

@@ -13,11 +13,11 @@ use harness_core::frame::{
 };
 use rustix::fs::inotify::{ReadFlags, WatchFlags};
 
-use super::{Event, Notifier, failure, glob::Glob, refuse};
+use super::{InotifyEvent, Notifier, failure, glob::Glob, refuse};
 
 /// How long an event for a file that a listing already reported counts as a duplicate. On a busy machine,
 /// it may arrive several reads later.
-const TOLD_AGAIN: Duration = Duration::from_secs(2);
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(2);
 
 /// The watched folders that can contain matches.
 pub(super) struct Tree {
@@ -77,7 +77,7 @@ impl Tree {
         };
         for entry in entries {
             let path = entry.map_err(at)?.path();
-            if self.event == FileEvent::Created && self.means(&path) {
+            if self.event == FileEvent::Created && self.matches(&path) {
                 created(&path, "");
             }
             self.enter_below(notifier, &path, created)?;
@@ -96,25 +96,25 @@ impl Tree {
         if !self.glob.leads_through(&names) {
             return Ok(());
         }
-        let looked = match self.glob.is_literal(names.len()) {
+        let metadata = match self.glob.is_literal(names.len()) {
             true => fs::metadata(path),
             false => fs::symlink_metadata(path),
         };
-        match looked {
+        match metadata {
             Ok(found) if found.is_dir() => self.enter(notifier, path, created),
             // A file, or gone by now.
             _ => Ok(()),
         }
     }
 
-    fn means(&self, path: &Path) -> bool {
+    fn matches(&self, path: &Path) -> bool {
         self.glob.matches(&names(&path.to_string_lossy()))
     }
 
-    pub(super) fn look(
+    pub(super) fn handle_events(
         &mut self,
         notifier: &Notifier,
-        events: &[Event],
+        events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
     ) -> Result<(), Failure> {
         let counts = match self.event {
@@ -122,7 +122,7 @@ impl Tree {
             FileEvent::Changed => ReadFlags::MODIFY,
             FileEvent::Removed => ReadFlags::DELETE | ReadFlags::MOVED_FROM,
         };
-        self.listed.retain(|_, at| at.elapsed() < TOLD_AGAIN);
+        self.listed.retain(|_, at| at.elapsed() < DUPLICATE_WINDOW);
         for event in events {
             if event.flags.contains(ReadFlags::IGNORED) {
                 self.folders.remove(&event.folder);
@@ -141,7 +141,7 @@ impl Tree {
                 .flags
                 .intersects(ReadFlags::CREATE | ReadFlags::MOVED_TO);
             let twice = came && self.listed.contains_key(&path);
-            if event.flags.intersects(counts) && self.means(&path) && !twice {
+            if event.flags.intersects(counts) && self.matches(&path) && !twice {
                 seen(&path, "");
             }
             if is_folder && came {

@@ -25,8 +25,8 @@ pub fn aligned(fill: u8, count: usize) -> (Vec<u8>, usize) {
 
 /// Runs the operations in `folder` and returns their results.
 pub fn conform(folder: &Path) -> Vec<String> {
-    let mut came = Vec::new();
-    let mut note = |what: &str, of: String| came.push(format!("{what}: {of}"));
+    let mut results = Vec::new();
+    let mut note = |what: &str, of: String| results.push(format!("{what}: {of}"));
     let at = |name: &str| folder.join(name);
     let text = |name: &str| format!("{:?}", fs::read(folder.join(name)).map(|bytes| bytes.len()));
 
@@ -96,11 +96,11 @@ pub fn conform(folder: &Path) -> Vec<String> {
     let mut open_file = open(&at("gone"), OFlags::empty()).unwrap();
     open_file.write_all(b"still here").unwrap();
     fs::remove_file(at("gone")).unwrap();
-    let mut said = [0; 10];
-    open_file.read_exact_at(&mut said, 0).unwrap();
+    let mut contents = [0; 10];
+    open_file.read_exact_at(&mut contents, 0).unwrap();
     note(
         "unlinked while open",
-        format!("{said:?} {}", open_file.metadata().unwrap().nlink()),
+        format!("{contents:?} {}", open_file.metadata().unwrap().nlink()),
     );
     drop(open_file);
 
@@ -235,5 +235,5 @@ pub fn conform(folder: &Path) -> Vec<String> {
         "large",
         format!("{}", fs::read(at("large")).unwrap() == large),
     );
-    came
+    results
 }

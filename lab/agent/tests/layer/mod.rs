@@ -62,7 +62,7 @@ impl Layer {
     }
 
     /// Sends a control command and returns the reply.
-    pub fn tell(&self, words: &str) -> String {
+    pub fn control(&self, words: &str) -> String {
         let mut arguments = vec!["layer-tell", &self.text];
         arguments.extend(words.split(' '));
         let output = agent(&arguments);
@@ -73,8 +73,8 @@ impl Layer {
     /// Rolls back unsynced writes. Returns each changed file's name, restored bytes, truncated bytes and
     /// length.
     pub fn lose(&self) -> Vec<(String, u64, i64, u64)> {
-        let said = self.tell("lose");
-        let lost = said.lines().filter_map(|line| line.strip_prefix("lost "));
+        let reply = self.control("lose");
+        let lost = reply.lines().filter_map(|line| line.strip_prefix("lost "));
         let lost = lost.map(|line| {
             let words: Vec<&str> = line.split(' ').collect();
             let number = |at: usize| words[at].parse().unwrap();

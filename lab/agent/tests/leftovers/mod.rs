@@ -9,7 +9,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Time for killed processes to be gone.
-const PATIENCE: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A variable with a value that no other process has.
 pub struct Mark {
@@ -56,7 +56,7 @@ impl Drop for Mark {
     fn drop(&mut self) {
         let begun = Instant::now();
         // Repeat, because a process may fork before it is killed.
-        while begun.elapsed() < PATIENCE {
+        while begun.elapsed() < KILL_TIMEOUT {
             let processes = self.processes();
             if processes.is_empty() {
                 return;

@@ -42,14 +42,14 @@ fn both_clocks_ns() -> (i64, i64) {
 }
 
 /// A process that prints `WALL MONOTONIC` in a loop while its other threads read the clocks.
-pub struct Teller {
+pub struct ClockPrinter {
     pub child: Child,
     lines: BufReader<ChildStdout>,
     pub folder: tempfile::TempDir,
     _mark: Mark,
 }
 
-impl Teller {
+impl ClockPrinter {
     pub fn new(unique: &str, threads: u32) -> Self {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
@@ -126,9 +126,9 @@ impl Teller {
     /// Runs an agent command that must succeed and returns its output.
     #[track_caller]
     fn agent(&self, arguments: &[&str]) -> String {
-        let (done, said) = agent(arguments);
-        assert!(done, "{arguments:?}: {said}");
-        said
+        let (done, text) = agent(arguments);
+        assert!(done, "{arguments:?}: {text}");
+        text
     }
 
     #[track_caller]
@@ -140,7 +140,7 @@ impl Teller {
     }
 
     #[track_caller]
-    pub fn look(&self) -> String {
+    pub fn observe(&self) -> String {
         self.agent(&["clock-look", self.notes().to_str().unwrap()])
     }
 
@@ -169,7 +169,7 @@ impl Teller {
     }
 }
 
-impl Drop for Teller {
+impl Drop for ClockPrinter {
     fn drop(&mut self) {
         // It may have ended.
         let _ = self.child.kill();
@@ -179,13 +179,13 @@ impl Drop for Teller {
 
 pub fn agent(arguments: &[&str]) -> (bool, String) {
     let output = Command::new(AGENT).args(arguments).output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8_lossy(&said).trim().to_owned();
-    (output.status.success(), said)
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text).trim().to_owned();
+    (output.status.success(), text)
 }
 
 /// Prints the clocks forever. The reader threads exit the process if the monotonic clock goes backwards.
-pub fn tell(threads: u32) -> ! {
+pub fn print_clocks(threads: u32) -> ! {
     static LATEST_WALL_NS: AtomicI64 = AtomicI64::new(0);
     for _ in 0..threads {
         thread::spawn(|| {
@@ -211,26 +211,26 @@ pub fn tell(threads: u32) -> ! {
 }
 
 /// Checks jump, skew and strobe from inside and outside the process, and that each is undone.
-pub fn each_way(teller: &mut Teller) {
+pub fn check_each_shift(teller: &mut ClockPrinter) {
     let own = teller.vdso();
     for by_ms in [60_000, -250, -86_400_000] {
-        let said = teller.shift(&["jump", &format!("{by_ms}000000")]);
-        assert!(said.contains("clock functions of process"), "{said}");
+        let text = teller.shift(&["jump", &format!("{by_ms}000000")]);
+        assert!(text.contains("clock functions of process"), "{text}");
         teller.assert_off(by_ms);
-        let said = teller.look();
-        let off_ms = said
+        let text = teller.observe();
+        let off_ms = text
             .strip_suffix(" ms")
-            .and_then(|said| said.rsplit(' ').next());
-        let off_ms: i64 = off_ms.and_then(|off| off.parse().ok()).expect(&said);
+            .and_then(|text| text.rsplit(' ').next());
+        let off_ms: i64 = off_ms.and_then(|off| off.parse().ok()).expect(&text);
         assert!(
-            said.starts_with("seen ") && (off_ms - by_ms).abs() <= NEAR_MS,
-            "{said}"
+            text.starts_with("seen ") && (off_ms - by_ms).abs() <= NEAR_MS,
+            "{text}"
         );
         assert_ne!(teller.vdso(), own);
         assert!(teller.restore().contains("byte by byte as they were"));
         assert_eq!(teller.vdso(), own);
         teller.assert_off(0);
-        assert!(teller.look().contains("has its own clock functions"));
+        assert!(teller.observe().contains("has its own clock functions"));
         assert!(teller.restore().contains("are its own"), "again");
     }
 
@@ -239,10 +239,10 @@ pub fn each_way(teller: &mut Teller) {
     let (first, last) = (readings[0], readings[59]);
     let grown = (last.0 - first.0) * 1_000 / (last.1 - first.1);
     assert!((-230..=-170).contains(&grown), "{grown} ms a second");
-    let said = teller.look();
+    let text = teller.observe();
     assert!(
-        said.starts_with("seen ") && said.contains("µs more"),
-        "{said}"
+        text.starts_with("seen ") && text.contains("µs more"),
+        "{text}"
     );
     teller.restore();
     assert_eq!(teller.vdso(), own);
@@ -254,21 +254,21 @@ pub fn each_way(teller: &mut Teller) {
     assert!(turns.len() >= 4, "{turns:?}");
     let is_one = |off: &i64| off.abs() <= NEAR_MS || (off - 30_000).abs() <= NEAR_MS;
     assert!(offs.iter().all(is_one), "{offs:?}");
-    let said = teller.look();
+    let text = teller.observe();
     assert!(
-        said.starts_with("seen ") && said.ends_with("in turn"),
-        "{said}"
+        text.starts_with("seen ") && text.ends_with("in turn"),
+        "{text}"
     );
     assert!(
-        said.contains("0 ms, ") && said.contains("30000 ms"),
-        "{said}"
+        text.contains("0 ms, ") && text.contains("30000 ms"),
+        "{text}"
     );
     teller.restore();
     assert_eq!(teller.vdso(), own);
     teller.assert_off(0);
 }
 
-pub fn rounds(teller: &mut Teller, count: u32) {
+pub fn rounds(teller: &mut ClockPrinter, count: u32) {
     let own = teller.vdso();
     for round in 0..count {
         let how: &[&str] = match round % 3 {

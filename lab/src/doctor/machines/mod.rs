@@ -5,8 +5,8 @@
 //! - each machine has a deadline of its own, and one that does not answer holds up no other;
 //! - a finding is one line with its remedy, and names every machine that it holds for.
 
-mod looks;
 mod ports;
+mod shell_checks;
 
 use std::{
     path::PathBuf,
@@ -14,12 +14,12 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-pub use self::looks::CLOCK_SERVICES;
-use self::looks::Look;
-use super::{Check, Status};
+pub use self::shell_checks::CLOCK_SERVICES;
+use self::shell_checks::ShellCheck;
+use super::{Check, CheckStatus};
 use crate::{
     access::Credential,
-    host::at_once,
+    host::in_parallel,
     marker::{MARKER, Marker},
     provider::{LabRecord, NodeRecord, SshSpec, ssh::IDENTITY},
     remedy,
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Timeout per machine for all checks except ports.
-const LOOK_LIMIT: Duration = Duration::from_secs(20);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Extra time for a call to return after its deadline.
 const GRACE: Duration = Duration::from_secs(2);
 /// How far a machine's clock may be from this one's.
@@ -51,26 +51,26 @@ pub struct SystemNeeds {
 
 /// The result of one check on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Finding {
+struct MachineFinding {
     name: String,
-    status: Status,
+    status: CheckStatus,
     detail: String,
     remedy: Option<String>,
 }
 
-impl Finding {
+impl MachineFinding {
     fn pass(name: &str, detail: impl Into<String>) -> Self {
         Self {
             name: name.to_owned(),
-            status: Status::Pass,
+            status: CheckStatus::Pass,
             detail: detail.into(),
             remedy: None,
         }
     }
 
-    fn not_well(
+    fn problem(
         name: &str,
-        status: Status,
+        status: CheckStatus,
         detail: impl Into<String>,
         remedy: impl Into<String>,
     ) -> Self {
@@ -84,7 +84,7 @@ impl Finding {
 }
 
 /// A machine with an open SSH session.
-struct Machine {
+struct ConnectedMachine {
     node: NodeRecord,
     session: PlainSession,
     /// Unique per running machine.
@@ -95,36 +95,36 @@ struct Machine {
 
 /// Checks every machine. Blocks until all have answered or timed out.
 pub(super) fn all(spec: &SshSpec, needs: &SystemNeeds, lab: Option<&LabRecord>) -> Vec<Check> {
-    let looks: Arc<[Look]> = looks::all(needs).into();
+    let checks: Arc<[ShellCheck]> = shell_checks::all(needs).into();
     let lab = lab.map(|lab| lab.id.clone());
-    let looked = at_once(spec.nodes.clone(), LOOK_LIMIT + GRACE, {
-        move |node| look_at(node, &looks, lab.as_deref())
+    let checked = in_parallel(spec.nodes.clone(), CHECK_TIMEOUT + GRACE, {
+        move |node| check_machine(node, &checks, lab.as_deref())
     });
     let mut findings = Vec::new();
     let mut machines = Vec::new();
-    for (node, looked) in spec.nodes.iter().zip(looked) {
+    for (node, checked) in spec.nodes.iter().zip(checked) {
         let name = node.name.to_string();
-        findings.extend(over_a_node(node, &spec.nodes).map(|finding| (name.clone(), finding)));
-        let (machine, seen) = looked.unwrap_or_else(|| (None, vec![silent()]));
+        findings.extend(check_jump_host(node, &spec.nodes).map(|finding| (name.clone(), finding)));
+        let (machine, seen) = checked.unwrap_or_else(|| (None, vec![silent()]));
         findings.extend(seen.into_iter().map(|finding| (name.clone(), finding)));
         machines.extend(machine);
     }
     findings.extend(listed_twice(&machines));
     findings.extend(ports::all(machines, needs));
-    folded(findings)
+    merge_findings(findings)
 }
 
 /// Warns if the jump host is a node: a partition would cut the control connection.
-fn over_a_node(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<Finding> {
+fn check_jump_host(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<MachineFinding> {
     let hop = &node.access.jump.as_ref()?.host;
     let is_it = |other: &&NodeRecord| {
         let names = [Some(&other.access.host), other.access.known_as.as_ref()];
         names.contains(&Some(hop)) || other.address.to_string() == *hop
     };
     let over = nodes.iter().find(is_it)?;
-    Some(Finding::not_well(
+    Some(MachineFinding::problem(
         "jump",
-        Status::Warn,
+        CheckStatus::Warn,
         format!(
             "is reached over {}, a node: a partition between them cuts the harness off too",
             over.name
@@ -133,25 +133,34 @@ fn over_a_node(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<Finding> {
     ))
 }
 
-fn silent() -> Finding {
-    Finding::not_well(
+fn silent() -> MachineFinding {
+    MachineFinding::problem(
         "ssh",
-        Status::Fail,
-        format!("no answer within {} s", LOOK_LIMIT.as_secs()),
+        CheckStatus::Fail,
+        format!("no answer within {} s", CHECK_TIMEOUT.as_secs()),
         "check its load and that its name resolves, then try again",
     )
 }
 
-fn look_at(node: NodeRecord, looks: &[Look], lab: Option<&str>) -> (Option<Machine>, Vec<Finding>) {
-    let deadline = Instant::now() + LOOK_LIMIT;
+fn check_machine(
+    node: NodeRecord,
+    checks: &[ShellCheck],
+    lab: Option<&str>,
+) -> (Option<ConnectedMachine>, Vec<MachineFinding>) {
+    let deadline = Instant::now() + CHECK_TIMEOUT;
     let target = node.access.target(node.name.as_str());
     let mut findings = Vec::new();
     if let Credential::Key(file) = &node.access.credential
-        && let Err(error) = keyfile::look(file)
+        && let Err(error) = keyfile::inspect(file)
     {
         let (detail, remedy) = remedy::split(&error);
         let remedy = remedy.unwrap_or_else(|| "name another by `key` in lab.yaml".to_owned());
-        findings.push(Finding::not_well("key", Status::Fail, detail, remedy));
+        findings.push(MachineFinding::problem(
+            "key",
+            CheckStatus::Fail,
+            detail,
+            remedy,
+        ));
     }
     let session = match PlainSession::open(&target, deadline) {
         Ok(session) => session,
@@ -159,16 +168,16 @@ fn look_at(node: NodeRecord, looks: &[Look], lab: Option<&str>) -> (Option<Machi
             let refused = matches!(error, TransportError::Authentication { .. });
             // An unusable key was already reported.
             if !refused || findings.is_empty() {
-                findings.push(of_way(&error));
+                findings.push(connection_finding(&error));
             }
             return (None, findings);
         }
     };
-    findings.push(Finding::pass("ssh", "login works"));
-    match look_inside(&node, &session, looks, lab, deadline) {
+    findings.push(MachineFinding::pass("ssh", "login works"));
+    match run_checks(&node, &session, checks, lab, deadline) {
         Ok((identity, is_ours, inside)) => {
             findings.extend(inside);
-            let machine = Machine {
+            let machine = ConnectedMachine {
                 node,
                 session,
                 identity,
@@ -177,19 +186,19 @@ fn look_at(node: NodeRecord, looks: &[Look], lab: Option<&str>) -> (Option<Machi
             (Some(machine), findings)
         }
         Err(error) => {
-            findings.push(of_way(&error));
+            findings.push(connection_finding(&error));
             (None, findings)
         }
     }
 }
 
-fn look_inside(
+fn run_checks(
     node: &NodeRecord,
     session: &PlainSession,
-    looks: &[Look],
+    checks: &[ShellCheck],
     lab: Option<&str>,
     deadline: Instant,
-) -> Result<(String, bool, Vec<Finding>), TransportError> {
+) -> Result<(String, bool, Vec<MachineFinding>), TransportError> {
     let mut findings = Vec::new();
     let user = &node.access.user;
     let mut as_root = node.access.sudo;
@@ -197,23 +206,23 @@ fn look_inside(
         let tried = session.run("true", true, deadline)?;
         if tried.code != 0 {
             as_root = false;
-            let said = last_line(&tried.text);
-            findings.push(Finding::not_well(
+            let output = last_line(&tried.text);
+            findings.push(MachineFinding::problem(
                 "sudo",
-                Status::Fail,
-                format!("does not make {user} root: {said}"),
-                sudo_remedy(user, said),
+                CheckStatus::Fail,
+                format!("does not make {user} root: {output}"),
+                sudo_remedy(user, output),
             ));
         }
     }
     let without_sudo = node.access.sudo && !as_root;
-    let asked: Vec<(usize, &Look)> = looks
+    let asked: Vec<(usize, &ShellCheck)> = checks
         .iter()
         .enumerate()
-        .filter(|(_, look)| !(without_sudo && look.needs_root))
+        .filter(|(_, check)| !(without_sudo && check.needs_root))
         .collect();
-    let ran = session.run(&looks::script(&asked), as_root, deadline)?;
-    findings.extend(looks::read(&asked, &ran.text));
+    let ran = session.run(&shell_checks::script(&asked), as_root, deadline)?;
+    findings.extend(shell_checks::read(&asked, &ran.text));
     findings.extend(clock(session, deadline)?);
     let marker = session.run(&format!("cat {MARKER} 2>/dev/null"), as_root, deadline)?;
     let marker: Option<Marker> = serde_json::from_str(marker.text.trim()).ok();
@@ -221,9 +230,9 @@ fn look_inside(
         .as_ref()
         .is_some_and(|it| Some(it.lab.as_str()) == lab);
     if let Some(marker) = marker.filter(|_| !is_ours) {
-        findings.push(Finding::not_well(
+        findings.push(MachineFinding::problem(
             "marker",
-            Status::Fail,
+            CheckStatus::Fail,
             format!("belongs to lab {} as {}", marker.lab, marker.node),
             format!("harness lab down where that lab is in use; if it is in use nowhere, rm {MARKER} there"),
         ));
@@ -233,15 +242,18 @@ fn look_inside(
 }
 
 /// How far its wall clock is from ours.
-fn clock(session: &PlainSession, deadline: Instant) -> Result<Option<Finding>, TransportError> {
+fn clock(
+    session: &PlainSession,
+    deadline: Instant,
+) -> Result<Option<MachineFinding>, TransportError> {
     let now = || {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         since.unwrap_or_default()
     };
     let before = now();
-    let said = session.run("date +%s%N", false, deadline)?.text;
+    let output = session.run("date +%s%N", false, deadline)?.text;
     let after = now();
-    let Ok(its) = last_line(&said).parse::<u64>().map(Duration::from_nanos) else {
+    let Ok(its) = last_line(&output).parse::<u64>().map(Duration::from_nanos) else {
         return Ok(None);
     };
     let (off, how) = match (its.checked_sub(after), before.checked_sub(its)) {
@@ -250,14 +262,14 @@ fn clock(session: &PlainSession, deadline: Instant) -> Result<Option<Finding>, T
         _ => (Duration::ZERO, "as"),
     };
     Ok(Some(if off > CLOCK_LIMIT {
-        Finding::not_well(
+        MachineFinding::problem(
             "clock",
-            Status::Warn,
+            CheckStatus::Warn,
             format!("is {:.0} s {how} this machine's", off.as_secs_f64()),
             "timedatectl set-ntp true there, and here if this one is wrong",
         )
     } else {
-        Finding::pass("clock", "matches this machine's")
+        MachineFinding::pass("clock", "matches this machine's")
     }))
 }
 
@@ -269,7 +281,7 @@ fn last_line(text: &str) -> &str {
 }
 
 /// Converts a connection or login error into a finding.
-fn of_way(error: &TransportError) -> Finding {
+fn connection_finding(error: &TransportError) -> MachineFinding {
     let (name, usual) = match error {
         TransportError::HostKey { .. } => ("host key", "name the right one in lab.yaml"),
         TransportError::Authentication { .. } => {
@@ -293,18 +305,18 @@ fn of_way(error: &TransportError) -> Finding {
         other => remedy::split(other).0,
     };
     let remedy = remedy.unwrap_or_else(|| usual.to_owned());
-    Finding::not_well(name, Status::Fail, detail, remedy)
+    MachineFinding::problem(name, CheckStatus::Fail, detail, remedy)
 }
 
 /// Machines that are one and the same.
-fn listed_twice(machines: &[Machine]) -> Vec<(String, Finding)> {
+fn listed_twice(machines: &[ConnectedMachine]) -> Vec<(String, MachineFinding)> {
     let mut findings = Vec::new();
     for (later, second) in machines.iter().enumerate() {
-        let same = |first: &&Machine| first.identity == second.identity;
+        let same = |first: &&ConnectedMachine| first.identity == second.identity;
         if let Some(first) = machines[..later].iter().find(same) {
-            let finding = Finding::not_well(
+            let finding = MachineFinding::problem(
                 "machine",
-                Status::Fail,
+                CheckStatus::Fail,
                 format!("is the same machine as {}", first.node.name),
                 "list each machine once in lab.yaml",
             );
@@ -315,15 +327,15 @@ fn listed_twice(machines: &[Machine]) -> Vec<(String, Finding)> {
 }
 
 /// Merges equal findings into one check that lists their machines.
-fn folded(findings: Vec<(String, Finding)>) -> Vec<Check> {
-    let mut checks: Vec<(Finding, Vec<String>)> = Vec::new();
+fn merge_findings(findings: Vec<(String, MachineFinding)>) -> Vec<Check> {
+    let mut checks: Vec<(MachineFinding, Vec<String>)> = Vec::new();
     for (node, finding) in findings {
         match checks.iter_mut().find(|(known, _)| *known == finding) {
             Some((_, nodes)) => nodes.push(node),
             None => checks.push((finding, vec![node])),
         }
     }
-    let check = |(finding, nodes): (Finding, Vec<String>)| Check {
+    let check = |(finding, nodes): (MachineFinding, Vec<String>)| Check {
         name: finding.name,
         status: finding.status,
         detail: finding.detail,
@@ -338,26 +350,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_others_are_reached_over_is_told() {
+    fn node_as_jump_host_warns() {
         let text = "provider: ssh\ndefaults: {agent: true, known_hosts: k}\nnodes:\n- {name: n1, address: 192.0.2.1}\n\
             - {name: n2, address: 192.0.2.2, jump: ops@192.0.2.1}\n- {name: n3, address: 192.0.2.3, jump: 192.0.2.9}\n";
         let spec = crate::inventory::parse(std::path::Path::new("lab.yaml"), text).unwrap();
         let crate::provider::LabSpec::Ssh(spec) = spec else {
             panic!("machines")
         };
-        let told: Vec<bool> = spec
+        let warned: Vec<bool> = spec
             .nodes
             .iter()
-            .map(|node| over_a_node(node, &spec.nodes).is_some())
+            .map(|node| check_jump_host(node, &spec.nodes).is_some())
             .collect();
-        assert_eq!(told, [false, true, false]);
+        assert_eq!(warned, [false, true, false]);
     }
 
     #[test]
     fn equal_findings_are_one_line_that_names_the_machines() {
-        let lacks = |what: &str| Finding::not_well(what, Status::Fail, "not there", "install it");
+        let lacks = |what: &str| {
+            MachineFinding::problem(what, CheckStatus::Fail, "not there", "install it")
+        };
         let one = |node: &str, finding| (node.to_owned(), finding);
-        let checks = folded(vec![
+        let checks = merge_findings(vec![
             one("n1", lacks("nft")),
             one("n1", lacks("ip")),
             one("n2", lacks("nft")),

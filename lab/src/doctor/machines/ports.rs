@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Finding, GRACE, Machine, Status, SystemNeeds};
-use crate::host::{at_once, shell_word};
+use super::{CheckStatus, ConnectedMachine, GRACE, MachineFinding, SystemNeeds};
+use crate::host::{in_parallel, shell_quote};
 
 /// Time for a machine to start listening.
 const LISTEN_LIMIT: Duration = Duration::from_secs(8);
@@ -51,21 +51,24 @@ print "$_->[1] no answer\n" for values %open;"#;
 
 /// `program` must not contain single quotes.
 fn perl(program: &str, arguments: &[String]) -> String {
-    let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
+    let words: Vec<String> = arguments.iter().map(|word| shell_quote(word)).collect();
     format!("exec env LC_ALL=C perl -e '{program}' {}", words.join(" "))
 }
 
-pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, Finding)> {
+pub(super) fn all(
+    machines: Vec<ConnectedMachine>,
+    needs: &SystemNeeds,
+) -> Vec<(String, MachineFinding)> {
     if machines.len() < 2 || needs.ports.is_empty() {
         return Vec::new();
     }
     let ports: Vec<String> = needs.ports.iter().map(u16::to_string).collect();
     let opened = open_ports(&ports);
-    let machines: Vec<Arc<Machine>> = machines.into_iter().map(Arc::new).collect();
+    let machines: Vec<Arc<ConnectedMachine>> = machines.into_iter().map(Arc::new).collect();
     let mut findings = Vec::new();
-    let listening = at_once(machines.clone(), LISTEN_LIMIT + GRACE, {
+    let listening = in_parallel(machines.clone(), LISTEN_LIMIT + GRACE, {
         let ports = ports.clone();
-        move |machine: Arc<Machine>| {
+        move |machine: Arc<ConnectedMachine>| {
             let address = machine.node.address.to_string();
             let command = perl(LISTEN, &[&[address][..], &ports].concat());
             let deadline = Instant::now() + LISTEN_LIMIT;
@@ -74,9 +77,9 @@ pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, F
     });
     let mut there = Vec::new();
     for (machine, listening) in machines.iter().zip(&listening) {
-        let said = listening.iter().flatten().next();
-        let said = said.map_or("no answer", |(_, line)| line.as_str());
-        let (listens, found) = listens(said, machine.is_ours);
+        let output = listening.iter().flatten().next();
+        let output = output.map_or("no answer", |(_, line)| line.as_str());
+        let (listens, found) = listens(output, machine.is_ours);
         let name = machine.node.name.to_string();
         findings.extend(found.into_iter().map(|finding| (name.clone(), finding)));
         if listens {
@@ -93,9 +96,9 @@ pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, F
         })
         .collect();
     let attempts = targets.len().saturating_sub(1) * ports.len();
-    let tried = at_once(there.clone(), LISTEN_LIMIT + GRACE, {
+    let tried = in_parallel(there.clone(), LISTEN_LIMIT + GRACE, {
         let targets = targets.clone();
-        move |machine: Arc<Machine>| {
+        move |machine: Arc<ConnectedMachine>| {
             let mut arguments = vec![CONNECT_LIMIT_S.to_string()];
             let others = targets
                 .iter()
@@ -128,13 +131,13 @@ pub(super) fn all(machines: Vec<Machine>, needs: &SystemNeeds) -> Vec<(String, F
 }
 
 /// Passes only if every attempt reported an open port. A script that failed reports none.
-fn all_open(text: &str, attempts: usize) -> Finding {
+fn all_open(text: &str, attempts: usize) -> MachineFinding {
     let open = text.lines().filter(|line| line.ends_with(" open")).count();
     if open == attempts {
-        return Finding::pass("ports", "reaches the others");
+        return MachineFinding::pass("ports", "reaches the others");
     }
     let detail = format!("only {open} of {attempts} connections to the others could be tried");
-    Finding::not_well("ports", Status::Warn, detail, "run this command again")
+    MachineFinding::problem("ports", CheckStatus::Warn, detail, "run this command again")
 }
 
 fn open_ports(ports: &[String]) -> String {
@@ -145,11 +148,12 @@ fn open_ports(ports: &[String]) -> String {
 }
 
 /// Parses the listener's output: whether it listens, and any findings.
-fn listens(said: &str, is_ours: bool) -> (bool, Vec<Finding>) {
+fn listens(output: &str, is_ours: bool) -> (bool, Vec<MachineFinding>) {
     let mut findings = Vec::new();
-    for part in said.split(';') {
-        let warn =
-            |detail: String, remedy: &str| Finding::not_well("ports", Status::Warn, detail, remedy);
+    for part in output.split(';') {
+        let warn = |detail: String, remedy: &str| {
+            MachineFinding::problem("ports", CheckStatus::Warn, detail, remedy)
+        };
         match part.split_once('=') {
             Some((_, "open")) => {}
             // An earlier run left its system running.
@@ -161,11 +165,11 @@ fn listens(said: &str, is_ours: bool) -> (bool, Vec<Finding>) {
             Some((_, why)) => {
                 let detail = format!("does not have the address that lab.yaml gives it: {why}");
                 let remedy = "write as `address` one that `ip address` shows there; `host` is for where this machine reaches it";
-                let finding = Finding::not_well("address", Status::Fail, detail, remedy);
+                let finding = MachineFinding::problem("address", CheckStatus::Fail, detail, remedy);
                 return (false, vec![finding]);
             }
             None => {
-                let detail = format!("could not be tried: {said}");
+                let detail = format!("could not be tried: {output}");
                 return (false, vec![warn(detail, "apt-get install perl")]);
             }
         }
@@ -174,7 +178,7 @@ fn listens(said: &str, is_ours: bool) -> (bool, Vec<Finding>) {
 }
 
 /// Machines that could not be reached, with the ports and the reason.
-fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<Finding> {
+fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<MachineFinding> {
     let mut closed: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for line in text.lines() {
         let mut words = line.splitn(3, ' ');
@@ -189,7 +193,7 @@ fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<Finding
     }
     let finding = |((name, how), ports): ((&str, &str), Vec<&str>)| {
         let detail = format!("cannot reach {name} at TCP {}: {how}", ports.join(" and "));
-        Finding::not_well("ports", Status::Fail, detail, remedy)
+        MachineFinding::problem("ports", CheckStatus::Fail, detail, remedy)
     };
     closed.into_iter().map(finding).collect()
 }
@@ -206,13 +210,16 @@ mod tests {
 
     #[test]
     fn connections_that_were_not_tried_do_not_pass() {
-        assert_eq!(all_open("192.0.2.2 9001 open\n", 1).status, Status::Pass);
-        assert_eq!(all_open("", 1).status, Status::Warn);
+        assert_eq!(
+            all_open("192.0.2.2 9001 open\n", 1).status,
+            CheckStatus::Pass
+        );
+        assert_eq!(all_open("", 1).status, CheckStatus::Warn);
     }
 
     /// Runs both programs on loopback with a free, a taken and a closed port.
     #[test]
-    fn a_port_that_listens_is_told_from_one_that_does_not() {
+    fn open_and_closed_ports_are_distinguished() {
         let port_of = |listener: &TcpListener| listener.local_addr().unwrap().port().to_string();
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let (free, nobody) = (
@@ -231,12 +238,15 @@ mod tests {
         let mut listener = shell(LISTEN, &["127.0.0.1", &ports[0], &ports[1]])
             .spawn()
             .unwrap();
-        let mut said = String::new();
+        let mut output = String::new();
         BufReader::new(listener.stdout.take().unwrap())
-            .read_line(&mut said)
+            .read_line(&mut output)
             .unwrap();
-        assert_eq!(said.trim(), format!("{}=open;{}=taken", ports[0], ports[1]));
-        let (is_there, findings) = listens(said.trim(), false);
+        assert_eq!(
+            output.trim(),
+            format!("{}=open;{}=taken", ports[0], ports[1])
+        );
+        let (is_there, findings) = listens(output.trim(), false);
         assert!(is_there && findings.len() == 1, "{findings:?}");
         let to: Vec<&str> = ports.iter().flat_map(|port| ["127.0.0.1", port]).collect();
         let tried = shell(CONNECT, &[&["4"][..], &to].concat())
@@ -254,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_a_machine_does_not_have_is_told() {
+    fn unassigned_address_is_reported() {
         let (is_there, findings) = listens("9001=Cannot assign requested address", false);
         assert!(!is_there);
         assert!(findings[0].detail.contains("Cannot assign"), "{findings:?}");

@@ -40,7 +40,7 @@ struct Envelope {
 }
 
 #[derive(Debug, Deserialize)]
-struct Operation {
+struct ApiOperation {
     status_code: u16,
     #[serde(default)]
     err: String,
@@ -55,12 +55,12 @@ const OPERATION_UNENDED: std::ops::Range<u16> = 100..200;
 
 /// A server, and a project of it. Each call is a connection of its own, so that none waits for another.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(super) struct ApiClient {
     remote: Remote,
     project: String,
 }
 
-struct Call<'a> {
+struct ApiCall<'a> {
     method: Method,
     path: &'a str,
     headers: &'a [(&'static str, String)],
@@ -73,7 +73,7 @@ const JSON: &str = "application/json";
 /// Without this type, Go parses an uploaded file as a form.
 const BYTES: &str = "application/octet-stream";
 
-impl Client {
+impl ApiClient {
     pub(super) fn new(remote: Remote, project: &str) -> Self {
         Self {
             remote,
@@ -98,7 +98,7 @@ impl Client {
 
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ServerError> {
         let metadata = self.call(Method::GET, path, None).await?;
-        serde_json::from_value(metadata).map_err(|error| ServerError::Answer {
+        serde_json::from_value(metadata).map_err(|error| ServerError::BadResponse {
             call: format!("GET {path}"),
             detail: error.to_string(),
         })
@@ -147,7 +147,7 @@ impl Client {
             headers.push((incus, value));
         }
         let path = format!("/1.0/instances/{instance}/files?path={path}");
-        let call = Call {
+        let call = ApiCall {
             method: Method::POST,
             path: &path,
             headers: &headers,
@@ -161,7 +161,7 @@ impl Client {
 
     /// Sends something long, such as an image.
     pub(super) async fn upload(&self, path: &str, body: Body) -> Result<Value, ServerError> {
-        let call = Call {
+        let call = ApiCall {
             method: Method::POST,
             path,
             headers: &[],
@@ -178,7 +178,7 @@ impl Client {
         value: Option<&Value>,
     ) -> Result<Value, ServerError> {
         let text = value.map(Value::to_string).unwrap_or_default();
-        let call = Call {
+        let call = ApiCall {
             method,
             path,
             headers: &[],
@@ -189,7 +189,7 @@ impl Client {
     }
 
     /// Sends a request and waits for any operation that it starts.
-    async fn send(&self, call: Call<'_>, body: Body) -> Result<Value, ServerError> {
+    async fn send(&self, call: ApiCall<'_>, body: Body) -> Result<Value, ServerError> {
         let name = format!("{} {}", call.method, call.path);
         let envelope = self.bounded(&name, call, body).await?;
         if envelope.operation.is_empty() {
@@ -198,7 +198,7 @@ impl Client {
         // The operation's own path may carry the project already.
         let operation = envelope.operation.split('?').next().unwrap_or_default();
         let path = format!("{operation}/wait?timeout={}", OPERATION_TIMEOUT.as_secs());
-        let waiting = Call {
+        let waiting = ApiCall {
             method: Method::GET,
             path: &path,
             headers: &[],
@@ -206,8 +206,8 @@ impl Client {
             timeout: OPERATION_TIMEOUT + CALL_TIMEOUT,
         };
         let ended = self.bounded(&name, waiting, full(&[])).await?;
-        let ended: Operation =
-            serde_json::from_value(ended.metadata).map_err(|error| ServerError::Answer {
+        let ended: ApiOperation =
+            serde_json::from_value(ended.metadata).map_err(|error| ServerError::BadResponse {
                 call: name.clone(),
                 detail: error.to_string(),
             })?;
@@ -227,7 +227,7 @@ impl Client {
     async fn bounded(
         &self,
         name: &str,
-        call: Call<'_>,
+        call: ApiCall<'_>,
         body: Body,
     ) -> Result<Envelope, ServerError> {
         let timeout = call.timeout;
@@ -243,36 +243,36 @@ impl Client {
     async fn exchange(
         &self,
         name: &str,
-        call: Call<'_>,
+        call: ApiCall<'_>,
         body: Body,
     ) -> Result<Envelope, ServerError> {
-        let (status, bytes) = self.ask(name, call, body).await?;
+        let (status, bytes) = self.request(name, call, body).await?;
         envelope(name, status, &bytes)
     }
 
     /// The liblxc log of the instance's last start, if available.
     pub(super) async fn start_log(&self, instance: &str) -> Option<String> {
         let path = format!("/1.0/instances/{instance}/logs/lxc.log");
-        let call = Call {
+        let call = ApiCall {
             method: Method::GET,
             path: &path,
             headers: &[],
             content: JSON,
             timeout: CALL_TIMEOUT,
         };
-        let asked = tokio::time::timeout(CALL_TIMEOUT, self.ask(&path, call, full(&[])));
+        let asked = tokio::time::timeout(CALL_TIMEOUT, self.request(&path, call, full(&[])));
         let (status, bytes) = asked.await.ok()?.ok()?;
         let text = || String::from_utf8_lossy(&bytes).into_owned();
         status.is_success().then(text)
     }
 
-    async fn ask(
+    async fn request(
         &self,
         name: &str,
-        call: Call<'_>,
+        call: ApiCall<'_>,
         body: Body,
     ) -> Result<(StatusCode, Bytes), ServerError> {
-        let broken = |error: &dyn std::error::Error| ServerError::Answer {
+        let broken = |error: &dyn std::error::Error| ServerError::BadResponse {
             call: name.to_owned(),
             detail: with_source(error),
         };
@@ -323,7 +323,7 @@ fn full(bytes: &[u8]) -> Body {
 fn envelope(name: &str, status: StatusCode, bytes: &[u8]) -> Result<Envelope, ServerError> {
     let parsed: Result<Envelope, _> = serde_json::from_slice(bytes);
     if status.is_success() {
-        return parsed.map_err(|error| ServerError::Answer {
+        return parsed.map_err(|error| ServerError::BadResponse {
             call: name.to_owned(),
             detail: error.to_string(),
         });

@@ -277,7 +277,7 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
     }
 
     #[test]
-    fn what_is_asked_for_wins_but_not_over_whose_it_is() {
+    fn user_config_overrides_defaults_but_not_the_lab_mark() {
         let mut spec = spec();
         spec.network_config
             .insert("bridge.mtu".into(), "1400".into());

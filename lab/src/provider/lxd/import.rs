@@ -24,11 +24,11 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::{io::AsyncReadExt as _, sync::mpsc};
 
-use super::{LabError, ServerError, client::Client};
+use super::{LabError, ServerError, client::ApiClient};
 use crate::{
     host::{self, HostError},
     image::Image,
-    state::{self, State},
+    state::{self, StateFolder},
 };
 
 /// The property that names one of our images on a server.
@@ -40,11 +40,11 @@ const CHUNK_BYTES: usize = 256 * 1024;
 /// How many such pieces may wait to be sent.
 const CHUNKS: usize = 8;
 /// Limit on the captured stderr of `tar`.
-const COMPLAINT_BYTES: u64 = 16 * 1024;
+const STDERR_LIMIT_BYTES: u64 = 16 * 1024;
 
 /// An image as a server lists it (only the fields in use).
 #[derive(Debug, Deserialize)]
-struct Listed {
+struct ListedImage {
     fingerprint: String,
     #[serde(default)]
     properties: BTreeMap<String, String>,
@@ -52,8 +52,8 @@ struct Listed {
 
 /// Returns the image's fingerprint on the server. If it is missing, calls `sending` and uploads it.
 pub(super) async fn ensure(
-    client: &Client,
-    state: &State,
+    client: &ApiClient,
+    state: &StateFolder,
     image: &Image,
     compress: bool,
     sending: impl FnOnce(),
@@ -76,8 +76,8 @@ fn property(name: &str) -> String {
     format!("{name}-v{IMPORT_VERSION}")
 }
 
-async fn find(client: &Client, name: &str) -> Result<Option<String>, ServerError> {
-    let listed: Vec<Listed> = client.get("/1.0/images?recursion=1").await?;
+async fn find(client: &ApiClient, name: &str) -> Result<Option<String>, ServerError> {
+    let listed: Vec<ListedImage> = client.get("/1.0/images?recursion=1").await?;
     let wanted = property(name);
     let found = listed
         .into_iter()
@@ -86,7 +86,7 @@ async fn find(client: &Client, name: &str) -> Result<Option<String>, ServerError
 }
 
 async fn send(
-    client: &Client,
+    client: &ApiClient,
     folder: &Path,
     image: &Image,
     compress: bool,
@@ -108,7 +108,7 @@ async fn send(
         .and_then(|f| f.as_str())
     {
         Some(fingerprint) => Ok(fingerprint.to_owned()),
-        None => Err(ServerError::Answer {
+        None => Err(ServerError::BadResponse {
             call: "POST /1.0/images".to_owned(),
             detail: "it named no fingerprint".to_owned(),
         }
@@ -198,7 +198,7 @@ async fn tar(
                 }
             }
         };
-        let mut errors = errors.take(COMPLAINT_BYTES);
+        let mut errors = errors.take(STDERR_LIMIT_BYTES);
         (passed_on, _) = tokio::join!(pass_on, errors.read_to_end(&mut complaint));
     }
     if !passed_on {

@@ -31,16 +31,16 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use self::{client::Client, config::LAB_KEY, node::Plan, server::Network};
+use self::{client::ApiClient, config::LAB_KEY, node::InstanceSetup, server::NetworkInfo};
 use super::{
-    Gone, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeStatus, ProgressFn,
-    Provider, ProviderKind, Record, blocking, bridge, identity,
+    DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeStatus,
+    ProgressFn, Provider, ProviderKind, Record, blocking, bridge, identity,
 };
 use crate::{
-    access::KnownBy,
+    access::HostVerification,
     image::{self, ImageStore},
     keys, remedy,
-    state::{self, State},
+    state::{self, StateFolder},
     subnet::Subnet,
 };
 pub use crate::{
@@ -57,7 +57,7 @@ const SETTLE_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 pub struct LxdProvider {
-    state: State,
+    state: StateFolder,
 }
 
 /// Any resource whose configuration may hold the lab's id.
@@ -68,31 +68,31 @@ struct Marked {
 }
 
 /// A server's summary, and the lab's requirements that it does not meet.
-pub(crate) type Seen = (String, Vec<ServerError>);
+pub(crate) type ServerInspection = (String, Vec<ServerError>);
 
 /// Inspects a lab's server; for `harness doctor`.
-pub(crate) async fn look(spec: &LxdSpec) -> Result<Seen, ServerError> {
-    let client = Client::new(spec.remote.clone(), &spec.project);
-    let (server, lacks) = server::look(&client, spec).await?;
+pub(crate) async fn inspect(spec: &LxdSpec) -> Result<ServerInspection, ServerError> {
+    let client = ApiClient::new(spec.remote.clone(), &spec.project);
+    let (server, lacks) = server::inspect(&client, spec).await?;
     Ok((server.summary(), lacks))
 }
 
 impl LxdProvider {
     #[must_use]
-    pub fn new(state: State) -> Self {
+    pub fn new(state: StateFolder) -> Self {
         Self { state }
     }
 
     /// Creates the bridge unless it exists or `attach` is set. Returns whether the server manages the
     /// network.
     async fn network_up(
-        client: &Client,
+        client: &ApiClient,
         spec: &LxdSpec,
         lab: &str,
-        server: &server::Server,
+        server: &server::LxdServerInfo,
     ) -> Result<bool, LabError> {
         let path = format!("/1.0/networks/{}", spec.network_of_nodes());
-        let found: Option<Network> = client.find(&path).await?;
+        let found: Option<NetworkInfo> = client.find(&path).await?;
         if spec.attach.is_some() {
             return Ok(found.is_some_and(|network| network.managed));
         }
@@ -108,7 +108,7 @@ impl LxdProvider {
         match Self::network_make(client, spec, lab, server).await {
             Ok(()) => Ok(true),
             // A killed harness may have requested it already.
-            Err(error) => match client.find::<Network>(&path).await? {
+            Err(error) => match client.find::<NetworkInfo>(&path).await? {
                 Some(network) if is_ours(&network, lab) && network.status == "Created" => Ok(true),
                 _ => Err(error.into()),
             },
@@ -116,10 +116,10 @@ impl LxdProvider {
     }
 
     async fn network_make(
-        client: &Client,
+        client: &ApiClient,
         spec: &LxdSpec,
         lab: &str,
-        server: &server::Server,
+        server: &server::LxdServerInfo,
     ) -> Result<(), ServerError> {
         // In a cluster, the network must first be defined on each member.
         for member in server::members(client, server).await? {
@@ -138,7 +138,7 @@ impl LxdProvider {
     }
 
     async fn profile_up(
-        client: &Client,
+        client: &ApiClient,
         spec: &LxdSpec,
         lab: &str,
         managed: bool,
@@ -164,7 +164,7 @@ impl LxdProvider {
     /// Our image on the server; `None` for virtual machines, which are made from one that is there.
     async fn image_up(
         &self,
-        client: &Client,
+        client: &ApiClient,
         spec: &LxdSpec,
         lab: &LabRecord,
         progress: &ProgressFn,
@@ -174,8 +174,8 @@ impl LxdProvider {
         }
         let image = ImageStore::new(&self.state).get(lab.image.as_deref().unwrap_or_default())?;
         let sending = || {
-            progress(&LabProgress::Image(image::Progress {
-                phase: image::Phase::Finish,
+            progress(&LabProgress::Image(image::BuildProgress {
+                phase: image::BuildPhase::Finish,
                 done: 0,
                 total: None,
                 detail: format!("sent to {}", client.server()),
@@ -189,14 +189,14 @@ impl LxdProvider {
     /// Starts stopped nodes in parallel, waits for their SSH servers, and records their host keys.
     async fn start_all(
         &self,
-        client: Client,
+        client: ApiClient,
         spec: &LxdSpec,
         fingerprint: Option<String>,
         lab: &mut LabRecord,
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
         let state = self.state.clone();
-        let plan = Arc::new(Plan {
+        let plan = Arc::new(InstanceSetup {
             state: self.state.clone(),
             spec: spec.clone(),
             lab: lab.id.clone(),
@@ -215,7 +215,7 @@ impl LxdProvider {
             });
         }
         for (ordinal, key) in all(starting).await? {
-            lab.nodes[ordinal].access.known_by = KnownBy::HostKey(key);
+            lab.nodes[ordinal].access.known_by = HostVerification::HostKey(key);
         }
         Ok(())
     }
@@ -238,7 +238,7 @@ async fn all<T: 'static>(mut tasks: JoinSet<Result<T, LabError>>) -> Result<Vec<
 }
 
 /// Whether a network is this lab's. A pending network in a cluster has no mark yet.
-fn is_ours(network: &Network, lab: &str) -> bool {
+fn is_ours(network: &NetworkInfo, lab: &str) -> bool {
     match network.config.get(LAB_KEY) {
         Some(its) => its == lab,
         None => network.managed && network.status == "Pending" && network.config.is_empty(),
@@ -265,8 +265,8 @@ impl Provider for LxdProvider {
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
         let spec = spec_of(lab)?;
-        let client = Client::new(spec.remote.clone(), &spec.project);
-        let (server, lacks) = server::look(&client, &spec).await?;
+        let client = ApiClient::new(spec.remote.clone(), &spec.project);
+        let (server, lacks) = server::inspect(&client, &spec).await?;
         if let Some(lack) = lacks.into_iter().next() {
             return Err(lack.into());
         }
@@ -275,26 +275,26 @@ impl Provider for LxdProvider {
             let (subnet, network) = (spec.subnet, spec.network.clone());
             blocking(move || blackhole(subnet, &network)).await?;
         }
-        settle::quiet(&client, &spec.instance_name("")).await?;
+        settle::wait_for_operations(&client, &spec.instance_name("")).await?;
         let managed = Self::network_up(&client, &spec, &lab.id, &server).await?;
         Self::profile_up(&client, &spec, &lab.id, managed).await?;
         let fingerprint = self.image_up(&client, &spec, lab, progress).await?;
         self.start_all(client, &spec, fingerprint, lab, progress)
             .await?;
-        identity::write_for_people(&self.state, &lab.nodes)?;
+        identity::write_ssh_config(&self.state, &lab.nodes)?;
         Ok(())
     }
 
-    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<Gone, LabError> {
+    async fn down(&self, lab: &LabRecord, forget: bool) -> Result<DownOutcome, LabError> {
         let spec = spec_of(lab)?;
-        let client = Client::new(spec.remote.clone(), &spec.project);
+        let client = ApiClient::new(spec.remote.clone(), &spec.project);
         if let Err(error) = server::open(&client).await {
             let (detail, _) = remedy::split(&error);
             if !forget {
                 let node = client.server();
-                return Err(LabError::Kept { node, detail });
+                return Err(LabError::CleanupUnreachable { node, detail });
             }
-            return Ok(Gone {
+            return Ok(DownOutcome {
                 removed: Vec::new(),
                 left: vec![format!("the resources of lab {}: {detail}", lab.id)],
             });
@@ -317,7 +317,7 @@ impl Provider for LxdProvider {
             removed.extend(blocking(move || bridge::remove_blackhole(subnet)).await?);
         }
         state::remove_file(&identity::known_hosts_path(&self.state))?;
-        Ok(Gone {
+        Ok(DownOutcome {
             removed,
             left: Vec::new(),
         })
@@ -325,7 +325,7 @@ impl Provider for LxdProvider {
 
     async fn status(&self, lab: &LabRecord) -> Result<Vec<NodeStatus>, LabError> {
         let spec = Arc::new(spec_of(lab)?);
-        let client = Client::new(spec.remote.clone(), &spec.project);
+        let client = ApiClient::new(spec.remote.clone(), &spec.project);
         let listed = Arc::new(node::list(&client).await?);
         let mut asking = JoinSet::new();
         for record in lab.nodes.clone() {
@@ -342,7 +342,11 @@ impl Provider for LxdProvider {
 }
 
 /// Removes all resources with the lab's mark, and lists them.
-async fn remove_all(client: &Client, spec: &LxdSpec, lab: &str) -> Result<Vec<String>, LabError> {
+async fn remove_all(
+    client: &ApiClient,
+    spec: &LxdSpec,
+    lab: &str,
+) -> Result<Vec<String>, LabError> {
     let mut ending = JoinSet::new();
     for listed in node::list_quiet(client, spec).await? {
         if listed.is_of(lab) {
@@ -363,7 +367,7 @@ async fn remove_all(client: &Client, spec: &LxdSpec, lab: &str) -> Result<Vec<St
         removed.push(format!("profile {}", spec.network));
     }
     let path = format!("/1.0/networks/{}", spec.network);
-    let network: Option<Network> = client.find(&path).await?;
+    let network: Option<NetworkInfo> = client.find(&path).await?;
     if network.is_some_and(|found| is_ours(&found, lab)) {
         client.delete(&path).await?;
         removed.push(format!("network {}", spec.network));

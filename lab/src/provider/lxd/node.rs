@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::{
     Instance, LabError, LabProgress, LxdSpec, NodeRecord, ProgressFn, ServerError, blocking,
-    client::{Client, state_change},
+    client::{ApiClient, state_change},
     config::{HOST_KEY_KEY, LAB_KEY, LIMIT_KEYS, NodeConfig, PREPARED_KEY},
     settle,
 };
@@ -27,7 +27,7 @@ use crate::{
         container::ssh_banner,
         identity::{Identity, SSH_FOLDER, SSH_PORT},
     },
-    state::State,
+    state::StateFolder,
     transport::Exec,
 };
 
@@ -45,7 +45,7 @@ const JUMP_POLL: Duration = Duration::from_millis(250);
 
 /// An instance as the server lists it (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Listed {
+pub(super) struct ListedInstance {
     pub name: String,
     /// `Running`, `Stopped`, `Frozen`, `Error`, …
     pub status: String,
@@ -53,7 +53,7 @@ pub(super) struct Listed {
     config: BTreeMap<String, String>,
 }
 
-impl Listed {
+impl ListedInstance {
     /// Whether it is marked as this lab's.
     pub(super) fn is_of(&self, lab: &str) -> bool {
         self.config.get(LAB_KEY).is_some_and(|its| its == lab)
@@ -71,33 +71,33 @@ impl Listed {
 }
 
 /// All instances of the server's project.
-pub(super) async fn list(client: &Client) -> Result<Vec<Listed>, ServerError> {
+pub(super) async fn list(client: &ApiClient) -> Result<Vec<ListedInstance>, ServerError> {
     client.get("/1.0/instances?recursion=1").await
 }
 
 /// Lists instances after waiting for operations on the lab's instances to finish.
 pub(super) async fn list_quiet(
-    client: &Client,
+    client: &ApiClient,
     spec: &LxdSpec,
-) -> Result<Vec<Listed>, ServerError> {
-    settle::quiet(client, &spec.instance_name("")).await?;
+) -> Result<Vec<ListedInstance>, ServerError> {
+    settle::wait_for_operations(client, &spec.instance_name("")).await?;
     list(client).await
 }
 
 /// Settings shared by all nodes during `up`.
-pub(super) struct Plan {
-    pub(super) client: Client,
-    pub(super) state: State,
+pub(super) struct InstanceSetup {
+    pub(super) client: ApiClient,
+    pub(super) state: StateFolder,
     pub(super) spec: LxdSpec,
     pub(super) lab: String,
     /// Our image on the server; containers only.
     pub(super) fingerprint: Option<String>,
     pub(super) authorized: String,
     pub(super) hosts: String,
-    pub(super) existing: Vec<Listed>,
+    pub(super) existing: Vec<ListedInstance>,
 }
 
-impl Plan {
+impl InstanceSetup {
     /// Starts a node, waits for its SSH server, and returns its host key.
     pub(super) async fn start(
         &self,
@@ -250,7 +250,7 @@ impl Plan {
                     node.address
                 );
                 let node = node.name.to_string();
-                return Err(LabError::Silent { node, detail });
+                return Err(LabError::Unresponsive { node, detail });
             }
             tokio::time::sleep(if self.spec.jump.is_some() {
                 JUMP_POLL
@@ -269,7 +269,7 @@ impl Plan {
                 .map_err(|error| error.to_string());
         }
         let mut node = node.clone();
-        node.access.known_by = crate::access::KnownBy::HostKey(host_key.to_owned());
+        node.access.known_by = crate::access::HostVerification::HostKey(host_key.to_owned());
         let transport = node.node().transport;
         let tried = transport.exec(Exec::new(["true"])).await;
         transport.close().await;
@@ -305,7 +305,7 @@ pub(super) fn taken(what: &'static str, name: &str, config: &BTreeMap<String, St
 }
 
 /// Ends an instance and removes it.
-pub(super) async fn remove(client: &Client, listed: &Listed) -> Result<(), ServerError> {
+pub(super) async fn remove(client: &ApiClient, listed: &ListedInstance) -> Result<(), ServerError> {
     let path = format!("/1.0/instances/{}", listed.name);
     if listed.status != "Stopped" {
         let stopped = client
@@ -322,7 +322,7 @@ pub(super) async fn remove(client: &Client, listed: &Listed) -> Result<(), Serve
 
 pub(super) async fn status(
     spec: &LxdSpec,
-    listed: &[Listed],
+    listed: &[ListedInstance],
     lab: &str,
     node: &NodeRecord,
 ) -> NodeStatus {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::{Instance, LxdSpec, ServerError, client::Client};
+use super::{Instance, LxdSpec, ServerError, client::ApiClient};
 
 /// Required API extensions that older servers lack.
 const EXTENSIONS: [&str; 4] = [
@@ -14,7 +14,7 @@ const EXTENSIONS: [&str; 4] = [
 
 /// `GET /1.0` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Server {
+pub(super) struct LxdServerInfo {
     auth: String,
     #[serde(default)]
     api_extensions: Vec<String>,
@@ -41,7 +41,7 @@ pub(super) struct ClusterMember {
 
 /// `GET /1.0/networks/NAME` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Network {
+pub(super) struct NetworkInfo {
     /// Whether the server manages it.
     pub managed: bool,
     /// `Created`, `Pending`, …; nothing where it is not managed.
@@ -54,7 +54,7 @@ pub(super) struct Network {
 #[derive(Debug, Deserialize)]
 struct Named {}
 
-impl Server {
+impl LxdServerInfo {
     /// In a few words: `lxd 5.0.2 (lxc)`.
     pub(super) fn summary(&self) -> String {
         let Environment {
@@ -80,8 +80,8 @@ impl Server {
 }
 
 /// The server, if it answers and trusts us.
-pub(super) async fn open(client: &Client) -> Result<Server, ServerError> {
-    let server: Server = client.get("/1.0").await?;
+pub(super) async fn open(client: &ApiClient) -> Result<LxdServerInfo, ServerError> {
+    let server: LxdServerInfo = client.get("/1.0").await?;
     if server.auth != "trusted" {
         return Err(ServerError::Untrusted {
             server: client.server(),
@@ -94,17 +94,17 @@ pub(super) async fn open(client: &Client) -> Result<Server, ServerError> {
 ///
 /// # Errors
 /// If a request fails or the server does not trust the client.
-pub(super) async fn look(
-    client: &Client,
+pub(super) async fn inspect(
+    client: &ApiClient,
     spec: &LxdSpec,
-) -> Result<(Server, Vec<ServerError>), ServerError> {
+) -> Result<(LxdServerInfo, Vec<ServerError>), ServerError> {
     let server = open(client).await?;
     let mut lacks = Vec::new();
-    let mut lack = |what: String, mend: &str| {
+    let mut lack = |what: String, remedy: &str| {
         lacks.push(ServerError::Lacks {
             server: client.server(),
             what,
-            mend: mend.to_owned(),
+            mend: remedy.to_owned(),
         });
     };
     for extension in EXTENSIONS {
@@ -160,12 +160,12 @@ pub(super) async fn look(
     for target in &spec.target {
         if !members.iter().any(|member| member.server_name == *target) {
             let names: Vec<&str> = members.iter().map(|m| m.server_name.as_str()).collect();
-            let mend = if names.is_empty() {
+            let remedy = if names.is_empty() {
                 "no `target` in lab.yaml: it is not clustered".to_owned()
             } else {
                 format!("in `target` of lab.yaml only {}", names.join(", "))
             };
-            lack(format!("cluster member {target}"), &mend);
+            lack(format!("cluster member {target}"), &remedy);
         }
     }
     Ok((server, lacks))
@@ -173,8 +173,8 @@ pub(super) async fn look(
 
 /// The members of the server's cluster; `None` if it is in none.
 pub(super) async fn members(
-    client: &Client,
-    server: &Server,
+    client: &ApiClient,
+    server: &LxdServerInfo,
 ) -> Result<Vec<ClusterMember>, ServerError> {
     if !server.clustered() {
         return Ok(Vec::new());
@@ -182,6 +182,6 @@ pub(super) async fn members(
     client.get("/1.0/cluster/members?recursion=1").await
 }
 
-async fn has(client: &Client, path: &str) -> Result<bool, ServerError> {
+async fn has(client: &ApiClient, path: &str) -> Result<bool, ServerError> {
     Ok(client.find::<Named>(path).await?.is_some())
 }

@@ -9,25 +9,28 @@ use std::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{ServerError, client::Client};
+use super::{ServerError, client::ApiClient};
 
 /// Time to wait for orphaned operations.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Operations by status. Go encodes empty collections as null, at any level.
-type ByStatus = BTreeMap<String, Option<Vec<Operation>>>;
+type ByStatus = BTreeMap<String, Option<Vec<ListedOperation>>>;
 
 /// An operation as the server lists it (only the fields in use).
 #[derive(Debug, Deserialize)]
-struct Operation {
+struct ListedOperation {
     #[serde(default)]
     resources: Option<BTreeMap<String, Option<Vec<Value>>>>,
 }
 
 /// Waits until no operation concerns an instance whose name starts with `prefix`. A timeout is not an
 /// error: the server reports the conflict to the next request for that instance.
-pub(super) async fn quiet(client: &Client, prefix: &str) -> Result<(), ServerError> {
+pub(super) async fn wait_for_operations(
+    client: &ApiClient,
+    prefix: &str,
+) -> Result<(), ServerError> {
     let deadline = Instant::now() + QUIET_TIMEOUT;
     loop {
         let by_status: ByStatus = client.get("/1.0/operations?recursion=1").await?;
@@ -44,7 +47,7 @@ pub(super) async fn quiet(client: &Client, prefix: &str) -> Result<(), ServerErr
 
 /// Whether an operation is about such an instance: its resources are paths such as
 /// `/1.0/instances/NAME?project=P`.
-fn concerns(operation: &Operation, prefix: &str) -> bool {
+fn concerns(operation: &ListedOperation, prefix: &str) -> bool {
     let paths = operation
         .resources
         .iter()
@@ -79,7 +82,7 @@ mod tests {
             (r#"{"resources":null}"#, false),
             ("{}", false),
         ] {
-            let operation: Operation = serde_json::from_str(json).unwrap();
+            let operation: ListedOperation = serde_json::from_str(json).unwrap();
             assert_eq!(concerns(&operation, "lab-"), expected, "{json}");
         }
         serde_json::from_str::<ByStatus>(r#"{"running":null,"success":[{}]}"#).unwrap();

@@ -20,11 +20,11 @@ use tokio_openssl::SslStream;
 use super::{Https, Remote, ServerError};
 
 /// A connection, whatever carries it.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+pub(super) trait ServerStream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ServerStream for T {}
 
 /// Connects. The caller bounds the time.
-pub(super) async fn connect(remote: &Remote) -> Result<Box<dyn Stream>, ServerError> {
+pub(super) async fn connect(remote: &Remote) -> Result<Box<dyn ServerStream>, ServerError> {
     let failed = |source| ServerError::Connect {
         server: remote.to_string(),
         source,

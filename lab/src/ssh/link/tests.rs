@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use harness_core::frame::{
-    CHUNK_BYTES, Decoder, Frame, Kind,
+    CHUNK_BYTES, Decoder, Frame, FrameKind,
     message::{Hello, Request},
 };
 
-use super::Link;
+use super::AgentLink;
 
 const BATCH_BYTES: usize = 2 * CHUNK_BYTES;
 
-fn link() -> Arc<Link> {
+fn link() -> Arc<AgentLink> {
     let hello = Hello {
         protocol: 1,
         version: String::new(),
@@ -23,10 +23,10 @@ fn link() -> Arc<Link> {
         machine: String::new(),
         executable: String::new(),
     };
-    Arc::new(Link::new(hello).unwrap())
+    Arc::new(AgentLink::new(hello).unwrap())
 }
 
-fn next(link: &Link) -> Vec<(u32, Kind)> {
+fn next(link: &AgentLink) -> Vec<(u32, FrameKind)> {
     let mut batch = Vec::new();
     link.take_batch(&mut batch, BATCH_BYTES);
     let mut decoder = Decoder::new();
@@ -41,18 +41,23 @@ async fn control_frames_overtake_data_and_data_keeps_its_order() {
     let link = link();
     let first = link.open(&Request::Clock).await.unwrap();
     let second = link.open(&Request::Clock).await.unwrap();
-    assert_eq!(next(&link), [(1, Kind::Open), (2, Kind::Open)]);
+    assert_eq!(next(&link), [(1, FrameKind::Open), (2, FrameKind::Open)]);
     assert!(first.send_all(&[7; 2 * CHUNK_BYTES]).await);
     assert!(second.send_all(&[7; CHUNK_BYTES]).await);
     first.eof();
     link.ping();
     drop(second);
-    let data = |stream| (stream, Kind::Data);
-    let expected = [(0, Kind::Ping), (2, Kind::Cancel), data(1), data(1)];
+    let data = |stream| (stream, FrameKind::Data);
+    let expected = [
+        (0, FrameKind::Ping),
+        (2, FrameKind::Cancel),
+        data(1),
+        data(1),
+    ];
     assert_eq!(next(&link), expected);
     // A control frame queued between batches overtakes the remaining data.
     let third = link.open(&Request::Clock).await.unwrap();
-    let expected = [(3, Kind::Open), data(2), (1, Kind::Eof)];
+    let expected = [(3, FrameKind::Open), data(2), (1, FrameKind::Eof)];
     assert_eq!(next(&link), expected);
     assert_eq!(next(&link), []);
     drop((first, third));
@@ -66,8 +71,12 @@ fn frames_that_no_agent_sends_break_the_protocol() {
         kind,
         payload: vec![],
     };
-    assert_eq!(link.deliver(frame(0, Kind::Pong)), Ok(()));
-    for (stream, kind) in [(0, Kind::Hello), (0, Kind::Ping), (1, Kind::Data)] {
+    assert_eq!(link.deliver(frame(0, FrameKind::Pong)), Ok(()));
+    for (stream, kind) in [
+        (0, FrameKind::Hello),
+        (0, FrameKind::Ping),
+        (1, FrameKind::Data),
+    ] {
         assert!(link.deliver(frame(stream, kind)).is_err(), "{kind:?}");
     }
 }

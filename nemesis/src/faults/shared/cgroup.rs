@@ -1,6 +1,6 @@
 //! For faults that move the running process into a cgroup. A process started later is not in it.
 
-use crate::fault::script::{Place, Scripts, noted, process};
+use crate::fault::script::{ScriptEnv, Scripts, noted, process};
 
 pub(crate) struct Controller {
     pub name: &'static str,
@@ -11,7 +11,7 @@ pub(crate) struct Controller {
 }
 
 /// Script fragments, in which `$ours` is the new group and `$v` the version of cgroups.
-pub(crate) struct Limit {
+pub(crate) struct CgroupLimit {
     /// Sets the limit.
     pub write: String,
     /// Prints `seen …` once the process has hit the limit, else `unseen …`.
@@ -52,8 +52,13 @@ pub(crate) fn check(controller: &Controller) -> String {
     )
 }
 
-pub(crate) fn render(controller: &Controller, limit: &Limit, fault: u32, place: &Place) -> Scripts {
-    let Limit {
+pub(crate) fn render(
+    controller: &Controller,
+    limit: &CgroupLimit,
+    fault: u32,
+    env: &ScriptEnv,
+) -> Scripts {
+    let CgroupLimit {
         write,
         seen,
         description,
@@ -65,7 +70,7 @@ pub(crate) fn render(controller: &Controller, limit: &Limit, fault: u32, place: 
          mkdir \"$ours\" || exit 1\n{write}\
          echo $pid >\"$ours/cgroup.procs\" || exit 1\n\
          echo \"process $pid is in a control group of {description}\"\n",
-        process = process(place),
+        process = process(env),
         find = find_group(controller.name),
     );
     let observe = format!(

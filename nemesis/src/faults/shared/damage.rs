@@ -4,16 +4,16 @@
 //! fault left them. It keeps a file that the system has changed since; a heal outside the run reports that.
 
 use crate::fault::{
-    Capability, Fault, Needs, WIPE_HEAL_LIMIT,
-    options::{OptionInfo, Options, Shape, option},
-    script::{DATA_LEFT, Place, Scripted, Scripts},
+    Capability, Fault, FaultNeeds, WIPE_HEAL_LIMIT,
+    options::{FaultOptions, OptionInfo, OptionType, option},
+    script::{DATA_LEFT, ScriptEnv, Scripted, Scripts},
 };
 
 /// The fields that these faults have in common.
 pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fault {
     Fault {
         heal: "wipes and rejoins the node. If that is not possible (rejoin=no, a workload that changes the membership, too many voters at once), kills the process, restores the file from a copy unless the system has changed it, and starts the process; confirmed when the node has joined or the file matches the copy",
-        needs: Needs::system(&[Capability::DataFolder, Capability::Kill, Capability::Start]),
+        needs: FaultNeeds::system(&[Capability::DataFolder, Capability::Kill, Capability::Start]),
         exclusive: Some("files"),
         // We kill the process before the damage and before the repair. If it reports the damage
         // and exits, that is no crash; any other signal is one.
@@ -25,7 +25,7 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
 
 pub(crate) const FILE: OptionInfo = option(
     "file",
-    Shape::Pattern,
+    OptionType::Pattern,
     "*",
     "selects the most recently written non-empty file that matches",
 );
@@ -38,23 +38,28 @@ const IDENTITY: &str =
 
 /// The state of the file after the damage.
 #[derive(Clone, Copy)]
-pub(crate) enum File {
+pub(crate) enum DamagedFile {
     Changed,
     Removed,
 }
 
-pub(crate) fn check(_place: &Place) -> String {
+pub(crate) fn check(_env: &ScriptEnv) -> String {
     "for tool in find od dd cmp truncate stat; do command -v $tool >/dev/null || lacks \"the node has no $tool\" 'install coreutils, findutils and diffutils'; done\n"
         .to_owned()
 }
 
 /// `damage` acts on `$file`, which has `$size` bytes, and writes its evidence to `$notes/done`.
-pub(crate) fn render(damage: &str, result: File, options: &Options, place: &Place) -> Scripts {
-    let folder = place.folder();
+pub(crate) fn render(
+    damage: &str,
+    result: DamagedFile,
+    options: &FaultOptions,
+    env: &ScriptEnv,
+) -> Scripts {
+    let folder = env.folder();
     let pattern = options.word("file");
     let after = match result {
-        File::Removed => "[ ! -e \"$file\" ] || fail 'it is still there'\n",
-        File::Changed => {
+        DamagedFile::Removed => "[ ! -e \"$file\" ] || fail 'it is still there'\n",
+        DamagedFile::Changed => {
             "cp -p \"$file\" \"$notes/damaged\" || exit 1\ncmp -s \"$file\" \"$notes/saved\" && fail 'it is as it was'\n"
         }
     };
@@ -69,8 +74,8 @@ pub(crate) fn render(damage: &str, result: File, options: &Options, place: &Plac
     );
     let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(cat \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
     let is_as_left = match result {
-        File::Removed => "[ ! -e \"$file\" ]",
-        File::Changed => "cmp -s \"$file\" \"$notes/damaged\"",
+        DamagedFile::Removed => "[ ! -e \"$file\" ]",
+        DamagedFile::Changed => "cmp -s \"$file\" \"$notes/damaged\"",
     };
     let heal = format!(
         "{IDENTITY}where= file=\n[ -s \"$notes/file\" ] && read -r where file <\"$notes/file\"\n\

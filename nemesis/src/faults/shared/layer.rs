@@ -4,7 +4,7 @@
 //! its mount fails with ENOTCONN. A heal then mounts a new one: the folder beneath has all data, but
 //! a process that had files open must be restarted.
 
-use crate::fault::script::Place;
+use crate::fault::script::ScriptEnv;
 
 pub(crate) const LAYER: &str = "layer";
 pub(crate) const NODE_NEEDS: &str =
@@ -12,22 +12,22 @@ pub(crate) const NODE_NEEDS: &str =
 /// How to get a layer.
 const REMEDY: &str = "give the run --data-layer";
 
-pub(crate) fn check(place: &Place) -> String {
+pub(crate) fn check(env: &ScriptEnv) -> String {
     format!(
         "folder={folder}\nif [ ! -x \"$folder.layer/agent\" ]; then\n\
          [ -e /dev/fuse ] || grep -qw fuse /proc/filesystems || lacks 'the kernel has no FUSE, of which the layer over a data folder is made' 'take a kernel with FUSE (modprobe fuse)'\n\
          lacks 'there is no layer over the data folder' '{REMEDY}'\nfi\n\
          said=$(\"$folder.layer/agent\" layer-tell \"$folder\" look 2>&1) || lacks \"$said\" '{REMEDY}'\n",
-        folder = place.folder()
+        folder = env.folder()
     )
 }
 
 /// Sets `$folder` and saves it in the notes.
-pub(crate) fn begin(place: &Place) -> String {
+pub(crate) fn begin(env: &ScriptEnv) -> String {
     format!(
         "folder={}\n[ -x \"$folder.layer/agent\" ] || fail 'there is no layer over the data folder'\n\
          echo \"$folder\" >\"$notes/folder\" || exit 1\n",
-        place.folder()
+        env.folder()
     )
 }
 

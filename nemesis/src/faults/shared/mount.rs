@@ -1,6 +1,6 @@
 //! For faults on the file system of the data folder, which must be a small mount of its own.
 
-use crate::fault::script::Place;
+use crate::fault::script::ScriptEnv;
 
 pub(crate) const MOUNT: &str = "mount";
 /// The largest mount that is filled, in KiB: 4 GiB.
@@ -12,12 +12,12 @@ pub(crate) const TRIAL: &str = ".harness-trial";
 pub(crate) const REMEDY: &str =
     "give the run --data-size 64MiB, or mount a small file system on the data folder";
 
-pub(crate) fn check_own(place: &Place) -> String {
+pub(crate) fn check_own(env: &ScriptEnv) -> String {
     format!(
         "folder={folder}\n[ -d \"$folder\" ] || lacks 'there is no data folder' '{REMEDY}'\n\
          [ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || lacks 'the data folder is no mount of its own' '{REMEDY}'\n\
          kib=$(df -Pk \"$folder\" | awk 'NR == 2 {{ print $2 }}')\n\
          [ \"$kib\" -le {MOUNT_MAX_KIB} ] || lacks \"the data folder's mount has $kib KiB, more than {MOUNT_MAX_KIB}\" '{REMEDY}'\n",
-        folder = place.folder()
+        folder = env.folder()
     )
 }

@@ -9,11 +9,11 @@ use std::{fmt::Write as _, net::IpAddr};
 use harness_lab::doctor::KernelFeature;
 
 use super::traffic::{
-    BURST_BYTES, Class, QUEUE, apply, can_queue, check_queue, find_device, queue, remove_table,
+    BURST_BYTES, HtbClass, QUEUE, apply, can_queue, check_queue, find_device, queue, remove_table,
 };
 use crate::fault::{
-    Fault, Needs,
-    script::{Place, START_TIME, STARTER, Scripted, Scripts},
+    Fault, FaultNeeds,
+    script::{START_TIME, STARTER, ScriptEnv, Scripted, Scripts},
 };
 
 /// The fields that these faults have in common.
@@ -21,11 +21,11 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
     Fault {
         evidence: "packets to other nodes passed through netem, or the agent's relay affected some",
         heal: "removes the rules and the queue discipline or relay; confirmed when all are gone",
-        needs: Needs {
+        needs: FaultNeeds {
             node: "tc, nftables, a kernel with sch_htb and sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat for the agent's relay",
             kernel: &[KernelFeature::Netem],
             traffic: true,
-            ..Needs::NOTHING
+            ..FaultNeeds::NOTHING
         },
         exclusive: Some(QUEUE),
         ..Fault::new(name, scripts)
@@ -33,7 +33,7 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
 }
 
 /// The effect on packets.
-pub(crate) struct Effect {
+pub(crate) struct NetemEffect {
     /// As a queue discipline for `tc`.
     pub netem: String,
     /// As arguments of the relay.
@@ -47,27 +47,27 @@ pub(crate) struct Effect {
 /// The queue discipline that tests for netem support.
 const NETEM: &str = "netem delay 1ms";
 
-pub(crate) fn check(place: &Place) -> String {
+pub(crate) fn check(env: &ScriptEnv) -> String {
     let without = format!(
         "{{ can_relay && way '{WAY}'; lacks \"the kernel has no netem ($(echo \"$said\" | head -n 1)), and the agent no relay: $tried\" 'take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat; loss and rate work without it'; }}"
     );
-    check_queue(NETEM, &can_relay(place), &without, place)
+    check_queue(NETEM, &can_relay(env), &without, env)
 }
 
 /// Renders scripts that use the kernel's netem, or the relay if the kernel has none.
-pub(crate) fn render(effect: &Effect, fault: u32, place: &Place) -> Scripts {
-    let class = Class {
+pub(crate) fn render(effect: &NetemEffect, fault: u32, env: &ScriptEnv) -> Scripts {
+    let class = HtbClass {
         rate: format!("rate 100gbit quantum {BURST_BYTES}"),
         leaf: effect.netem.clone(),
         description: effect.netem.clone(),
         must_wait: false,
     };
-    let by_kernel = queue(&class, fault, place);
+    let by_kernel = queue(&class, fault, env);
     Scripts {
         inject: format!(
             "{can}if can_queue; then\n{}else\n{}fi\n",
             by_kernel.inject,
-            inject_relay(effect, fault, place),
+            inject_relay(effect, fault, env),
             can = can_queue(NETEM),
         ),
         observe: format!(
@@ -95,8 +95,8 @@ const WAY: &str = "by a relay of the agent, in user space: the kernel has no net
 
 /// Defines `can_relay`, which tries the relay in a network namespace of its own; `$tried` holds the
 /// error.
-fn can_relay(place: &Place) -> String {
-    if place.peers.iter().any(IpAddr::is_ipv6) {
+fn can_relay(env: &ScriptEnv) -> String {
+    if env.peers.iter().any(IpAddr::is_ipv6) {
         return "can_relay() { tried='the relay knows IPv4 only'; return 1; }\n".to_owned();
     }
     format!(
@@ -108,12 +108,12 @@ fn table(fault: u32) -> String {
     format!("ip harness_netem_{fault}")
 }
 
-fn inject_relay(effect: &Effect, fault: u32, place: &Place) -> String {
+fn inject_relay(effect: &NetemEffect, fault: u32, env: &ScriptEnv) -> String {
     let mut rules = format!(
         "chain held {{ }}\nchain output {{ type filter hook output priority {PRIORITY}; policy accept;\nmeta skgid {GID} return\n"
     );
     // The check refuses the relay if any peer uses IPv6.
-    for peer in place.peers.iter().filter(|peer| peer.is_ipv4()) {
+    for peer in env.peers.iter().filter(|peer| peer.is_ipv4()) {
         // Writing to a String cannot fail.
         let _ = writeln!(rules, "ip daddr {peer} goto held");
     }
@@ -123,7 +123,7 @@ fn inject_relay(effect: &Effect, fault: u32, place: &Place) -> String {
          {apply}: >\"$notes/relay\"\n\
          \"$notes/agent\" netem-start \"$notes\" {name} \"$(cat \"/sys/class/net/$dev/mtu\")\" {shape} || exit 1\n\
          echo 'the kernel has no netem: the agent relays what the node sends to other nodes, {words}'\n",
-        device = find_device(place),
+        device = find_device(env),
         apply = apply(&table(fault), &rules),
         name = table(fault).trim_start_matches("ip "),
         shape = effect.relay,
@@ -136,11 +136,11 @@ const COUNTS: &str = "set -- $(cat \"$notes/counts\" 2>/dev/null)\n[ $# = 7 ] ||
     ms() { echo \"$(($1 / 1000)).$(($1 % 1000 / 100))\"; }\n\
     did() { echo \"$1 packets to other nodes went by way of the agent's relay, $2 TOUCHED, $(ms $4) to $(ms $5) ms after they were sent; $6 were lost, $7 too long for it\"; }\n";
 
-fn counts(effect: &Effect) -> String {
+fn counts(effect: &NetemEffect) -> String {
     COUNTS.replace("TOUCHED", effect.affected)
 }
 
-fn observe_relay(effect: &Effect) -> String {
+fn observe_relay(effect: &NetemEffect) -> String {
     format!(
         "{START_TIME}read -r pid start <\"$notes/pid\" || fail 'there are no notes'\n\
          [ \"$(begun $pid)\" = \"$start\" ] || fail \"the relay has ended: $(cat \"$notes/said\")\"\n\
@@ -149,7 +149,7 @@ fn observe_relay(effect: &Effect) -> String {
     )
 }
 
-fn heal_relay(effect: &Effect, fault: u32) -> String {
+fn heal_relay(effect: &NetemEffect, fault: u32) -> String {
     format!(
         "{remove}{START_TIME}pid= start=\n[ -s \"$notes/pid\" ] && read -r pid start <\"$notes/pid\"\n\
          {counts}if [ -n \"$pid\" ]; then\n\

@@ -5,7 +5,7 @@
 
 use std::{fmt::Write as _, net::IpAddr};
 
-use crate::fault::script::{Place, Scripts};
+use crate::fault::script::{ScriptEnv, Scripts};
 
 /// An interface has only one root queue discipline.
 pub(crate) const QUEUE: &str = "queue";
@@ -39,8 +39,8 @@ pub(crate) fn remove_table(table: &str) -> String {
 }
 
 /// The interface that leads to the other nodes.
-pub(crate) fn find_device(place: &Place) -> String {
-    let peer = place
+pub(crate) fn find_device(env: &ScriptEnv) -> String {
+    let peer = env
         .peers
         .first()
         .map_or("127.0.0.1".to_owned(), IpAddr::to_string);
@@ -61,7 +61,7 @@ const ROOT: &str = "root=$(tc qdisc show dev \"$dev\" root | sed -n '1s/^qdisc \
 
 /// `trial` is the queue discipline to try, and `without` the command to run if the kernel lacks it.
 /// `instead` defines shell functions for that command.
-pub(crate) fn check_queue(trial: &str, instead: &str, without: &str, place: &Place) -> String {
+pub(crate) fn check_queue(trial: &str, instead: &str, without: &str, env: &ScriptEnv) -> String {
     format!(
         "command -v tc >/dev/null && command -v ip >/dev/null || lacks 'the node has no tc' 'install iproute2'\n\
          command -v nft >/dev/null || lacks 'the node has no nft' 'install nftables'\n\
@@ -70,13 +70,13 @@ pub(crate) fn check_queue(trial: &str, instead: &str, without: &str, place: &Pla
          case \"$root\" in ''|*' 0:') ;; '{ours}') lacks \"$dev has a queue discipline left from an earlier run\" 'harness lab heal' ;;\n\
          *) lacks \"$dev has a queue discipline of its own ($root)\" \"remove it: tc qdisc del dev $dev root\" ;; esac\n",
         can = can_queue(trial),
-        device = find_device(place),
+        device = find_device(env),
         ours = format_args!("htb {HANDLE}"),
     )
 }
 
 /// The `htb` class that packets to other nodes pass through.
-pub(crate) struct Class {
+pub(crate) struct HtbClass {
     /// The arguments of `tc class add … htb`.
     pub rate: String,
     /// The queue discipline inside the class.
@@ -87,9 +87,9 @@ pub(crate) struct Class {
     pub must_wait: bool,
 }
 
-pub(crate) fn queue(class: &Class, fault: u32, place: &Place) -> Scripts {
+pub(crate) fn queue(class: &HtbClass, fault: u32, env: &ScriptEnv) -> Scripts {
     let table = format!("inet harness_queue_{fault}");
-    let Class {
+    let HtbClass {
         rate: class,
         leaf,
         description,
@@ -97,7 +97,7 @@ pub(crate) fn queue(class: &Class, fault: u32, place: &Place) -> Scripts {
     } = class;
     let mut rules =
         format!("chain output {{ type filter hook output priority {PRIORITY}; policy accept;\n");
-    for peer in &place.peers {
+    for peer in &env.peers {
         // Writing to a String cannot fail.
         let _ = writeln!(
             rules,
@@ -112,7 +112,7 @@ pub(crate) fn queue(class: &Class, fault: u32, place: &Place) -> Scripts {
          tc qdisc add dev \"$dev\" root handle {HANDLE} htb || exit 1\n\
          tc class add dev \"$dev\" parent {HANDLE} classid {CLASS} htb {class} || exit 1\n\
          tc qdisc add dev \"$dev\" parent {CLASS} {leaf} || exit 1\n{rules}",
-        device = find_device(place),
+        device = find_device(env),
         rules = apply(&table, &rules),
     );
     let least = i32::from(*must_wait);

@@ -71,7 +71,7 @@ fn lanes_are_read_and_planned() {
 }
 
 #[test]
-fn a_lane_is_not_shifted_by_others_nor_by_its_place() {
+fn a_lane_is_independent_of_other_lanes_and_its_position() {
     let mut alone = String::from("lanes:\n");
     alone.extend(FILE.lines().skip(3).take(7).flat_map(|line| [line, "\n"]));
     let moved = format!(
@@ -91,7 +91,7 @@ fn a_lane_is_not_shifted_by_others_nor_by_its_place() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_line_and_field() {
+fn errors_name_line_and_field() {
     let one = |field: &str| format!("lanes:\n  - fault: kill\n    name: a\n    {field}\n");
     for (text, fragments) in [
         (one("target: leadr|n2"), &["lanes.yaml:4:", "lane a: target", "only a partition"][..]),
@@ -137,7 +137,7 @@ fn what_is_wrong_is_named_with_its_line_and_field() {
 }
 
 #[test]
-fn what_does_not_fit_the_run_is_refused() {
+fn unknown_nodes_and_late_starts_are_refused() {
     let text = "lanes:\n  - fault: kill\n    name: a\n    target: n9\n";
     let refused = |text: &str| {
         let lanes = read(text).unwrap();
@@ -156,7 +156,7 @@ fn what_does_not_fit_the_run_is_refused() {
 }
 
 #[test]
-fn another_fault_says_whom_it_strikes() {
+fn another_fault_supplies_the_subject() {
     let text = "lanes:\n- {name: a, fault: partition, target: one}\n- {fault: kill, target: subject, start: {with: a}}\n";
     let file = read(text).unwrap();
     let lanes = file.lanes();

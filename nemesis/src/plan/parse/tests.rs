@@ -8,7 +8,7 @@ fn list(names: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn what_can_be_written_is_read_and_written_back() {
+fn lanes_round_trip() {
     let cases = [
         ("partition", &faults::partition::FAULT, Target::Random),
         (
@@ -51,7 +51,7 @@ fn what_can_be_written_is_read_and_written_back() {
         let trigger = None;
         let lane = Lane {
             kind,
-            options: Options::default(),
+            options: FaultOptions::default(),
             target,
             trigger,
         };
@@ -94,7 +94,7 @@ fn every_word_reads_back() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_what_is_possible() {
+fn errors_list_the_alternatives() {
     for (text, fragments) in [
         (
             "",
@@ -182,7 +182,7 @@ fn nodes_are_checked_once_they_are_known() {
     ));
     assert!(matches!(
         check("partition:n1+n2+n3", &nodes),
-        Err(ParseError::NobodyLeft { .. })
+        Err(ParseError::NoOtherSide { .. })
     ));
     assert!(matches!(
         check("partition:bridge", &nodes[..2]),

@@ -57,7 +57,7 @@ pub struct ResultSet {
 
 /// A node's settings for role assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Metadata {
+pub struct NodeMetadata {
     /// Identifies a group of nodes that may fail together.
     pub failure_domain: u64,
     /// Nodes with a lower weight are preferred for promotion.
@@ -80,9 +80,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         &mut self,
         deadline: impl Into<Deadline>,
     ) -> Result<Option<NodeAddress>, ClientError> {
-        let take = only!(Response::Server { id, address } => NodeAddress { id, address });
+        let extract = only!(Response::Server { id, address } => NodeAddress { id, address });
         let node = self
-            .call(&Request::Leader, "server response", deadline.into(), take)
+            .call(
+                &Request::Leader,
+                "server response",
+                deadline.into(),
+                extract,
+            )
             .await?;
         Ok(Some(node).filter(|node| node.id != 0 && !node.address.is_empty()))
     }
@@ -93,12 +98,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         id: u64,
         deadline: impl Into<Deadline>,
     ) -> Result<u64, ClientError> {
-        let take = only!(Response::Welcome { heartbeat_ms } => heartbeat_ms);
+        let extract = only!(Response::Welcome { heartbeat_ms } => heartbeat_ms);
         self.call(
             &Request::Client { id },
             "welcome response",
             deadline.into(),
-            take,
+            extract,
         )
         .await
     }
@@ -115,9 +120,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             flags: 0,
             vfs: VFS_NAME.to_owned(),
         };
-        let take = only!(Response::Db { id } => id);
+        let extract = only!(Response::Db { id } => id);
         let id = self
-            .call(&request, "db response", deadline.into(), take)
+            .call(&request, "db response", deadline.into(), extract)
             .await?;
         self.database = Some(id);
         Ok(())
@@ -141,8 +146,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             sql: sql.to_owned(),
             with_tail: false,
         };
-        let take = only!(Response::Stmt { db, id, params, .. } => Statement { db, id, params });
-        self.call(&request, "stmt response", deadline.into(), take)
+        let extract = only!(Response::Stmt { db, id, params, .. } => Statement { db, id, params });
+        self.call(&request, "stmt response", deadline.into(), extract)
             .await
     }
 
@@ -301,8 +306,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let request = Request::Dump {
             name: name.to_owned(),
         };
-        let take = only!(Response::Files(files) => files);
-        self.call(&request, "files response", deadline.into(), take)
+        let extract = only!(Response::Files(files) => files);
+        self.call(&request, "files response", deadline.into(), extract)
             .await
     }
 
@@ -314,8 +319,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let request = Request::Cluster {
             format: ClusterFormat::WithRoles,
         };
-        let take = only!(Response::Servers(servers) => servers);
-        self.call(&request, "servers response", deadline.into(), take)
+        let extract = only!(Response::Servers(servers) => servers);
+        self.call(&request, "servers response", deadline.into(), extract)
             .await
     }
 
@@ -323,15 +328,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub async fn describe(
         &mut self,
         deadline: impl Into<Deadline>,
-    ) -> Result<Metadata, ClientError> {
-        let take = only!(
-            Response::Metadata { failure_domain, weight } => Metadata { failure_domain, weight }
+    ) -> Result<NodeMetadata, ClientError> {
+        let extract = only!(
+            Response::Metadata { failure_domain, weight } => NodeMetadata { failure_domain, weight }
         );
         self.call(
             &Request::Describe,
             "metadata response",
             deadline.into(),
-            take,
+            extract,
         )
         .await
     }
@@ -355,11 +360,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         request: &Request,
         deadline: Deadline,
     ) -> Result<ExecResult, ClientError> {
-        let take = only!(
+        let extract = only!(
             Response::Result { last_insert_id, rows_affected } =>
                 ExecResult { last_insert_id, rows_affected }
         );
-        self.call(request, "result response", deadline, take).await
+        self.call(request, "result response", deadline, extract)
+            .await
     }
 
     /// Sends a query and reads its parts until the last, within the limits.
@@ -391,7 +397,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             result.rows.extend(part.rows);
             if !part.more {
-                self.settle();
+                self.mark_usable();
                 return Ok(result);
             }
         }

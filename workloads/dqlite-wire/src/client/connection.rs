@@ -121,7 +121,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let (response, _) = self.receive(dialect(request), deadline).await?;
         match &response {
             Response::Rows(part) if part.more => {}
-            _ => self.settle(),
+            _ => self.mark_usable(),
         }
         Ok(response)
     }
@@ -132,13 +132,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         request: &Request,
         wanted: &'static str,
         deadline: Deadline,
-        take: impl FnOnce(Response) -> Result<T, Response>,
+        extract: impl FnOnce(Response) -> Result<T, Response>,
     ) -> Result<T, ClientError> {
         self.send(request, deadline).await?;
         let (response, _) = self.receive(dialect(request), deadline).await?;
-        match take(response) {
+        match extract(response) {
             Ok(taken) => {
-                self.settle();
+                self.mark_usable();
                 Ok(taken)
             }
             Err(other) => self.unexpected(wanted, &other),
@@ -169,11 +169,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     /// Marks the connection as usable again, after the last response to a request.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn mark_usable(&mut self) {
         self.poison = None;
     }
 
-    /// Writes a request. From its first byte on, the connection is poisoned until [`Self::settle`].
+    /// Writes a request. From its first byte on, the connection is poisoned until [`Self::mark_usable`].
     pub(super) async fn send(
         &mut self,
         request: &Request,
@@ -234,7 +234,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             match self.decoder.next_frame() {
                 Ok(Some(frame)) => match frame.response(dialect) {
                     Ok(Response::Failure { code, message }) => {
-                        self.settle();
+                        self.mark_usable();
                         return Err(ClientError::Rejected { code, message });
                     }
                     Ok(response) => return Ok((response, frame.header.body_bytes())),

@@ -111,12 +111,12 @@ pub struct Attempt {
     /// The address that was tried.
     pub address: String,
     /// Why the attempt failed.
-    pub met: Missed,
+    pub cause: AttemptError,
 }
 
 /// Why an attempt did not find the leader.
 #[derive(Debug, Error)]
-pub enum Missed {
+pub enum AttemptError {
     /// Connecting or the LEADER request failed.
     #[error("the leader request failed")]
     Unreachable(#[source] ClientError),
@@ -141,11 +141,11 @@ pub struct DiscoverError {
 impl fmt::Display for DiscoverError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("no node reports itself as leader")?;
-        for (index, Attempt { address, met }) in self.attempts.iter().enumerate() {
+        for (index, Attempt { address, cause }) in self.attempts.iter().enumerate() {
             let separator = if index == 0 { ": " } else { ", " };
-            write!(formatter, "{separator}{address}: {met}")?;
+            write!(formatter, "{separator}{address}: {cause}")?;
             // There are several sources, so the error chain cannot carry them.
-            let mut source = met.source();
+            let mut source = cause.source();
             while let Some(error) = source {
                 write!(formatter, ": {error}")?;
                 source = error.source();
@@ -169,7 +169,7 @@ pub async fn connect_leader<C: Connector>(
         let mut named = false;
         // The seed, and then the node that it names.
         for _ in 0..2 {
-            let met = match ask(connector, &address, options, deadline).await {
+            let cause = match query_leader(connector, &address, options, deadline).await {
                 Ok((connection, Some(node))) if node.address == address => {
                     return Ok(LeaderConnection { connection, node });
                 }
@@ -178,11 +178,11 @@ pub async fn connect_leader<C: Connector>(
                     address = node.address;
                     continue;
                 }
-                Ok((_, Some(node))) => Missed::NotItself(node.address),
-                Ok((_, None)) => Missed::NoLeader,
+                Ok((_, Some(node))) => AttemptError::NotItself(node.address),
+                Ok((_, None)) => AttemptError::NoLeader,
                 Err(missed) => missed,
             };
-            attempts.push(Attempt { address, met });
+            attempts.push(Attempt { address, cause });
             break;
         }
     }
@@ -190,22 +190,22 @@ pub async fn connect_leader<C: Connector>(
 }
 
 /// Connects to a node and sends LEADER.
-async fn ask<C: Connector>(
+async fn query_leader<C: Connector>(
     connector: &C,
     address: &str,
     options: DiscoverOptions,
     deadline: Deadline,
-) -> Result<(Connection<C::Stream>, Option<NodeAddress>), Missed> {
+) -> Result<(Connection<C::Stream>, Option<NodeAddress>), AttemptError> {
     if deadline.is_over() {
-        return Err(Missed::DeadlineOver);
+        return Err(AttemptError::DeadlineOver);
     }
     let deadline = deadline.within(options.attempt_timeout);
     let mut connection = connect(connector, address, options.limits, deadline)
         .await
-        .map_err(Missed::Unreachable)?;
+        .map_err(AttemptError::Unreachable)?;
     let leader = connection
         .leader(deadline)
         .await
-        .map_err(Missed::Unreachable)?;
+        .map_err(AttemptError::Unreachable)?;
     Ok((connection, leader))
 }

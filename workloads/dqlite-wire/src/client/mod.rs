@@ -26,12 +26,14 @@ pub mod discover;
 pub mod error;
 pub mod transaction;
 
-pub use calls::{ExecResult, Metadata, NodeAddress, ResultSet, Statement};
+pub use calls::{ExecResult, NodeAddress, NodeMetadata, ResultSet, Statement};
 pub use connection::{Connection, Limits};
 pub use deadline::Deadline;
 pub use discover::{
-    Attempt, Connector, DiscoverError, DiscoverOptions, LeaderConnection, Missed, TcpConnector,
-    connect, connect_leader,
+    Attempt, AttemptError, Connector, DiscoverError, DiscoverOptions, LeaderConnection,
+    TcpConnector, connect, connect_leader,
 };
 pub use error::{ClientError, LostCause, NotSentCause};
-pub use transaction::{BeginMode, Phase, Step, StepResult, Transaction, TransactionError};
+pub use transaction::{
+    BeginMode, StepResult, Transaction, TransactionError, TransactionPhase, TransactionStep,
+};

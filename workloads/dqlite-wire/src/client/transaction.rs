@@ -83,7 +83,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub async fn run_transaction(
         &mut self,
         mode: BeginMode,
-        steps: &[Step],
+        steps: &[TransactionStep],
         deadline: impl Into<Deadline>,
     ) -> Result<Vec<StepResult>, TransactionError> {
         let deadline = deadline.into();
@@ -91,7 +91,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut transaction = self
             .begin(mode, deadline)
             .await
-            .map_err(failed(Phase::Begin))?;
+            .map_err(failed(TransactionPhase::Begin))?;
         let mut results = Vec::with_capacity(steps.len());
         for (index, step) in steps.iter().enumerate() {
             match transaction.step(step, deadline).await {
@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     // A failed rollback does not change the outcome, since COMMIT is never sent.
                     let _ = transaction.rollback(deadline).await;
                     return Err(TransactionError {
-                        phase: Phase::Step(index),
+                        phase: TransactionPhase::Step(index),
                         error,
                     });
                 }
@@ -109,7 +109,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         transaction
             .commit(deadline)
             .await
-            .map_err(failed(Phase::Commit))?;
+            .map_err(failed(TransactionPhase::Commit))?;
         Ok(results)
     }
 }
@@ -144,10 +144,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
     /// Runs a step.
     pub async fn step(
         &mut self,
-        step: &Step,
+        step: &TransactionStep,
         deadline: impl Into<Deadline>,
     ) -> Result<StepResult, ClientError> {
-        let Step {
+        let TransactionStep {
             sql,
             params,
             yields_rows,
@@ -207,7 +207,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
 
 /// A statement of a transaction.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct TransactionStep {
     /// One statement.
     pub sql: String,
     /// The parameters to bind, in order.
@@ -216,7 +216,7 @@ pub struct Step {
     pub yields_rows: bool,
 }
 
-impl Step {
+impl TransactionStep {
     /// A statement that yields no rows.
     pub fn exec(sql: impl Into<String>, params: impl Into<Vec<Value>>) -> Self {
         Self {
@@ -247,7 +247,7 @@ pub enum StepResult {
 
 /// Where a transaction failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Phase {
+pub enum TransactionPhase {
     /// At BEGIN.
     Begin,
     /// At the step with this index.
@@ -256,7 +256,7 @@ pub enum Phase {
     Commit,
 }
 
-impl std::fmt::Display for Phase {
+impl std::fmt::Display for TransactionPhase {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Begin => formatter.write_str("begin"),
@@ -271,7 +271,7 @@ impl std::fmt::Display for Phase {
 #[error("the transaction failed at {phase}")]
 pub struct TransactionError {
     /// The phase that failed.
-    pub phase: Phase,
+    pub phase: TransactionPhase,
     /// The error in that phase.
     #[source]
     pub error: ClientError,
@@ -281,9 +281,9 @@ impl TransactionError {
     /// Whether the transaction took effect: before COMMIT it never does.
     pub fn outcome(&self) -> Outcome {
         let sent = match self.phase {
-            Phase::Begin => Sent::ReadOnly,
-            Phase::Step(_) => Sent::InTransaction,
-            Phase::Commit => Sent::Commit,
+            TransactionPhase::Begin => Sent::ReadOnly,
+            TransactionPhase::Step(_) => Sent::InTransaction,
+            TransactionPhase::Commit => Sent::Commit,
         };
         self.error.outcome(sent)
     }

@@ -24,7 +24,7 @@ pub const CONFIGURATION_FORMAT: u8 = 1;
 const PREAMBLE_BYTES: usize = 9;
 
 /// Id, an empty address, role.
-const LEAST_SERVER_BYTES: u64 = 10;
+const MIN_SERVER_BYTES: u64 = 10;
 
 /// One server of a [`Configuration`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -69,7 +69,7 @@ impl Configuration {
         }
         let count = content.u64(at + 1);
         let mut at = at + PREAMBLE_BYTES;
-        let most = (content.size() - at) as u64 / LEAST_SERVER_BYTES;
+        let most = (content.size() - at) as u64 / MIN_SERVER_BYTES;
         if count > most {
             return Err(FileFault::ServerCount { count, most });
         }
@@ -108,7 +108,7 @@ impl Display for Configuration {
 
 /// The server at byte `at`, and the byte after it.
 fn server_at(content: &Content<'_>, at: usize) -> Result<(Server, usize), FileFault> {
-    content.need(at, LEAST_SERVER_BYTES)?;
+    content.need(at, MIN_SERVER_BYTES)?;
     let id = content.u64(at);
     if id == 0 {
         return Err(FileFault::ServerId);

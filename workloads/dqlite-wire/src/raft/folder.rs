@@ -35,7 +35,7 @@ use super::snapshot::{Snapshot, SnapshotData, SnapshotMeta};
 pub struct File<'a> {
     /// Its name, without the folder.
     pub name: &'a str,
-    /// Its bytes, or a prefix of them: see [`File::beginning`].
+    /// Its bytes, or a prefix of them: see [`File::prefix`].
     pub bytes: &'a [u8],
     /// Its size in the folder.
     pub size_bytes: u64,
@@ -55,7 +55,7 @@ impl<'a> File<'a> {
     /// A prefix of a file of `size_bytes`. This suits an *open segment* whose other bytes
     /// are zero, or the data of a snapshot, of which
     /// [a few](super::snapshot::DATA_HEADER_BYTES) are enough. Other files are needed whole.
-    pub fn beginning(name: &'a str, bytes: &'a [u8], size_bytes: u64) -> Self {
+    pub fn prefix(name: &'a str, bytes: &'a [u8], size_bytes: u64) -> Self {
         Self {
             name,
             bytes,
@@ -89,7 +89,7 @@ pub struct ConfigurationAt<'a> {
     /// Term of that entry, where the entry is still in the log.
     pub term: Option<u64>,
     /// Where it was read.
-    pub origin: Origin,
+    pub origin: ConfigurationOrigin,
     /// Whether this folder proves that it is committed: see [this module](self).
     pub known_committed: bool,
     /// The servers and their roles.
@@ -98,7 +98,7 @@ pub struct ConfigurationAt<'a> {
 
 /// Where a configuration was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Origin {
+pub enum ConfigurationOrigin {
     /// In the metadata of the newest snapshot.
     Snapshot,
     /// In an entry of the log.
@@ -115,7 +115,7 @@ impl Folder {
     /// are immutable, so a caller can cache them between reads.
     pub fn with_segments(files: &[File<'_>], decoded: Vec<Segment>) -> Self {
         let mut problems = Problems::default();
-        let files = Listed::new(files, &mut problems);
+        let files = ClassifiedFiles::new(files, &mut problems);
         let metadata = files.metadata(&mut problems);
         files.leftovers(&mut problems);
         let snapshots = files.snapshots(&mut problems);
@@ -163,7 +163,7 @@ impl Folder {
             .map(|(index, term, configuration)| ConfigurationAt {
                 index,
                 term: Some(term),
-                origin: Origin::Log,
+                origin: ConfigurationOrigin::Log,
                 known_committed: index == 1 || index <= covered,
                 configuration,
             })
@@ -184,7 +184,7 @@ impl Folder {
                 let from_snapshot = ConfigurationAt {
                     index,
                     term: None,
-                    origin: Origin::Snapshot,
+                    origin: ConfigurationOrigin::Snapshot,
                     known_committed: !is_contradicted,
                     configuration: &meta.configuration,
                 };
@@ -302,9 +302,9 @@ fn is_change(entry: &Entry) -> bool {
 }
 
 /// The files with their parsed names, without duplicates.
-struct Listed<'a>(Vec<(FileName<'a>, File<'a>)>);
+struct ClassifiedFiles<'a>(Vec<(FileName<'a>, File<'a>)>);
 
-impl<'a> Listed<'a> {
+impl<'a> ClassifiedFiles<'a> {
     fn new(files: &[File<'a>], problems: &mut Problems) -> Self {
         let mut seen = BTreeSet::new();
         let mut listed = Vec::new();

@@ -37,7 +37,7 @@ pub(super) fn arrange(
     if let Some(snapshot) = snapshot {
         next = snapshot.id.index.saturating_add(1);
         discard(segments, snapshot, problems);
-        let taken = segments.iter().find(|segment| is_taken(segment));
+        let taken = segments.iter().find(|segment| is_loaded(segment));
         if let Some(first) = taken.and_then(|segment| segment.first_index) {
             next = first;
         }
@@ -45,26 +45,26 @@ pub(super) fn arrange(
     let recoverable = last_closed(segments);
     let mut torn: Option<String> = None;
     for (at, segment) in segments.iter_mut().enumerate() {
-        if !is_taken(segment) {
+        if !is_loaded(segment) {
             continue;
         }
         match segment.range {
             SegmentRange::Closed { first, end } => {
-                closed(segment, next, Some(at) == recoverable, problems);
+                check_closed(segment, next, Some(at) == recoverable, problems);
                 next = end.max(first).saturating_add(1);
             }
             SegmentRange::Open { .. } => {
                 segment.first_index = Some(next);
-                open(segment, &mut torn, problems);
+                check_open(segment, &mut torn, problems);
                 next = next.saturating_add(segment.entries.len() as u64);
             }
         }
     }
     if let Some(snapshot) = snapshot {
-        behind(segments, snapshot, next.saturating_sub(1), problems);
+        check_reaches_snapshot(segments, snapshot, next.saturating_sub(1), problems);
     }
     if snapshot.is_none() {
-        first_entry(segments, problems);
+        check_first_entry(segments, problems);
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) fn arrange(
 pub(super) fn entries(segments: &[Segment]) -> impl Iterator<Item = (u64, &super::Entry)> {
     segments
         .iter()
-        .filter(|segment| is_taken(segment))
+        .filter(|segment| is_loaded(segment))
         .filter_map(|segment| Some((segment.first_index?, segment)))
         .flat_map(|(first, segment)| {
             let index = move |i: usize| first.saturating_add(i as u64);
@@ -81,7 +81,7 @@ pub(super) fn entries(segments: &[Segment]) -> impl Iterator<Item = (u64, &super
         })
 }
 
-fn is_taken(segment: &Segment) -> bool {
+fn is_loaded(segment: &Segment) -> bool {
     segment.usage == SegmentUse::Log
 }
 
@@ -142,7 +142,7 @@ fn discard(segments: &mut [Segment], snapshot: &Snapshot, problems: &mut Problem
 }
 
 /// Checks a loaded closed segment, which should start at index `next`.
-fn closed(segment: &Segment, next: u64, recoverable: bool, problems: &mut Problems) {
+fn check_closed(segment: &Segment, next: u64, recoverable: bool, problems: &mut Problems) {
     let file = segment.name.clone();
     if segment.first_index != Some(next) {
         let expected = next;
@@ -163,7 +163,7 @@ fn refusal(is_recoverable: bool) -> Severity {
 }
 
 /// Checks an open segment. `torn` names an earlier one that ended in a torn batch.
-fn open(segment: &Segment, torn: &mut Option<String>, problems: &mut Problems) {
+fn check_open(segment: &Segment, torn: &mut Option<String>, problems: &mut Problems) {
     let file = segment.name.clone();
     if let Some(torn) = torn.clone().filter(|_| !segment.entries.is_empty()) {
         let file = file.clone();
@@ -190,9 +190,14 @@ fn open(segment: &Segment, torn: &mut Option<String>, problems: &mut Problems) {
 }
 
 /// Checks that the loaded log reaches the snapshot's index.
-fn behind(segments: &[Segment], snapshot: &Snapshot, last: u64, problems: &mut Problems) {
+fn check_reaches_snapshot(
+    segments: &[Segment],
+    snapshot: &Snapshot,
+    last: u64,
+    problems: &mut Problems,
+) {
     let snapshot = snapshot.id.index;
-    if segments.iter().any(is_taken) && last < snapshot {
+    if segments.iter().any(is_loaded) && last < snapshot {
         // The second pass of auto-recovery finds no open segment any more and discards the closed ones.
         let kind = ProblemKind::BehindSnapshot { last, snapshot };
         problems.add(Severity::AutoRecovery, kind);
@@ -200,7 +205,7 @@ fn behind(segments: &[Segment], snapshot: &Snapshot, last: u64, problems: &mut P
 }
 
 /// Without a snapshot, the log must start with the bootstrap configuration.
-fn first_entry(segments: &[Segment], problems: &mut Problems) {
+fn check_first_entry(segments: &[Segment], problems: &mut Problems) {
     if let Some((1, first)) = entries(segments).next() {
         let is_change = matches!(
             first.kind,

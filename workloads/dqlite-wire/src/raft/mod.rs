@@ -78,7 +78,7 @@ pub mod segment;
 pub mod snapshot;
 
 pub use configuration::{Configuration, Server};
-pub use folder::{ConfigurationAt, File, Folder, Origin};
+pub use folder::{ConfigurationAt, ConfigurationOrigin, File, Folder};
 pub use metadata::Metadata;
 pub use name::FileName;
 pub use problem::{FileFault, Problem, ProblemKind, Severity};

@@ -6,7 +6,7 @@
 //!
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol, "Field types".
 
-use super::error::{DecodeError, EncodeError, Fault};
+use super::error::{DecodeError, DecodeFault, EncodeError};
 use super::header::HEADER_BYTES;
 use super::header::WORD_BYTES;
 
@@ -28,12 +28,12 @@ impl<'a> Reader<'a> {
     }
 
     /// An error at the position of the cursor.
-    pub(crate) fn fault(&self, fault: Fault) -> DecodeError {
+    pub(crate) fn fault(&self, fault: DecodeFault) -> DecodeError {
         self.fault_at(self.at, fault)
     }
 
     /// An error at byte `at` of the body.
-    pub(crate) fn fault_at(&self, at: usize, fault: Fault) -> DecodeError {
+    pub(crate) fn fault_at(&self, at: usize, fault: DecodeFault) -> DecodeError {
         DecodeError {
             message: self.message,
             offset: HEADER_BYTES + at,
@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
             .filter(|wanted| *wanted <= self.left());
         let Some(wanted) = wanted else {
             let left_bytes = self.left();
-            return Err(self.fault(Fault::Truncated {
+            return Err(self.fault(DecodeFault::Truncated {
                 wanted_bytes: bytes,
                 left_bytes,
             }));
@@ -101,7 +101,7 @@ impl<'a> Reader<'a> {
     fn text_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let rest = &self.body[self.at..];
         let Some(length) = rest.iter().position(|byte| *byte == 0) else {
-            return Err(self.fault(Fault::Unterminated));
+            return Err(self.fault(DecodeFault::Unterminated));
         };
         let padded = padded_bytes(length as u64 + 1);
         let taken = self.take(padded)?;
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
         let bytes = self.text_bytes()?;
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(self.fault_at(start + error.valid_up_to(), Fault::NotUtf8)),
+            Err(error) => Err(self.fault_at(start + error.valid_up_to(), DecodeFault::NotUtf8)),
         }
     }
 
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
         // A length near the top of u64 would wrap when padded; no body is that long anyway.
         if length > self.left() as u64 {
             let left_bytes = self.left();
-            return Err(self.fault(Fault::Truncated {
+            return Err(self.fault(DecodeFault::Truncated {
                 wanted_bytes: length,
                 left_bytes,
             }));
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
         Ok(padded[..length as usize].to_vec())
     }
 
-    /// A count of elements that take at least `least_bytes` each, refused if they cannot fit.
+    /// A count of elements that take at least `baseline_bytes` each, refused if they cannot fit.
     pub(crate) fn count(&mut self, least_bytes: u64) -> Result<usize, DecodeError> {
         let start = self.at;
         let count = self.u64()?;
@@ -152,7 +152,7 @@ impl<'a> Reader<'a> {
     ) -> Result<usize, DecodeError> {
         let most = self.left() as u64 / least_bytes;
         if count > most {
-            return Err(self.fault_at(start, Fault::CountTooLarge { count, most }));
+            return Err(self.fault_at(start, DecodeFault::CountTooLarge { count, most }));
         }
         Ok(count as usize)
     }
@@ -161,7 +161,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn end(&self) -> Result<(), DecodeError> {
         match self.left() {
             0 => Ok(()),
-            bytes => Err(self.fault(Fault::Trailing { bytes })),
+            bytes => Err(self.fault(DecodeFault::Trailing { bytes })),
         }
     }
 }

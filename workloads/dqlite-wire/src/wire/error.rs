@@ -15,13 +15,13 @@ pub struct DecodeError {
     /// Bytes from the first byte of the message's header to the fault.
     pub offset: usize,
     /// The defect at that offset.
-    pub fault: Fault,
+    pub fault: DecodeFault,
 }
 
 /// The fault of a [`DecodeError`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum Fault {
+pub enum DecodeFault {
     /// The body ends before the field does.
     #[error("a field of {wanted_bytes} bytes where {left_bytes} are left")]
     Truncated {

@@ -4,7 +4,7 @@
 //! never for the size that a header claims. An oversized message is an error as soon as its header arrives.
 //! Errors are permanent, because message boundaries are lost after a bad header.
 
-use super::error::{DecodeError, Fault};
+use super::error::{DecodeError, DecodeFault};
 use super::header::{HANDSHAKE_BYTES, HEADER_BYTES, Header};
 use super::request::Request;
 use super::response::{Dialect, Response};
@@ -112,7 +112,7 @@ impl FrameDecoder {
         let bytes = HEADER_BYTES as u64 + header.body_bytes();
         if bytes > self.max_message_bytes {
             let limit_bytes = self.max_message_bytes;
-            let fault = Fault::TooLong { bytes, limit_bytes };
+            let fault = DecodeFault::TooLong { bytes, limit_bytes };
             let error = DecodeError {
                 message: "new",
                 offset: 0,

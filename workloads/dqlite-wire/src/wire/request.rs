@@ -22,7 +22,7 @@
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol; `request.h` of 1.11 and 1.18.
 
 use super::bytes::{Reader, Writer};
-use super::error::{DecodeError, EncodeError, Fault};
+use super::error::{DecodeError, DecodeFault, EncodeError};
 use super::header::{Header, frame_bytes};
 use super::role::{ClusterFormat, Role};
 use super::value::{Value, decode_params, encode_params, params_schema};
@@ -252,7 +252,7 @@ impl Request {
     pub fn decode(header: Header, body: &[u8]) -> Result<Self, DecodeError> {
         let Header { kind, schema, .. } = header;
         let Some(message) = name(kind) else {
-            let fault = Fault::UnknownType { code: kind };
+            let fault = DecodeFault::UnknownType { code: kind };
             return Err(DecodeError {
                 message: "request",
                 offset: TYPE_AT,
@@ -261,7 +261,7 @@ impl Request {
         };
         let most_schema = u8::from(matches!(kind, 4 | 5 | 6 | 8 | 9));
         if schema > most_schema {
-            let fault = Fault::UnknownSchema { schema };
+            let fault = DecodeFault::UnknownSchema { schema };
             return Err(DecodeError {
                 message,
                 offset: SCHEMA_AT,
@@ -361,13 +361,14 @@ fn optional_role(reader: &mut Reader<'_>) -> Result<Option<Role>, DecodeError> {
 pub(crate) fn role(reader: &mut Reader<'_>) -> Result<Role, DecodeError> {
     let start = reader.position();
     let code = reader.u64()?;
-    Role::from_wire_code(code).ok_or_else(|| reader.fault_at(start, Fault::UnknownRole { code }))
+    Role::from_wire_code(code)
+        .ok_or_else(|| reader.fault_at(start, DecodeFault::UnknownRole { code }))
 }
 
 fn format<T>(reader: &mut Reader<'_>, of: impl Fn(u64) -> Option<T>) -> Result<T, DecodeError> {
     let start = reader.position();
     let code = reader.u64()?;
-    of(code).ok_or_else(|| reader.fault_at(start, Fault::UnknownFormat { code }))
+    of(code).ok_or_else(|| reader.fault_at(start, DecodeFault::UnknownFormat { code }))
 }
 
 /// The name of a type code, if there is such a request.

@@ -25,7 +25,7 @@
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol; `response.h` of 1.11 and 1.18.
 
 use super::bytes::{Reader, Writer};
-use super::error::{DecodeError, EncodeError, Fault};
+use super::error::{DecodeError, DecodeFault, EncodeError};
 use super::header::{Header, Version, WORD_BYTES, frame_bytes};
 use super::request::{SCHEMA_AT, TYPE_AT, role};
 use super::role::{ClusterFormat, Role};
@@ -38,10 +38,10 @@ const ROWS_DONE: u64 = 0xffff_ffff_ffff_ffff;
 const ROWS_MORE: u64 = 0xeeee_eeee_eeee_eeee;
 
 /// Minimum size of a text on the wire.
-const LEAST_TEXT_BYTES: u64 = WORD_BYTES as u64;
+const MIN_TEXT_BYTES: u64 = WORD_BYTES as u64;
 
 /// Maximum size of a failure that follows rows: servers keep messages below a page.
-const MOST_FAILURE_BYTES: usize = 4096;
+const MAX_FAILURE_BYTES: usize = 4096;
 
 /// The context needed to decode a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -223,7 +223,7 @@ impl Response {
     pub fn decode(header: Header, body: &[u8], dialect: Dialect) -> Result<Self, DecodeError> {
         let Header { kind, schema, .. } = header;
         let Some(message) = name(kind) else {
-            let fault = Fault::UnknownType { code: kind };
+            let fault = DecodeFault::UnknownType { code: kind };
             return Err(DecodeError {
                 message: "response",
                 offset: TYPE_AT,
@@ -231,7 +231,7 @@ impl Response {
             });
         };
         if schema > u8::from(kind == 5) {
-            let fault = Fault::UnknownSchema { schema };
+            let fault = DecodeFault::UnknownSchema { schema };
             return Err(DecodeError {
                 message,
                 offset: SCHEMA_AT,
@@ -316,14 +316,14 @@ fn decode_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
 /// Skips columns and rows until what is left is a failure.
 fn failure_behind_rows(reader: &mut Reader<'_>) -> Option<Response> {
     let columns = reader
-        .count(LEAST_TEXT_BYTES)
+        .count(MIN_TEXT_BYTES)
         .ok()
         .filter(|columns| *columns > 0)?;
     for _ in 0..columns {
         reader.text_lossy().ok()?;
     }
     loop {
-        if reader.left() <= MOST_FAILURE_BYTES
+        if reader.left() <= MAX_FAILURE_BYTES
             && let Ok(failure) = plain_failure(&mut reader.clone())
         {
             return Some(failure);
@@ -364,7 +364,7 @@ fn decode_servers(
 ) -> Result<Vec<Server>, DecodeError> {
     let with_roles = format == ClusterFormat::WithRoles;
     let words = if with_roles { 2 } else { 1 };
-    let count = reader.count(LEAST_TEXT_BYTES + words * WORD_BYTES as u64)?;
+    let count = reader.count(MIN_TEXT_BYTES + words * WORD_BYTES as u64)?;
     (0..count)
         .map(|_| {
             let (id, address) = (reader.u64()?, reader.text()?);
@@ -412,7 +412,7 @@ fn decode_rows(reader: &mut Reader<'_>) -> Result<RowsPart, DecodeError> {
         reader.u64()?;
         return Ok(RowsPart::default());
     }
-    let count = reader.count(LEAST_TEXT_BYTES)?;
+    let count = reader.count(MIN_TEXT_BYTES)?;
     let columns = (0..count)
         .map(|_| reader.text())
         .collect::<Result<Vec<_>, _>>()?;
@@ -429,7 +429,7 @@ fn decode_rows(reader: &mut Reader<'_>) -> Result<RowsPart, DecodeError> {
             });
         }
         if columns.is_empty() {
-            return Err(reader.fault(Fault::RowWithoutColumns));
+            return Err(reader.fault(DecodeFault::RowWithoutColumns));
         }
         rows.push(decode_row(reader, columns.len())?);
     }
@@ -450,7 +450,7 @@ fn encode_files(writer: &mut Writer, files: &[DumpedFile]) -> Result<(), EncodeE
 }
 
 fn decode_files(reader: &mut Reader<'_>) -> Result<Vec<DumpedFile>, DecodeError> {
-    let count = reader.count(LEAST_TEXT_BYTES + WORD_BYTES as u64)?;
+    let count = reader.count(MIN_TEXT_BYTES + WORD_BYTES as u64)?;
     (0..count)
         .map(|_| {
             let (name, bytes) = (reader.text()?, reader.u64()?);

@@ -22,7 +22,7 @@
 //! - a float that is not a number is stored as NULL.
 
 use super::bytes::{Reader, Writer, padded_bytes};
-use super::error::{DecodeError, EncodeError, Fault};
+use super::error::{DecodeError, DecodeFault, EncodeError};
 
 /// The maximum number of parameters with a one-byte count. For more, the encoder uses the four-byte count
 /// of schema 1, which servers support since 1.15.
@@ -32,7 +32,7 @@ pub const MAX_SCHEMA_0_PARAMS: usize = 255;
 pub const MAX_PARAMS: usize = 32_766;
 
 /// Minimum size of a value in a tuple, without its type code.
-const LEAST_VALUE_BYTES: u64 = 8;
+const MIN_VALUE_BYTES: u64 = 8;
 
 /// One value of the database.
 #[derive(Debug, Clone, PartialEq)]
@@ -104,7 +104,7 @@ impl Value {
             9 => Self::UnixTime(reader.i64()?),
             10 => Self::Iso8601(reader.text()?),
             11 => Self::Boolean(reader.u64()? != 0),
-            code => return Err(reader.fault_at(code_at, Fault::UnknownValueType { code })),
+            code => return Err(reader.fault_at(code_at, DecodeFault::UnknownValueType { code })),
         })
     }
 
@@ -203,7 +203,7 @@ pub(crate) fn decode_params(
         _ => (u64::from(reader.u32()?), 4),
     };
     // One byte of code and a word of value each.
-    let count = reader.fits(start, count, 1 + LEAST_VALUE_BYTES)?;
+    let count = reader.fits(start, count, 1 + MIN_VALUE_BYTES)?;
     let codes_at = reader.position();
     let codes = reader.take(padded_bytes(count_bytes + count as u64) - count_bytes)?;
     let codes = codes.iter().take(count).enumerate();
@@ -229,7 +229,7 @@ pub(crate) fn decode_row(
 ) -> Result<Vec<Value>, DecodeError> {
     let start = reader.position();
     let codes = reader.take(padded_bytes((columns as u64).div_ceil(2)))?;
-    reader.fits(start, columns as u64, LEAST_VALUE_BYTES)?;
+    reader.fits(start, columns as u64, MIN_VALUE_BYTES)?;
     let code = |index: usize| (codes[index / 2] >> (index % 2 * 4)) & 0x0f;
     (0..columns)
         .map(|index| Value::decode(code(index), start + index / 2, reader))

@@ -6,7 +6,9 @@
 //! those messages come from 1.18.1.
 
 use dqlite_wire::Role;
-use dqlite_wire::raft::{Configuration, File, Folder, Origin, SegmentUse, Server, Severity};
+use dqlite_wire::raft::{
+    Configuration, ConfigurationOrigin, File, Folder, SegmentUse, Server, Severity,
+};
 
 use crate::files::{
     Files, barrier, batch, change, closed_name, command, crc, fixture, metadata, segment,
@@ -255,7 +257,7 @@ fn a_sound_folder_has_no_problems() {
     };
     assert_eq!(
         (only.index, only.term, only.origin),
-        (1, Some(2), Origin::Log)
+        (1, Some(2), ConfigurationOrigin::Log)
     );
 }
 
@@ -276,7 +278,7 @@ fn entries_are_missing() {
     assert!(folder.entries().map(|(index, _)| index).eq([5]));
     assert_eq!(
         folder.newest_configuration().unwrap().origin,
-        Origin::Snapshot
+        ConfigurationOrigin::Snapshot
     );
 }
 
@@ -292,7 +294,7 @@ fn only_the_last_closed_segment_can_be_set_aside() {
 }
 
 #[test]
-fn an_entry_type_that_raft_has_not_is_no_corruption() {
+fn unknown_entry_type_is_not_corruption() {
     let mut files = bootstrapped();
     files.put("open-1", segment(&[&[barrier(2)], &[(2, 9, vec![0; 8])]]));
     let text =
@@ -333,7 +335,7 @@ fn entries_after_a_torn_batch() {
 }
 
 #[test]
-fn what_raft_does_not_look_at() {
+fn problems_that_raft_ignores_are_reported() {
     let mut files = bootstrapped();
     files.put(&closed_name(1, 2), segment(&[&[barrier(3), command(2, 8)]]));
     files.remove(&closed_name(1, 3));
@@ -384,7 +386,7 @@ fn one_index_with_two_configurations() {
 }
 
 #[test]
-fn what_is_left_lying_about() {
+fn leftover_files_are_reported() {
     let mut files = with_snapshot(bootstrapped(), 2, (1, &[1]));
     files.put("tmp-metadata2", vec![]);
     files.put("corrupt-1795326338053523809-open-4", vec![1]);
@@ -422,10 +424,10 @@ fn only_the_newest_snapshot_must_be_sound() {
 }
 
 #[test]
-fn what_was_not_given_is_not_judged() {
+fn incomplete_input_is_unread() {
     let whole = metadata(1, 1, 0);
     let folder = Folder::read(&[
-        File::beginning("metadata1", &whole, 40),
+        File::prefix("metadata1", &whole, 40),
         File::whole("open-1", &[]),
         File::whole("open-1", &[1]),
     ]);
@@ -442,13 +444,13 @@ fn what_was_not_given_is_not_judged() {
 }
 
 #[test]
-fn a_size_that_cannot_be_is_not_believed() {
+fn implausible_size_is_capped() {
     // One command whose payload would be 4 GiB of zeros.
     let mut header = words(&[1, 2, 1]);
     header[20..].fill(0xff);
     let mut bytes = words(&[1, u64::from(crc(&[&header]))]);
     bytes.extend(header);
-    let folder = Folder::read(&[File::beginning("open-1", &bytes, u64::MAX)]);
+    let folder = Folder::read(&[File::prefix("open-1", &bytes, u64::MAX)]);
     assert_eq!(folder.entries().count(), 0);
     let text = folder.refusal().unwrap().to_string();
     assert!(text.contains("read data: short read"), "{text}");

@@ -42,7 +42,7 @@ impl Files {
         let files: Vec<_> = self
             .0
             .iter()
-            .map(|(name, bytes, size)| File::beginning(name, bytes, *size))
+            .map(|(name, bytes, size)| File::prefix(name, bytes, *size))
             .collect();
         Folder::read(&files)
     }

@@ -1,7 +1,9 @@
 //! Folders of real nodes decode to the configurations that the nodes reported.
 
 use dqlite_wire::Role;
-use dqlite_wire::raft::{EntryKind, FileName, Folder, Origin, SegmentRange, SnapshotData, Tail};
+use dqlite_wire::raft::{
+    ConfigurationOrigin, EntryKind, FileName, Folder, SegmentRange, SnapshotData, Tail,
+};
 
 use crate::files::fixture;
 
@@ -27,7 +29,7 @@ fn the_newest_configuration_is_what_the_node_answered() {
         assert_eq!(folder.problems, [], "{name}");
         let newest = folder.newest_configuration().unwrap();
         assert_eq!(newest.configuration.to_string(), cluster, "{name}");
-        assert_eq!(newest.origin, Origin::Log, "{name}");
+        assert_eq!(newest.origin, ConfigurationOrigin::Log, "{name}");
         assert!(!newest.known_committed, "{name}");
     }
 }
@@ -83,7 +85,7 @@ fn a_log_that_goes_on_after_a_snapshot() {
         assert_eq!(snapshot.data, Ok(SnapshotData::Lz4 { content_bytes }));
         let oldest = folder.configurations()[0];
         assert_eq!((oldest.index, oldest.term), (11_264, None));
-        assert_eq!(oldest.origin, Origin::Snapshot);
+        assert_eq!(oldest.origin, ConfigurationOrigin::Snapshot);
         assert_eq!(oldest.configuration.servers[3].role, Role::Spare);
         assert_eq!(folder.segments[0].first_index, Some(11_265));
         assert_eq!(folder.segments[0].tail, Tail::Zeros);

@@ -149,7 +149,7 @@ proptest! {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let name = "open-1";
         let whole = Folder::read(&[File::whole(name, &bytes)]);
-        let trimmed = Folder::read(&[File::beginning(name, &bytes[..end], size)]);
+        let trimmed = Folder::read(&[File::prefix(name, &bytes[..end], size)]);
         prop_assert_eq!(whole, trimmed);
     }
 
@@ -159,7 +159,7 @@ proptest! {
         let whole = segment(&refs(&open));
         let start = segment(&refs(&open[..open.len() - 1])).len();
         let cut = start + at.index(whole.len() - start);
-        let torn = Folder::read(&[File::beginning("open-1", &whole[..cut], OPEN_SEGMENT_BYTES)]);
+        let torn = Folder::read(&[File::prefix("open-1", &whole[..cut], OPEN_SEGMENT_BYTES)]);
         let kept: usize = open[..open.len() - 1].iter().map(Vec::len).sum();
         let found = torn.entries().count();
         // If only zeros were cut off, nothing is torn.
@@ -185,7 +185,7 @@ proptest! {
     fn any_bytes_are_read(files in vec((name(), vec(any::<u8>(), 0..200), any::<u64>()), 0..8)) {
         let list: Vec<_> = files
             .iter()
-            .map(|(name, bytes, size)| File::beginning(name, bytes, (*size).min(1 << 20)))
+            .map(|(name, bytes, size)| File::prefix(name, bytes, (*size).min(1 << 20)))
             .collect();
         let folder = Folder::read(&list);
         everything(&folder);

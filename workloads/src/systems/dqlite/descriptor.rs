@@ -7,17 +7,17 @@ use harness_lab::image::{Software, Suite};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Dqlite, Options, facts};
+use super::{Dqlite, DqliteOptions, facts};
 use crate::{
     options::{OptionError, Values},
     systems::{
-        Configured, Descriptor, Symptom,
+        Configured, Symptom, SystemDescriptor,
         storage::{self, Storage},
     },
     workload,
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     name: "dqlite",
     description: "Debian's dqlite-demo, on go-dqlite",
     simulated: false,
@@ -35,7 +35,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     workloads: workload::ALL,
     sample_interval_per_node: Duration::ZERO,
     configure,
-    restore: |config| Options::deserialize(config).ok().map(configured),
+    restore: |config| DqliteOptions::deserialize(config).ok().map(configured),
     known_behaviour: facts::known_behaviour,
     explain,
 };
@@ -45,14 +45,14 @@ const PACKAGES: &[&str] = &["go-dqlite"];
 
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let storage = Storage::from_values(values)?;
-    Ok(configured(Options {
+    Ok(configured(DqliteOptions {
         trace: values.switch("trace"),
         data_size_bytes: storage.size_bytes,
         data_layer: storage.layer,
     }))
 }
 
-fn configured(options: Options) -> Configured {
+fn configured(options: DqliteOptions) -> Configured {
     Configured {
         software: DESCRIPTOR.software.first(),
         // Released runs have these keys at the top of `config`.

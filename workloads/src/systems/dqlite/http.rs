@@ -15,13 +15,13 @@ use thiserror::Error;
 use super::paths;
 use crate::{
     client::{Client, Clients, Completion, Invocation},
-    systems::{asking::OnePerNode, http},
+    systems::{http, node_queries::OnePerNode},
 };
 
 const BODY_LIMIT_BYTES: usize = 64 * 1024;
 
 #[derive(Debug, Error)]
-pub enum HttpError {
+pub enum DemoHttpError {
     #[error(transparent)]
     Unanswered(#[from] http::HttpError),
     #[error("the HTTP interface answered {0:?}")]
@@ -29,8 +29,13 @@ pub enum HttpError {
 }
 
 /// Stores a value under a key, through the interface of `node`, from that node.
-pub async fn put(node: &Node, key: &str, value: &str, timeout: Duration) -> Result<(), HttpError> {
-    let ask = http::Ask {
+pub async fn put(
+    node: &Node,
+    key: &str,
+    value: &str,
+    timeout: Duration,
+) -> Result<(), DemoHttpError> {
+    let request = http::HttpRequest {
         method: &Method::PUT,
         path: &format!("/{key}"),
         host: &paths::api_address(node),
@@ -38,37 +43,37 @@ pub async fn put(node: &Node, key: &str, value: &str, timeout: Duration) -> Resu
         answer_limit_bytes: BODY_LIMIT_BYTES,
     };
     let address = Address::Tcp((node.address, paths::API_PORT).into());
-    let (_, body) = http::send(node, &address, ask, timeout).await?;
+    let (_, body) = http::send(node, &address, request, timeout).await?;
     match String::from_utf8_lossy(&body).trim_end() {
         "done" => Ok(()),
-        said => Err(HttpError::Answer(said.to_owned())),
+        response => Err(DemoHttpError::Answer(response.to_owned())),
     }
 }
 
 /// One `availability` client per node, which writes through that node's interface.
 pub(super) fn probes(nodes: &[Node]) -> Arc<dyn Clients> {
     Arc::new(OnePerNode::new(nodes, |node, process| {
-        Box::new(Probe { node, process })
+        Box::new(AvailabilityClient { node, process })
     }))
 }
 
-struct Probe {
+struct AvailabilityClient {
     node: Node,
     process: u64,
 }
 
 #[async_trait]
-impl Client for Probe {
+impl Client for AvailabilityClient {
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
         let key = format!("harness-availability-{}", self.process);
         match put(&self.node, &key, "1", invocation.deadline).await {
             Ok(()) => Completion::Ok(json!(self.node.name.as_str())),
             Err(error) => {
                 let kind = match &error {
-                    HttpError::Unanswered(http::HttpError::Connect(_)) => "refused",
-                    HttpError::Unanswered(http::HttpError::Cut(_)) => "connection-lost",
-                    HttpError::Unanswered(http::HttpError::TimedOut(_)) => "timeout",
-                    HttpError::Answer(_) => "http-error",
+                    DemoHttpError::Unanswered(http::HttpError::Connect(_)) => "refused",
+                    DemoHttpError::Unanswered(http::HttpError::Cut(_)) => "connection-lost",
+                    DemoHttpError::Unanswered(http::HttpError::TimedOut(_)) => "timeout",
+                    DemoHttpError::Answer(_) => "http-error",
                 };
                 let message = match std::error::Error::source(&error) {
                     Some(source) => format!("{error}: {source}"),

@@ -26,16 +26,18 @@ use dqlite_wire::{
 };
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Invitation, Kill, Membership, Seen, Start},
+    capability::{
+        CapabilityError, ChangeError, Invitation, Kill, Membership, ProcessEvidence, Start,
+    },
 };
 
 use super::{
     super::supervised,
     Dqlite, http,
-    origin::Origin,
+    origin::NodeOrigin,
     outcome, paths,
-    roles::listed,
-    session::{self, FromNode},
+    roles::find_member,
+    session::{self, NodeConnector},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -48,13 +50,13 @@ const SERVES_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum wait for a stop, so that it can be observed even close to the deadline.
-const STOP_WAIT_LEAST_S: u64 = 1;
+const STOP_WAIT_MIN_S: u64 = 1;
 /// How much of a joiner's log is read, in bytes.
 const LOG_LIMIT_BYTES: usize = 256 * 1024;
 
 /// The state that earlier processes left on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Past {
+struct PriorState {
     /// The raft id in `info.yaml`, if that file exists.
     id: Option<u64>,
     /// Whether a join was started and not completed.
@@ -62,19 +64,19 @@ struct Past {
     log_bytes: u64,
 }
 
-impl Past {
-    /// Reads what [`paths::look_script`] prints.
+impl PriorState {
+    /// Reads what [`paths::inspect_script`] prints.
     fn read(text: &str) -> Self {
-        let mut past = Self::default();
+        let mut prior = Self::default();
         for line in text.lines() {
             match line.split_once(' ') {
-                Some(("identity", id)) => past.id = id.trim().parse().ok(),
-                Some(("log", bytes)) => past.log_bytes = bytes.trim().parse().unwrap_or(0),
-                None if line == "joining" => past.is_joining = true,
+                Some(("identity", id)) => prior.id = id.trim().parse().ok(),
+                Some(("log", bytes)) => prior.log_bytes = bytes.trim().parse().unwrap_or(0),
+                None if line == "joining" => prior.is_joining = true,
                 _ => {}
             }
         }
-        past
+        prior
     }
 }
 
@@ -85,32 +87,32 @@ fn left(deadline: Deadline) -> Duration {
 }
 
 impl Dqlite {
-    async fn past(&self, node: &Node) -> Result<Past, CapabilityError> {
+    async fn prior_state(&self, node: &Node) -> Result<PriorState, CapabilityError> {
         let text = supervised::script(
             node,
             "inspect the existing data of dqlite-demo",
-            paths::look_script(node),
+            paths::inspect_script(node),
             SCRIPT_TIMEOUT,
         )
         .await?;
-        Ok(Past::read(&text))
+        Ok(PriorState::read(&text))
     }
 
     /// Checks a joiner's process and log. An error ends the join.
-    async fn watch(&self, member: &Node, log_from: u64) -> Result<(), ChangeError> {
+    async fn check_joiner(&self, member: &Node, log_from: u64) -> Result<(), ChangeError> {
         let log = member
             .transport
             .read_file(&paths::PROCESS.log_file(), log_from, LOG_LIMIT_BYTES)
             .await
             .unwrap_or_default();
-        if let Some(error) = outcome::lasting_refusal(&String::from_utf8_lossy(&log)) {
+        if let Some(error) = outcome::permanent_refusal(&String::from_utf8_lossy(&log)) {
             return Err(error);
         }
         match self.is_running(member).await {
             Ok(false) => {
-                let words = paths::PROCESS.last_words(member).await;
+                let words = paths::PROCESS.log_tail(member).await;
                 let message = format!("its process ended while it joined; {words}");
-                Err(outcome::unclear("ended", message))
+                Err(outcome::indeterminate("ended", message))
             }
             // A failed check is no reason to abort the join.
             Ok(true) | Err(_) => Ok(()),
@@ -119,29 +121,33 @@ impl Dqlite {
 
     /// Kills a joiner whose address belongs to another id, since it would retry forever. If the other id
     /// still has the address afterwards, the join had no effect and the joiner's data is removed.
-    async fn give_up(
+    async fn abort_join(
         &self,
         via: &Node,
         member: &Node,
         why: ChangeError,
         deadline: Deadline,
     ) -> ChangeError {
-        let own = self.past(member).await.ok().and_then(|past| past.id);
+        let own = self
+            .prior_state(member)
+            .await
+            .ok()
+            .and_then(|prior| prior.id);
         if let Err(error) = self.kill(member).await {
-            return outcome::of_node(&error);
+            return outcome::from_node_error(&error);
         }
         let is_other = async {
             let mut leader = session::leader_via(via, deadline).await.ok()?;
             let members = session::members(&mut leader, deadline).await.ok()?;
-            Some(listed(&members, member).is_ok_and(|found| Some(found.id) != own))
+            Some(find_member(&members, member).is_ok_and(|found| Some(found.id) != own))
         };
-        let (ChangeError::Refused(said) | ChangeError::Unclear(said)) = why;
+        let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = why;
         if is_other.await != Some(true) {
-            return ChangeError::Unclear(said);
+            return ChangeError::Indeterminate(cause);
         }
-        match self.end_and_clear(member).await {
-            Ok(_) => ChangeError::Refused(said),
-            Err(error) => outcome::of_node(&error),
+        match self.kill_and_clear(member).await {
+            Ok(_) => ChangeError::Refused(cause),
+            Err(error) => outcome::from_node_error(&error),
         }
     }
 
@@ -160,7 +166,7 @@ impl Dqlite {
             {
                 Ok(true) => return Ok(()),
                 Ok(false) => {}
-                Err(error) if outcome::is_passing(&error) && left(deadline) > RETRY_PAUSE => {}
+                Err(error) if outcome::is_retryable(&error) && left(deadline) > RETRY_PAUSE => {}
                 Err(error) => return Err(error),
             }
             tokio::time::sleep(RETRY_PAUSE.min(left(deadline))).await;
@@ -178,7 +184,7 @@ impl Dqlite {
     ) -> Result<bool, ChangeError> {
         let mut leader = session::leader_via(via, deadline).await?;
         let members = session::members(&mut leader, deadline).await?;
-        let target = listed(&members, member)?;
+        let target = find_member(&members, member)?;
         if target.id == leader.node.id {
             if force {
                 let message = format!(
@@ -193,14 +199,14 @@ impl Dqlite {
         }
         match leader.connection.remove(target.id, deadline).await {
             Ok(()) => Ok(true),
-            Err(error) => Err(outcome::of_wire(&error, Sent::Membership)),
+            Err(error) => Err(outcome::from_wire_error(&error, Sent::Membership)),
         }
     }
 
     /// Whether the node's own dqlite socket answers queries, which only a leader does.
     async fn serves_by_socket(&self, node: &Node, deadline: Deadline) -> Result<bool, ChangeError> {
-        let connector = FromNode::new(node, left(deadline));
-        let told = async {
+        let connector = NodeConnector::new(node, left(deadline));
+        let query = async {
             let address = paths::db_address(node);
             let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
             connection.open(paths::DATABASE, deadline).await?;
@@ -208,13 +214,13 @@ impl Dqlite {
                 .query_sql("SELECT count(*) FROM sqlite_master", &[], deadline)
                 .await
         };
-        match told.await {
+        match query.await {
             Ok(_) => Ok(true),
             Err(ClientError::Rejected { .. }) => Ok(false),
             Err(error) if outcome::is_no_listener(&error) => Ok(false),
             Err(error) => {
                 let message = outcome::with_sources(&error);
-                Err(outcome::unclear("not-told", message))
+                Err(outcome::indeterminate("not-told", message))
             }
         }
     }
@@ -222,8 +228,8 @@ impl Dqlite {
 
 #[async_trait]
 impl Membership for Dqlite {
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
-        self.end_and_clear(node).await
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        self.kill_and_clear(node).await
     }
 
     /// A restarted `dqlite-demo --join` resumes its join.
@@ -242,7 +248,7 @@ impl Membership for Dqlite {
         let deadline = Deadline::after(deadline);
         let mut leader = session::leader_via(via, deadline).await?;
         let members = session::members(&mut leader, deadline).await?;
-        listed(&members, via)?;
+        find_member(&members, via)?;
         Ok(Invitation { token: None })
     }
 
@@ -260,9 +266,9 @@ impl Membership for Dqlite {
         // An error before the process starts proves that the join had no effect.
         let not_begun =
             |error: CapabilityError| outcome::refused("not-begun", outcome::with_sources(&error));
-        let past = self.past(member).await.map_err(not_begun)?;
-        let known = listed(&members, member).ok().map(|found| found.id);
-        if past.id.is_some() && past.id != known && !past.is_joining {
+        let prior = self.prior_state(member).await.map_err(not_begun)?;
+        let known = find_member(&members, member).ok().map(|found| found.id);
+        if prior.id.is_some() && prior.id != known && !prior.is_joining {
             let message = format!(
                 "{} has the data of an earlier membership; wipe it first",
                 member.name
@@ -274,15 +280,15 @@ impl Membership for Dqlite {
         let own = paths::db_address(member);
         let mut seen = BTreeSet::new();
         addresses.retain(|address| *address != own && seen.insert(address.clone()));
-        self.start_as(member, &Origin::Join(addresses))
+        self.start_as(member, &NodeOrigin::Join(addresses))
             .await
-            .map_err(|error| outcome::of_node(&error))?;
+            .map_err(|error| outcome::from_node_error(&error))?;
         match self
-            .wait_for_join(via, member, past.log_bytes, deadline)
+            .wait_for_join(via, member, prior.log_bytes, deadline)
             .await
         {
-            Err(ChangeError::Refused(said)) => Err(self
-                .give_up(via, member, ChangeError::Refused(said), deadline)
+            Err(ChangeError::Refused(cause)) => Err(self
+                .abort_join(via, member, ChangeError::Refused(cause), deadline)
                 .await),
             waited => waited,
         }
@@ -300,7 +306,7 @@ impl Membership for Dqlite {
         if force {
             return Ok(());
         }
-        let wait_s = left(deadline).as_secs().max(STOP_WAIT_LEAST_S);
+        let wait_s = left(deadline).as_secs().max(STOP_WAIT_MIN_S);
         let wait_s =
             u32::try_from(wait_s).map_or(paths::STOP_WAIT_S, |s| s.min(paths::STOP_WAIT_S));
         match self.retire(member, wait_s).await {
@@ -310,7 +316,7 @@ impl Membership for Dqlite {
                     "the member was removed, but its stop was not observed: {}",
                     outcome::with_sources(&error)
                 );
-                Err(outcome::unclear("not-stopped", message))
+                Err(outcome::indeterminate("not-stopped", message))
             }
         }
     }
@@ -330,13 +336,13 @@ impl Membership for Dqlite {
 
     /// Whether the node's own dqlite answers queries. HTTP proves nothing: without TLS, a removed node can
     /// still write to the cluster as a client.
-    async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
+    async fn can_access_data(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         let deadline = Deadline::after(deadline);
-        let not_told = |message: String| Err(outcome::unclear("not-told", message));
+        let indeterminate = |message: String| Err(outcome::indeterminate("not-told", message));
         match self.is_running(node).await {
             Ok(true) => {}
             Ok(false) => return Ok(false),
-            Err(error) => return not_told(outcome::with_sources(&error)),
+            Err(error) => return indeterminate(outcome::with_sources(&error)),
         }
         self.serves_by_socket(node, deadline).await
     }
@@ -365,13 +371,13 @@ impl Dqlite {
                 Err(error) => last = outcome::with_sources(&error),
             }
             if watched.elapsed() >= LOG_INTERVAL {
-                self.watch(member, log_from).await?;
+                self.check_joiner(member, log_from).await?;
                 watched = Instant::now();
             }
             tokio::time::sleep(POLL_INTERVAL.min(left(deadline))).await;
         }
         let message = format!("{} was not observed to join in time: {last}", member.name);
-        Err(outcome::unclear("timeout", message))
+        Err(outcome::indeterminate("timeout", message))
     }
 
     /// Whether the leader lists the member under its current id.
@@ -382,9 +388,9 @@ impl Dqlite {
         deadline: Deadline,
     ) -> Result<bool, ChangeError> {
         let id = self
-            .past(member)
+            .prior_state(member)
             .await
-            .map_err(|error| outcome::of_node(&error))?
+            .map_err(|error| outcome::from_node_error(&error))?
             .id;
         // `via` may have left by now; the new member can find the leader too.
         let soon = Deadline::after(SERVES_TIMEOUT.min(left(deadline)));
@@ -393,7 +399,7 @@ impl Dqlite {
             Err(_) => session::leader_via(member, deadline).await?,
         };
         let members = session::members(&mut leader, deadline).await?;
-        Ok(listed(&members, member).is_ok_and(|found| Some(found.id) == id))
+        Ok(find_member(&members, member).is_ok_and(|found| Some(found.id) == id))
     }
 }
 
@@ -402,27 +408,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_was_is_read_from_what_the_script_prints() {
-        let past = |id, is_joining, log_bytes| Past {
+    fn prior_state_is_parsed_from_script_output() {
+        let prior = |id, is_joining, log_bytes| PriorState {
             id,
             is_joining,
             log_bytes,
         };
         let table = [
-            ("absent\nlog 0\n", past(None, false, 0)),
+            ("absent\nlog 0\n", prior(None, false, 0)),
             (
                 "absent\nidentity 3297041220608546238\nlog 512\n",
-                past(Some(3_297_041_220_608_546_238), false, 512),
+                prior(Some(3_297_041_220_608_546_238), false, 512),
             ),
             (
                 "running 7 S\nidentity 12\njoining\nlog 9\n",
-                past(Some(12), true, 9),
+                prior(Some(12), true, 9),
             ),
             // Half-written: there is a file, and no id in it.
-            ("absent\nidentity \njoining\nlog 0\n", past(None, true, 0)),
+            ("absent\nidentity \njoining\nlog 0\n", prior(None, true, 0)),
         ];
         for (text, expected) in table {
-            assert_eq!(Past::read(text), expected, "{text:?}");
+            assert_eq!(PriorState::read(text), expected, "{text:?}");
         }
     }
 }

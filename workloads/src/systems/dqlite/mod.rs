@@ -22,8 +22,8 @@ use harness_lab::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::origin::Origin;
-use super::{CoreDump, System, SystemError, Timing, packages, raft_disk, storage::Storage};
+use self::origin::NodeOrigin;
+use super::{CoreDump, System, SystemError, SystemTiming, packages, raft_disk, storage::Storage};
 use crate::{client::Clients, sql, workload::Workload};
 
 mod descriptor;
@@ -56,7 +56,7 @@ pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Options {
+pub struct DqliteOptions {
     /// `LIBRAFT_TRACE` and `LIBDQLITE_TRACE`: large logs with terms and states.
     pub trace: bool,
     /// The size of a separate file system for each node's data folder; `None` for an ordinary folder.
@@ -69,15 +69,15 @@ pub struct Options {
 /// dqlite on the nodes of a lab. Cheap to clone.
 #[derive(Clone)]
 pub struct Dqlite {
-    options: Options,
+    options: DqliteOptions,
     nodes: Arc<[Node]>,
-    disk: Arc<raft_disk::Reader>,
+    disk: Arc<raft_disk::FolderReader>,
 }
 
 impl Dqlite {
     /// `nodes` are all nodes of the lab; [`System::form`] receives the initial members.
     #[must_use]
-    pub fn new(nodes: &[Node], options: Options) -> Self {
+    pub fn new(nodes: &[Node], options: DqliteOptions) -> Self {
         Self {
             options,
             nodes: nodes.into(),
@@ -85,7 +85,7 @@ impl Dqlite {
         }
     }
 
-    /// The program and its arguments, without `--join`: see [`origin::Origin`].
+    /// The program and its arguments, without `--join`: see [`origin::NodeOrigin`].
     fn arguments(&self, node: &Node) -> Vec<String> {
         [
             paths::PROGRAM,
@@ -117,7 +117,7 @@ impl Dqlite {
     async fn start_and_wait(
         &self,
         node: &Node,
-        origin: &Origin,
+        origin: &NodeOrigin,
         until: Instant,
     ) -> Result<(), SystemError> {
         self.start_as(node, origin).await?;
@@ -130,7 +130,7 @@ impl Dqlite {
             if !self.is_running(node).await? {
                 last = format!(
                     "its process has ended; {}",
-                    paths::PROCESS.last_words(node).await
+                    paths::PROCESS.log_tail(node).await
                 );
                 break;
             }
@@ -159,8 +159,8 @@ impl System for Dqlite {
         Capabilities::all(&Arc::new(self.clone()), paths::DB_PORT)
     }
 
-    fn timing(&self) -> Option<Timing> {
-        Some(Timing {
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
             settle: SETTLE,
             max_voters: Some(VOTER_TARGET),
             heartbeat: ROLES_PERIOD,
@@ -194,7 +194,7 @@ impl System for Dqlite {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
                 program: paths::PROGRAM.to_owned(),
-                mend: "apt-get install go-dqlite there; harness doctor --lab lab.yaml lists what each machine lacks".to_owned(),
+                remedy: "apt-get install go-dqlite there; harness doctor --lab lab.yaml lists what each machine lacks".to_owned(),
             });
         }
         Ok(packages(&output.stdout_text()))
@@ -210,10 +210,10 @@ impl System for Dqlite {
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
         let until = Instant::now() + FORM_TIMEOUT;
-        let mut origin = Origin::Bootstrap;
+        let mut origin = NodeOrigin::Bootstrap;
         for node in nodes {
             self.start_and_wait(node, &origin, until).await?;
-            origin = Origin::Join(vec![paths::db_address(&nodes[0])]);
+            origin = NodeOrigin::Join(vec![paths::db_address(&nodes[0])]);
         }
         let wanted = VOTER_TARGET.min(nodes.len());
         let mut last = String::from("no node was queried");

@@ -10,14 +10,14 @@
 
 /// How a node came into a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum NodeOrigin {
     Bootstrap,
     /// The addresses to join, the preferred member first.
     Join(Vec<String>),
 }
 
-impl Origin {
-    /// The word for [`Origin::Bootstrap`] in the file.
+impl NodeOrigin {
+    /// The word for [`NodeOrigin::Bootstrap`] in the file.
     pub const BOOTSTRAP: &'static str = "bootstrap";
     /// The word before the addresses in the file.
     pub const JOIN: &'static str = "join";
@@ -64,11 +64,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_reads_back_and_nothing_else_does() {
-        let join = Origin::Join(vec!["10.0.0.1:9001".into(), "10.0.0.2:9001".into()]);
-        for origin in [Origin::Bootstrap, join.clone()] {
+    fn origin_round_trips_and_rejects_malformed_text() {
+        let join = NodeOrigin::Join(vec!["10.0.0.1:9001".into(), "10.0.0.2:9001".into()]);
+        for origin in [NodeOrigin::Bootstrap, join.clone()] {
             assert_eq!(
-                Origin::decode(&format!("{}\n", origin.encode())),
+                NodeOrigin::decode(&format!("{}\n", origin.encode())),
                 Some(origin)
             );
         }
@@ -82,14 +82,14 @@ mod tests {
             "joina",
             "bootstraps",
         ] {
-            assert_eq!(Origin::decode(text), None, "{text:?}");
+            assert_eq!(NodeOrigin::decode(text), None, "{text:?}");
         }
     }
 
     #[test]
-    fn only_a_joiner_is_told_whom_to_join() {
-        assert!(Origin::Bootstrap.arguments().is_empty());
-        let join = Origin::Join(vec!["10.0.0.1:9001".into(), "10.0.0.2:9001".into()]);
+    fn only_a_joiner_gets_the_join_flag() {
+        assert!(NodeOrigin::Bootstrap.arguments().is_empty());
+        let join = NodeOrigin::Join(vec!["10.0.0.1:9001".into(), "10.0.0.2:9001".into()]);
         assert_eq!(join.arguments(), ["--join", "10.0.0.1:9001,10.0.0.2:9001"]);
     }
 }

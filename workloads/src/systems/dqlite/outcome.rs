@@ -44,8 +44,8 @@ pub fn refused(kind: &str, message: impl Into<String>) -> ChangeError {
 }
 
 /// It may have taken effect.
-pub fn unclear(kind: &str, message: impl Into<String>) -> ChangeError {
-    ChangeError::Unclear(op_error(kind, message))
+pub fn indeterminate(kind: &str, message: impl Into<String>) -> ChangeError {
+    ChangeError::Indeterminate(op_error(kind, message))
 }
 
 /// Formats an error with its chain of causes.
@@ -68,7 +68,7 @@ pub fn is_no_listener(error: &ClientError) -> bool {
 }
 
 /// The error's kind in the history.
-fn word(error: &ClientError) -> &'static str {
+fn error_kind(error: &ClientError) -> &'static str {
     match error {
         error if is_no_listener(error) => "not-running",
         ClientError::NotSent(_) => "not-sent",
@@ -83,39 +83,39 @@ fn word(error: &ClientError) -> &'static str {
     }
 }
 
-pub fn of_wire(error: &ClientError, sent: Sent) -> ChangeError {
-    let said = op_error(word(error), with_sources(error));
+pub fn from_wire_error(error: &ClientError, sent: Sent) -> ChangeError {
+    let cause = op_error(error_kind(error), with_sources(error));
     match error.outcome(sent) {
-        Outcome::Failed => ChangeError::Refused(said),
-        Outcome::Indeterminate => ChangeError::Unclear(said),
+        Outcome::Failed => ChangeError::Refused(cause),
+        Outcome::Indeterminate => ChangeError::Indeterminate(cause),
     }
 }
 
 /// No leader was found, so nothing was sent.
-pub fn of_discovery(error: &DiscoverError) -> ChangeError {
+pub fn from_discovery_error(error: &DiscoverError) -> ChangeError {
     refused("no-leader", error.to_string())
 }
 
 /// A command on a node failed, but anything it started may still run.
-pub fn of_node(error: &CapabilityError) -> ChangeError {
-    unclear("node", with_sources(error))
+pub fn from_node_error(error: &CapabilityError) -> ChangeError {
+    indeterminate("node", with_sources(error))
 }
 
 /// Whether a retry is safe and useful: the request had no effect, and the cause is transient.
-pub fn is_passing(error: &ChangeError) -> bool {
+pub fn is_retryable(error: &ChangeError) -> bool {
     match error {
-        ChangeError::Refused(said) => {
+        ChangeError::Refused(cause) => {
             matches!(
-                said.kind.as_str(),
+                cause.kind.as_str(),
                 "busy" | "not-leader" | "not-sent" | "no-leader"
             )
         }
-        ChangeError::Unclear(_) => false,
+        ChangeError::Indeterminate(_) => false,
     }
 }
 
 /// Searches a joiner's log for an ADD that will be refused until the cluster changes.
-pub fn lasting_refusal(log: &str) -> Option<ChangeError> {
+pub fn permanent_refusal(log: &str) -> Option<ChangeError> {
     log.lines()
         .rev()
         .filter(|line| line.contains(JOIN_WARNING))
@@ -123,7 +123,7 @@ pub fn lasting_refusal(log: &str) -> Option<ChangeError> {
             if line.contains(ADDRESS_IN_USE) {
                 Some(refused("address-in-use", line))
             } else if line.contains(ID_IN_USE) {
-                Some(unclear("already-added", line))
+                Some(indeterminate("already-added", line))
             } else {
                 None
             }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_proves_it_is_a_refusal() {
+    fn refusal_requires_proof_of_no_effect() {
         let not_sent = || ClientError::NotSent(NotSentCause::ConnectTimeout);
         let no_listener = || {
             ClientError::NotSent(NotSentCause::Connect {
@@ -209,35 +209,41 @@ mod tests {
             ),
         ];
         for (error, kind, is_refused, passes) in table {
-            let change = of_wire(&error, Sent::Membership);
+            let change = from_wire_error(&error, Sent::Membership);
             assert_eq!(
                 matches!(change, ChangeError::Refused(_)),
                 is_refused,
                 "{error:?}"
             );
-            assert_eq!(is_passing(&change), passes, "{error:?}");
-            let (ChangeError::Refused(said) | ChangeError::Unclear(said)) = change;
-            assert_eq!(said.kind, kind, "{error:?}");
+            assert_eq!(is_retryable(&change), passes, "{error:?}");
+            let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = change;
+            assert_eq!(cause.kind, kind, "{error:?}");
         }
         // A read-only request is never indeterminate.
-        let asked = of_wire(&ClientError::Lost(LostCause::Timeout), Sent::ReadOnly);
+        let asked = from_wire_error(&ClientError::Lost(LostCause::Timeout), Sent::ReadOnly);
         assert!(matches!(asked, ChangeError::Refused(_)));
     }
 
     #[test]
-    fn a_joiner_that_will_never_be_let_in_is_told_from_one_that_waits() {
+    fn permanent_join_errors_differ_from_transient_ones() {
         let line = "2026/11/22 07:36:24 10.0.0.5:8001: WARN: join cluster: server address already in use (1)";
         let log = format!("DEBUG: attempt 1: server 10.0.0.1:9001: connected\n{line}\n");
-        assert_eq!(lasting_refusal(&log), Some(refused("address-in-use", line)));
+        assert_eq!(
+            permanent_refusal(&log),
+            Some(refused("address-in-use", line))
+        );
         let line = "WARN: join cluster: server ID already in use (1)";
-        assert_eq!(lasting_refusal(line), Some(unclear("already-added", line)));
+        assert_eq!(
+            permanent_refusal(line),
+            Some(indeterminate("already-added", line))
+        );
         for log in [
             "",
             "WARN: join cluster: a configuration change is already in progress (5)",
             "WARN: attempt 5: server 10.0.0.4:9001: no known leader",
             "Error: listen tcp 10.0.0.5:8001: bind: address already in use",
         ] {
-            assert_eq!(lasting_refusal(log), None, "{log:?}");
+            assert_eq!(permanent_refusal(log), None, "{log:?}");
         }
     }
 }

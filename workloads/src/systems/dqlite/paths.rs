@@ -7,7 +7,7 @@ use std::{net::SocketAddr, path::PathBuf};
 
 use harness_lab::Node;
 
-use super::origin::Origin;
+use super::origin::NodeOrigin;
 use crate::systems::{scripts, supervised::Supervised};
 
 /// Holds everything that the harness puts on a node for this system.
@@ -33,7 +33,7 @@ pub const PROCESS: Supervised = Supervised {
     stop_wait_s: STOP_WAIT_S,
 };
 
-/// How the node came into its cluster: see [`Origin`].
+/// How the node came into its cluster: see [`NodeOrigin`].
 #[must_use]
 pub fn origin_file() -> PathBuf {
     format!("{BASE}/origin").into()
@@ -75,9 +75,9 @@ case "$origin" in
   {join}\ *) set -- "$@" {flag} "${{origin#{join} }}" ;;
   *) echo "stands by"; exit 0 ;;
 esac"#,
-        bootstrap = Origin::BOOTSTRAP,
-        join = Origin::JOIN,
-        flag = Origin::JOIN_FLAG,
+        bootstrap = NodeOrigin::BOOTSTRAP,
+        join = NodeOrigin::JOIN,
+        flag = NodeOrigin::JOIN_FLAG,
     )
 }
 
@@ -109,7 +109,7 @@ pub const TERM: &str = "kill -TERM \"$pid\"";
 /// Prints the output of [`scripts::probe`], then `identity ID` from go-dqlite's `info.yaml`, `joining` if a
 /// join is incomplete, and `log BYTES`.
 #[must_use]
-pub fn look_script(node: &Node) -> String {
+pub fn inspect_script(node: &Node) -> String {
     format!(
         r#"{probe}
 cd {folder} 2>/dev/null && {{
@@ -140,26 +140,26 @@ mod tests {
 
     /// Uses a real shell and a real process.
     #[test]
-    fn what_stands_by_is_not_started_and_what_is_cleared_stands_by() {
+    fn node_without_origin_file_is_not_started() {
         let base = tempfile::tempdir().unwrap();
         let base = base.path();
         let words = ["sh", "-c", "sleep 300", "sh"].map(str::to_owned);
         let start = scripts::start(BASE, "log", &[], &words, &choose_origin(), 5);
-        let said = run(&start, base);
-        assert_eq!(said.lines().last(), Some("stands by"), "{said}");
+        let stdout = run(&start, base);
+        assert_eq!(stdout.lines().last(), Some("stands by"), "{stdout}");
         std::fs::write(base.join("origin"), "join a:1,b:2\n").unwrap();
-        let said = run(&start, base);
+        let stdout = run(&start, base);
         assert!(
-            said.lines().any(|line| line.starts_with("running ")),
-            "{said}"
+            stdout.lines().any(|line| line.starts_with("running ")),
+            "{stdout}"
         );
         let kept = std::fs::read_to_string(base.join("pid")).unwrap();
         let pid = kept.split_whitespace().next().unwrap();
         let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap();
         let command = String::from_utf8_lossy(&command).replace('\0', " ");
         assert!(command.trim_end().ends_with("--join a:1,b:2"), "{command}");
-        let said = run(&clear_script(), base);
-        assert!(said.contains(&format!("gone {pid}")), "{said}");
+        let stdout = run(&clear_script(), base);
+        assert!(stdout.contains(&format!("gone {pid}")), "{stdout}");
         assert!(!base.join("origin").exists() && !base.join("data").exists());
         assert_eq!(run(&start, base).lines().last(), Some("stands by"));
     }

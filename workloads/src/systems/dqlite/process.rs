@@ -5,10 +5,12 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use harness_lab::{
     Node,
-    capability::{CapabilityError, DataFolder, Kill, Pause, Program, Seen, Start, Stop, Wipe},
+    capability::{
+        CapabilityError, DataFolder, Kill, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
+    },
 };
 
-use super::{Dqlite, origin::Origin, paths};
+use super::{Dqlite, origin::NodeOrigin, paths};
 use crate::systems::{scripts, supervised};
 
 impl Dqlite {
@@ -16,8 +18,8 @@ impl Dqlite {
     pub(super) async fn start_as(
         &self,
         node: &Node,
-        origin: &Origin,
-    ) -> Result<Seen, CapabilityError> {
+        origin: &NodeOrigin,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let text = format!("{}\n", origin.encode());
         node.transport
             .write_file(&paths::origin_file(), 0o644, text.as_bytes())
@@ -26,14 +28,21 @@ impl Dqlite {
     }
 
     /// Kills the process and removes its data.
-    pub(super) async fn end_and_clear(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn kill_and_clear(
+        &self,
+        node: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS
             .end(node, "SIGKILL", paths::clear_script(), scripts::KILL_WAIT_S)
             .await
     }
 
     /// Stops the process within `wait_s` seconds and prevents restarts.
-    pub(super) async fn retire(&self, node: &Node, wait_s: u32) -> Result<Seen, CapabilityError> {
+    pub(super) async fn retire(
+        &self,
+        node: &Node,
+        wait_s: u32,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS
             .end(node, "SIGTERM", paths::retire_script(wait_s), wait_s)
             .await
@@ -42,14 +51,14 @@ impl Dqlite {
 
 #[async_trait]
 impl Start for Dqlite {
-    async fn start(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         if let Some(running) = paths::PROCESS.prepare_start(node).await? {
             return Ok(running);
         }
         // Read after waiting, because a pending stop may have retired the node.
-        let origin = supervised::read_if_there(node, &paths::origin_file()).await?;
-        let Some(origin) = origin.as_deref().and_then(Origin::decode) else {
-            return Ok(Seen {
+        let origin = supervised::read_if_exists(node, &paths::origin_file()).await?;
+        let Some(origin) = origin.as_deref().and_then(NodeOrigin::decode) else {
+            return Ok(ProcessEvidence {
                 pid: None,
                 detail: "it stands by: it is in no cluster, so there is nothing to start"
                     .to_owned(),
@@ -80,7 +89,11 @@ impl Start for Dqlite {
 
 #[async_trait]
 impl Stop for Dqlite {
-    async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<Seen, CapabilityError> {
+    async fn stop(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS
             .stop(node, "SIGTERM", paths::TERM, at_ns)
             .await
@@ -89,18 +102,18 @@ impl Stop for Dqlite {
 
 #[async_trait]
 impl Kill for Dqlite {
-    async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS.kill(node).await
     }
 }
 
 #[async_trait]
 impl Pause for Dqlite {
-    async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS.pause(node).await
     }
 
-    async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS.resume(node).await
     }
 
@@ -111,8 +124,8 @@ impl Pause for Dqlite {
 
 #[async_trait]
 impl Wipe for Dqlite {
-    async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError> {
-        self.end_and_clear(node).await
+    async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        self.kill_and_clear(node).await
     }
 
     fn wipe_script(&self, _node: &Node) -> String {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{Dqlite, paths, session};
 use crate::{
     sql::DATABASE,
-    systems::asking::{get, query_failed},
+    systems::node_queries::{get, query_failed},
 };
 
 #[async_trait]
@@ -33,14 +33,15 @@ impl Query for Dqlite {
             leader.map_err(|error| query_failed(first.name.as_str(), &error.to_string()))?;
         let at = leader.node.address.clone();
         let connection = &mut leader.connection;
-        let said = |error: dqlite_wire::client::ClientError| query_failed(&at, &error.to_string());
-        connection.open(DATABASE, until).await.map_err(said)?;
+        let failed =
+            |error: dqlite_wire::client::ClientError| query_failed(&at, &error.to_string());
+        connection.open(DATABASE, until).await.map_err(failed)?;
         let answer = connection
             .query_sql(statement, &[], until)
             .await
-            .map_err(said)?;
+            .map_err(failed)?;
         let first = answer.rows.into_iter().next();
-        Ok(first.and_then(|row| row.into_iter().next()).map(plain))
+        Ok(first.and_then(|row| row.into_iter().next()).map(to_json))
     }
 
     async fn get(
@@ -54,7 +55,7 @@ impl Query for Dqlite {
     }
 }
 
-fn plain(value: Wire) -> Value {
+fn to_json(value: Wire) -> Value {
     match value {
         Wire::Integer(number) | Wire::UnixTime(number) => json!(number),
         Wire::Float(number) => json!(number),

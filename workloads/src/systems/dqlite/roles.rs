@@ -8,12 +8,12 @@ use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Seen, Transfer},
+    capability::{CapabilityError, ChangeError, ProcessEvidence, Transfer},
 };
 
 use super::{
     Dqlite, outcome, paths,
-    session::{self, Member},
+    session::{self, RaftMember},
 };
 
 /// Raft itself abandons a leadership transfer after an election timeout (3 s).
@@ -35,12 +35,12 @@ impl Dqlite {
         let deadline = Deadline::after(deadline);
         let mut leader = session::leader_via(via, deadline).await?;
         let members = session::members(&mut leader, deadline).await?;
-        let target = listed(&members, member)?;
+        let target = find_member(&members, member)?;
         leader
             .connection
             .assign(target.id, role, deadline)
             .await
-            .map_err(|error| outcome::of_wire(&error, Sent::Membership))
+            .map_err(|error| outcome::from_wire_error(&error, Sent::Membership))
     }
 
     /// Transfers leadership to `to`, or to any other voter, through `via`. Returns the new leader's address
@@ -60,7 +60,7 @@ impl Dqlite {
         let before = leader.node.address.clone();
         let target = match to {
             Some(node) => {
-                let member = listed(&members, node)?;
+                let member = find_member(&members, node)?;
                 if member.address == before {
                     return Ok(before);
                 }
@@ -70,9 +70,9 @@ impl Dqlite {
                 }
                 member
             }
-            None => heirs(&members, leader.node.id, &BTreeSet::new())
+            None => successors(&members, leader.node.id, &BTreeSet::new())
                 .into_iter()
-                .find(|heir| heir.is_voter())
+                .find(|successor| successor.is_voter())
                 .ok_or_else(|| outcome::refused("no-voter", "there is no other voter"))?,
         };
         let within = deadline.within(TRANSFER_TIMEOUT);
@@ -80,10 +80,10 @@ impl Dqlite {
             .connection
             .transfer(target.id, within)
             .await
-            .map_err(|error| outcome::of_wire(&error, Sent::Transfer))?;
+            .map_err(|error| outcome::from_wire_error(&error, Sent::Transfer))?;
         let now = session::leader_via(via, deadline).await.map_err(|error| {
-            let (ChangeError::Refused(said) | ChangeError::Unclear(said)) = error;
-            ChangeError::Unclear(said)
+            let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = error;
+            ChangeError::Indeterminate(cause)
         })?;
         Ok(now.node.address)
     }
@@ -92,13 +92,13 @@ impl Dqlite {
     /// promotes a member first. `tried` collects the ids for which this failed.
     pub(super) async fn make_another_lead(
         &self,
-        leader: &mut session::Leading,
-        members: &[Member],
+        leader: &mut session::LeaderSession,
+        members: &[RaftMember],
         tried: &mut BTreeSet<u64>,
         deadline: Deadline,
     ) -> Result<(), ChangeError> {
-        let heirs = heirs(members, leader.node.id, tried);
-        let Some(heir) = heirs.first() else {
+        let candidates = successors(members, leader.node.id, tried);
+        let Some(successor) = candidates.first() else {
             let message = format!(
                 "{} leads, and no other member could take its place",
                 leader.node.address
@@ -108,14 +108,14 @@ impl Dqlite {
         let within = deadline.within(TRANSFER_TIMEOUT);
         let connection = &mut leader.connection;
         let mut handed = Ok(());
-        if !heir.is_voter() {
-            handed = connection.assign(heir.id, Role::Voter, within).await;
+        if !successor.is_voter() {
+            handed = connection.assign(successor.id, Role::Voter, within).await;
         }
         if handed.is_ok() {
-            handed = connection.transfer(heir.id, within).await;
+            handed = connection.transfer(successor.id, within).await;
         }
         if handed.is_err() {
-            tried.insert(heir.id);
+            tried.insert(successor.id);
         }
         // The caller finds the leader again, since a transfer may succeed although its response is lost.
         Ok(())
@@ -127,14 +127,18 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(15);
 
 #[async_trait]
 impl Transfer for Dqlite {
-    async fn transfer(&self, _nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError> {
+    async fn transfer(
+        &self,
+        _nodes: &[Node],
+        to: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let handed = self
             .transfer_leadership(to, Some(to), HAND_OVER_LIMIT)
             .await;
         let detail = match handed {
             Ok(address) if address == paths::db_address(to) => {
                 let detail = format!("{} leads ({address})", to.name);
-                return Ok(Seen { pid: None, detail });
+                return Ok(ProcessEvidence { pid: None, detail });
             }
             Ok(address) => format!("{address} became the leader instead"),
             Err(error) => error.to_string(),
@@ -147,7 +151,10 @@ impl Transfer for Dqlite {
     }
 }
 
-pub(super) fn listed<'a>(members: &'a [Member], node: &Node) -> Result<&'a Member, ChangeError> {
+pub(super) fn find_member<'a>(
+    members: &'a [RaftMember],
+    node: &Node,
+) -> Result<&'a RaftMember, ChangeError> {
     let address = paths::db_address(node);
     members
         .iter()
@@ -159,13 +166,17 @@ pub(super) fn listed<'a>(members: &'a [Member], node: &Node) -> Result<&'a Membe
 }
 
 /// Candidates to succeed `leader`: voters, then stand-bys, then spares, each in raft's order.
-fn heirs<'a>(members: &'a [Member], leader: u64, tried: &BTreeSet<u64>) -> Vec<&'a Member> {
-    let mut heirs: Vec<&Member> = members
+fn successors<'a>(
+    members: &'a [RaftMember],
+    leader: u64,
+    tried: &BTreeSet<u64>,
+) -> Vec<&'a RaftMember> {
+    let mut candidates: Vec<&RaftMember> = members
         .iter()
         .filter(|member| member.id != leader && !tried.contains(&member.id))
         .collect();
-    heirs.sort_by_key(|member| member.role.map_or(u64::MAX, Role::wire_code));
-    heirs
+    candidates.sort_by_key(|member| member.role.map_or(u64::MAX, Role::wire_code));
+    candidates
 }
 
 #[cfg(test)]
@@ -173,8 +184,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn voters_come_first_and_who_was_tried_or_leads_does_not_come() {
-        let member = |id, role| Member {
+    fn successors_prefer_voters_and_skip_leader_and_tried_ids() {
+        let member = |id, role| RaftMember {
             id,
             address: format!("10.0.0.{id}:9001"),
             role: Some(role),
@@ -187,7 +198,7 @@ mod tests {
             member(5, Role::Voter),
         ];
         let ids = |tried: &[u64]| -> Vec<u64> {
-            heirs(&members, 4, &tried.iter().copied().collect())
+            successors(&members, 4, &tried.iter().copied().collect())
                 .iter()
                 .map(|member| member.id)
                 .collect()

@@ -20,23 +20,23 @@ use harness_lab::{Address, Node, TransportError, capability::ChangeError};
 
 use super::{outcome, paths, sources};
 use crate::{
-    sql::{Stream, Way},
-    systems::asking::{most_say, socket_address},
+    sql::{LeaderConnector, Stream},
+    systems::node_queries::{most_common_answer, socket_address},
 };
 
 /// Timeout per node when querying several.
-const ASK_TIMEOUT: Duration = Duration::from_millis(800);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(800);
 /// Timeout per node during leader discovery.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Pause between rounds of leader discovery.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const DISCOVERY_PAUSE: Duration = Duration::from_millis(100);
 
 /// dqlite's own port, over TCP from the client's node.
 pub(super) struct OverTcp;
 
 #[async_trait]
-impl Way for OverTcp {
+impl LeaderConnector for OverTcp {
     async fn to_leader(
         &self,
         node: &Node,
@@ -48,19 +48,19 @@ impl Way for OverTcp {
 }
 
 /// Connects from one node.
-pub struct FromNode<'a> {
+pub struct NodeConnector<'a> {
     node: &'a Node,
     timeout: Duration,
 }
 
-impl<'a> FromNode<'a> {
+impl<'a> NodeConnector<'a> {
     #[must_use]
     pub fn new(node: &'a Node, timeout: Duration) -> Self {
         Self { node, timeout }
     }
 }
 
-impl Connector for FromNode<'_> {
+impl Connector for NodeConnector<'_> {
     type Stream = Stream;
 
     async fn connect(&self, address: &str) -> io::Result<Stream> {
@@ -80,14 +80,14 @@ impl Connector for FromNode<'_> {
 
 /// One member as dqlite lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct RaftMember {
     /// Its raft id.
     pub id: u64,
     pub address: String,
     pub role: Option<Role>,
 }
 
-impl From<Server> for Member {
+impl From<Server> for RaftMember {
     fn from(server: Server) -> Self {
         Self {
             id: server.id,
@@ -97,7 +97,7 @@ impl From<Server> for Member {
     }
 }
 
-impl Member {
+impl RaftMember {
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.role == Some(Role::Voter)
@@ -124,7 +124,7 @@ pub async fn to_leader(
         limits: Limits::default(),
     };
     connect_leader(
-        &FromNode::new(node, options.attempt_timeout),
+        &NodeConnector::new(node, options.attempt_timeout),
         &seeds,
         options,
         Deadline::after(timeout),
@@ -132,60 +132,63 @@ pub async fn to_leader(
     .await
 }
 
-pub type Leading = LeaderConnection<Stream>;
+pub type LeaderSession = LeaderConnection<Stream>;
 
 /// The members in one node's own configuration, committed or not.
-pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<Member>, ClientError> {
+pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<RaftMember>, ClientError> {
     let deadline = deadline.within(ATTEMPT_TIMEOUT);
-    let connector = FromNode::new(node, ATTEMPT_TIMEOUT);
+    let connector = NodeConnector::new(node, ATTEMPT_TIMEOUT);
     let address = paths::db_address(node);
     let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
     let servers = connection.cluster(deadline).await?;
-    Ok(servers.into_iter().map(Member::from).collect())
+    Ok(servers.into_iter().map(RaftMember::from).collect())
 }
 
 /// The members as the leader lists them.
 ///
 /// # Errors
 /// Always a refusal, since the request is read-only.
-pub async fn members(leader: &mut Leading, deadline: Deadline) -> Result<Vec<Member>, ChangeError> {
+pub async fn members(
+    leader: &mut LeaderSession,
+    deadline: Deadline,
+) -> Result<Vec<RaftMember>, ChangeError> {
     let servers = leader
         .connection
         .cluster(deadline.within(ATTEMPT_TIMEOUT))
         .await
-        .map_err(|error| outcome::of_wire(&error, Sent::ReadOnly))?;
-    Ok(servers.into_iter().map(Member::from).collect())
+        .map_err(|error| outcome::from_wire_error(&error, Sent::ReadOnly))?;
+    Ok(servers.into_iter().map(RaftMember::from).collect())
 }
 
 /// Connects from `via` to its cluster's leader, retrying until the deadline as go-dqlite does.
 ///
 /// # Errors
 /// Always a refusal, since all requests are read-only.
-pub async fn leader_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError> {
+pub async fn leader_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, ChangeError> {
     loop {
-        let last = match look_via(via, deadline).await {
+        let last = match discover_via(via, deadline).await {
             Ok(leader) => return Ok(leader),
             Err(error) => error,
         };
-        let is_over = deadline.within(LOOK_PAUSE * 2) >= deadline;
-        if is_over || !outcome::is_passing(&last) {
+        let is_over = deadline.within(DISCOVERY_PAUSE * 2) >= deadline;
+        if is_over || !outcome::is_retryable(&last) {
             return Err(last);
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(DISCOVERY_PAUSE).await;
     }
 }
 
-async fn look_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError> {
+async fn discover_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, ChangeError> {
     let mut members = members_at(via, deadline)
         .await
-        .map_err(|error| outcome::of_wire(&error, Sent::ReadOnly))?;
+        .map_err(|error| outcome::from_wire_error(&error, Sent::ReadOnly))?;
     // Only voters know the leader.
     members.sort_by_key(|member| !member.is_voter());
     let mut seeds = vec![paths::db_address(via)];
     seeds.extend(members.into_iter().map(|member| member.address));
     // A spare receives no entries, so its configuration is stale or empty; `cluster.yaml` has the members.
-    let told = sources::cluster_yaml_of(via).await.unwrap_or_default();
-    seeds.extend(told.into_iter().filter_map(|member| member.address));
+    let cached = sources::cluster_yaml_of(via).await.unwrap_or_default();
+    seeds.extend(cached.into_iter().filter_map(|member| member.address));
     let mut seen = BTreeSet::new();
     seeds.retain(|address| seen.insert(address.clone()));
     let options = DiscoverOptions {
@@ -193,19 +196,19 @@ async fn look_via(via: &Node, deadline: Deadline) -> Result<Leading, ChangeError
         limits: Limits::default(),
     };
     connect_leader(
-        &FromNode::new(via, ATTEMPT_TIMEOUT),
+        &NodeConnector::new(via, ATTEMPT_TIMEOUT),
         &seeds,
         options,
         deadline,
     )
     .await
-    .map_err(|error| outcome::of_discovery(&error))
+    .map_err(|error| outcome::from_discovery_error(&error))
 }
 
 /// The leader's address according to one node.
-async fn leader_by(node: &Node) -> Option<String> {
-    let connector = FromNode::new(node, ASK_TIMEOUT);
-    let deadline = Deadline::after(ASK_TIMEOUT);
+async fn leader_according_to(node: &Node) -> Option<String> {
+    let connector = NodeConnector::new(node, QUERY_TIMEOUT);
+    let deadline = Deadline::after(QUERY_TIMEOUT);
     let mut connection: Connection<Stream> = connect(
         &connector,
         &paths::db_address(node),
@@ -220,18 +223,18 @@ async fn leader_by(node: &Node) -> Option<String> {
 
 /// The leader's address according to most of the responding nodes; `None` on a tie.
 pub async fn leader_address(nodes: &[Node]) -> Option<String> {
-    let asked = nodes.iter().map(|node| {
+    let queries = nodes.iter().map(|node| {
         let node = node.clone();
-        async move { leader_by(&node).await }
+        async move { leader_according_to(&node).await }
     });
-    most_say(asked, ASK_TIMEOUT).await
+    most_common_answer(queries, QUERY_TIMEOUT).await
 }
 
 /// The members as the leader lists them.
-pub async fn cluster(nodes: &[Node]) -> Result<Vec<Member>, ClusterError> {
-    let mut last = ClusterError::Nobody;
+pub async fn cluster(nodes: &[Node]) -> Result<Vec<RaftMember>, ClusterError> {
+    let mut last = ClusterError::NoNodes;
     for node in nodes {
-        match tokio::time::timeout(ASK_TIMEOUT * 2, cluster_from(node, nodes)).await {
+        match tokio::time::timeout(QUERY_TIMEOUT * 2, cluster_from(node, nodes)).await {
             Ok(Ok(members)) => return Ok(members),
             Ok(Err(error)) => last = error,
             Err(_) => last = ClusterError::TimedOut,
@@ -240,22 +243,22 @@ pub async fn cluster(nodes: &[Node]) -> Result<Vec<Member>, ClusterError> {
     Err(last)
 }
 
-async fn cluster_from(node: &Node, nodes: &[Node]) -> Result<Vec<Member>, ClusterError> {
-    let mut leader = to_leader(node, nodes, ASK_TIMEOUT).await?;
-    let servers = leader.connection.cluster(ASK_TIMEOUT).await?;
-    Ok(servers.into_iter().map(Member::from).collect())
+async fn cluster_from(node: &Node, nodes: &[Node]) -> Result<Vec<RaftMember>, ClusterError> {
+    let mut leader = to_leader(node, nodes, QUERY_TIMEOUT).await?;
+    let servers = leader.connection.cluster(QUERY_TIMEOUT).await?;
+    Ok(servers.into_iter().map(RaftMember::from).collect())
 }
 
 /// Why the members could not be listed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     #[error("there is no node to ask")]
-    Nobody,
+    NoNodes,
     /// No leader was found.
     #[error(transparent)]
     Leader(#[from] DiscoverError),
     #[error("the leader did not list the members")]
-    Asked(#[from] ClientError),
+    Request(#[from] ClientError),
     #[error("no node listed the members in time")]
     TimedOut,
 }

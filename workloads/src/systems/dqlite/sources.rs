@@ -23,10 +23,10 @@ use dqlite_wire::{
 use harness_core::view::{Member, RaftPosition, Reading, Source, UnreadKind};
 use harness_lab::{
     Node,
-    capability::{Cost, Place, PlaceReading, Sources, Start},
+    capability::{ReadCost, SourceStore, Sources, Start, StoreReading},
 };
 
-use super::{Dqlite, outcome, paths, session::FromNode};
+use super::{Dqlite, outcome, paths, session::NodeConnector};
 use crate::systems::{cluster_yaml, raft_disk};
 
 /// The label of the node's own answer.
@@ -34,21 +34,21 @@ pub const SOCKET: &str = "socket";
 /// The label of go-dqlite's file.
 pub const CLUSTER_YAML: &str = cluster_yaml::LABEL;
 
-const PLACES: [Place; 3] = [
-    Place {
+const STORES: [SourceStore; 3] = [
+    SourceStore {
         source: Source::Raft,
         label: Some(SOCKET),
-        cost: Cost::Low,
+        cost: ReadCost::Low,
     },
-    Place {
+    SourceStore {
         source: Source::Raft,
         label: Some(raft_disk::LABEL),
-        cost: Cost::High,
+        cost: ReadCost::High,
     },
-    Place {
+    SourceStore {
         source: Source::Cache,
         label: Some(CLUSTER_YAML),
-        cost: Cost::Low,
+        cost: ReadCost::Low,
     },
 ];
 
@@ -91,12 +91,12 @@ fn kind(error: &ClientError) -> UnreadKind {
 }
 
 impl Dqlite {
-    async fn ask_socket(
+    async fn query_socket(
         &self,
         node: &Node,
         deadline: Deadline,
     ) -> Result<(Vec<Member>, RaftPosition), ClientError> {
-        let connector = FromNode::new(node, deadline.instant() - tokio::time::Instant::now());
+        let connector = NodeConnector::new(node, deadline.instant() - tokio::time::Instant::now());
         let address = paths::db_address(node);
         let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
         let before = term(node).await;
@@ -120,11 +120,11 @@ impl Dqlite {
         Ok((members, position))
     }
 
-    async fn read_socket(&self, node: &Node, deadline: Deadline) -> PlaceReading {
+    async fn read_socket(&self, node: &Node, deadline: Deadline) -> StoreReading {
         let label = Some(SOCKET);
-        let error = match self.ask_socket(node, deadline).await {
+        let error = match self.query_socket(node, deadline).await {
             Ok((members, position)) => {
-                return PlaceReading {
+                return StoreReading {
                     label,
                     reading: Reading::Members(members),
                     raft: Some(position),
@@ -137,15 +137,15 @@ impl Dqlite {
             let message = format!("no {} runs on {}", paths::PROGRAM, node.name);
             reading = unread(UnreadKind::Stopped, message);
         }
-        PlaceReading {
+        StoreReading {
             label,
             reading,
             raft: None,
         }
     }
 
-    async fn read_yaml(&self, node: &Node) -> PlaceReading {
-        PlaceReading {
+    async fn read_yaml(&self, node: &Node) -> StoreReading {
+        StoreReading {
             label: Some(CLUSTER_YAML),
             reading: match cluster_yaml_of(node).await {
                 Ok(members) => Reading::Members(members),
@@ -163,13 +163,18 @@ pub(super) async fn cluster_yaml_of(node: &Node) -> Result<Vec<Member>, String> 
 
 #[async_trait]
 impl Sources for Dqlite {
-    fn places(&self) -> &[Place] {
-        &PLACES
+    fn stores(&self) -> &[SourceStore] {
+        &STORES
     }
 
-    async fn read(&self, node: &Node, place: &Place, deadline: Duration) -> Vec<PlaceReading> {
+    async fn read(
+        &self,
+        node: &Node,
+        store: &SourceStore,
+        deadline: Duration,
+    ) -> Vec<StoreReading> {
         let reading = async {
-            match (place.source, place.label) {
+            match (store.source, store.label) {
                 (Source::Raft, Some(SOCKET)) => {
                     vec![self.read_socket(node, Deadline::after(deadline)).await]
                 }
@@ -182,8 +187,8 @@ impl Sources for Dqlite {
         };
         match tokio::time::timeout(deadline, reading).await {
             Ok(readings) => readings,
-            Err(_) => vec![PlaceReading {
-                label: place.label,
+            Err(_) => vec![StoreReading {
+                label: store.label,
                 reading: unread(
                     UnreadKind::Timeout,
                     format!("no answer within {} ms", deadline.as_millis()),
@@ -199,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newer_metadata_that_is_whole_tells_the_term() {
+    fn term_comes_from_the_newest_valid_metadata() {
         let file = |version: u64, term: u64| -> Vec<u8> {
             let words = [1, version, term, 0];
             words
@@ -219,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn why_a_socket_could_not_be_read_has_a_word() {
+    fn socket_errors_map_to_unread_kinds() {
         let table = [
             (ClientError::Lost(LostCause::Timeout), UnreadKind::Timeout),
             (

@@ -14,7 +14,7 @@ const ERROR_PREFIX: &str = "Error: ";
 
 /// The message of the last `Error: ` line, or all of stderr if there is none.
 #[must_use]
-pub fn error_words(stderr: &str) -> &str {
+pub fn error_message(stderr: &str) -> &str {
     stderr
         .lines()
         .rev()
@@ -106,7 +106,7 @@ pub(super) fn succeeded(
     }
     let detail = match output.status {
         ExitStatus::Code(code) => {
-            format!("exit code {code}: {}", error_words(&output.stderr_text()))
+            format!("exit code {code}: {}", error_message(&output.stderr_text()))
         }
         status => format!("{status:?}: {}", output.stderr_text().trim()),
     };
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_an_error_are_found() {
+    fn error_message_is_extracted_from_stderr() {
         for (stderr, words) in [
             (
                 "If this is your first time running LXD on this machine, you should also run: lxd init\n\nError: Cluster member not found\n",
@@ -140,7 +140,7 @@ mod tests {
             ("panic: no words\n", "panic: no words"),
             ("", ""),
         ] {
-            assert_eq!(error_words(stderr), words, "{stderr:?}");
+            assert_eq!(error_message(stderr), words, "{stderr:?}");
         }
     }
 

@@ -10,14 +10,14 @@ use harness_lab::{
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Lxd, Options, facts};
+use super::{Lxd, LxdOptions, facts};
 use crate::{
-    options::{OptionError, OptionSpec, Origin, Type, Values},
-    systems::{Configured, Descriptor},
+    options::{OptionError, OptionOrigin, OptionSpec, Type, Values},
+    systems::{Configured, SystemDescriptor},
     workload,
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     name: "lxd",
     description: "a cluster of LXD daemons",
     simulated: false,
@@ -36,7 +36,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     // Most sources are read through the daemon, over TLS or its socket.
     sample_interval_per_node: Duration::from_millis(500),
     configure,
-    restore: |config| configured(Options::deserialize(&config["lxd"]).ok()?).ok(),
+    restore: |config| configured(LxdOptions::deserialize(&config["lxd"]).ok()?).ok(),
     known_behaviour: facts::known_behaviour,
     explain: |_, _| None,
 };
@@ -79,7 +79,7 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let file = values.document("lxd-options")?;
     let mut options = match &file {
         Some(file) => file.parse().map_err(in_file)?,
-        None => Options::default(),
+        None => LxdOptions::default(),
     };
     if let Some(threshold) = values.time("offline-threshold")? {
         if threshold.subsec_nanos() > 0 {
@@ -105,25 +105,25 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
 }
 
 /// Records the values of options that were not given, with the line of the file that sets them.
-fn record_implied(values: &mut Values, options: &Options, file: Option<&Document>) {
-    let in_force = [
+fn record_implied(values: &mut Values, options: &LxdOptions, file: Option<&Document>) {
+    let effective = [
         json!(format!("{}s", options.offline_threshold_s)),
         json!(options.max_voters),
         json!(options.max_standby),
     ];
-    for ((option, field), value) in OVERRIDES.into_iter().zip(in_force) {
+    for ((option, field), value) in OVERRIDES.into_iter().zip(effective) {
         if let Some(file) = file
             && let Some(at) = file.position(&[field.into()])
         {
             let line = format!("{}:{}", file.file().display(), at.line);
-            values.add(option, value, Origin::Implied(line));
+            values.add(option, value, OptionOrigin::Implied(line));
         } else {
             values.set_default(option, value);
         }
     }
 }
 
-fn configured(options: Options) -> Result<Configured, super::options::FieldError> {
+fn configured(options: LxdOptions) -> Result<Configured, super::options::FieldError> {
     options.check()?;
     Ok(Configured {
         software: DESCRIPTOR.software.first(),

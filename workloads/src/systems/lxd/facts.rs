@@ -33,12 +33,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn remains_name_their_crash_points() {
-        let said = known_behaviour()
+    fn leftovers_are_explained_by_matching_crashes() {
+        let text = known_behaviour()
             .explain_leftovers(Some(Join), [All, All, Absent], true)
             .unwrap();
         assert_eq!(
-            said,
+            text,
             "This state is left when the joiner dies after the leader's cluster.Accept, \
              or after util.WriteCert, or inside cluster.Join after ReplaceRaftNodes, \
              or after its global folder is removed and before client.Add."

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use harness_lab::{Node, capability::CapabilityError};
 use serde_json::Value;
 
-use super::{Lxd, Options, commands, rest::Database};
+use super::{Lxd, LxdOptions, commands, rest::Database};
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
@@ -21,7 +21,7 @@ use crate::systems::{
 const INSTANCES_WAIT_S: u32 = 30;
 
 #[async_trait]
-impl Product for Options {
+impl Product for LxdOptions {
     const PROCESS: Supervised = super::PROCESS;
     const DQLITE_PATH: &'static str = "/internal/database";
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use harness_core::membership::FailBy;
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Invitation, Membership, Seen},
+    capability::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence},
 };
 use hyper::Method;
 use serde_json::Value;
@@ -24,7 +24,7 @@ pub(super) const NO_ADDRESS: &str = "0.0.0.0";
 const NOT_CLUSTERED: &str = "not clustered";
 
 pub(super) fn not_clustered(error: &RestError) -> bool {
-    error.says(NOT_CLUSTERED)
+    error.message_contains(NOT_CLUSTERED)
 }
 
 impl Lxd {
@@ -39,7 +39,7 @@ impl Lxd {
         match listed {
             Value::Array(members) => Ok(members),
             Value::Null => Ok(Vec::new()),
-            _ => Err(RestError::Nonsense(
+            _ => Err(RestError::Malformed(
                 "the member list is not an array".to_owned(),
             )),
         }
@@ -54,9 +54,9 @@ impl Lxd {
             .lxc(via, &["cluster", "add", "-q", name], deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
-        refusals::harmless(&output)?;
+        refusals::without_membership_change(&output)?;
         token::parse(&output.stdout_text(), name).map_err(|detail| {
-            ChangeError::Unclear(op_error(
+            ChangeError::Indeterminate(op_error(
                 "nonsense",
                 format!("invalid join token: {detail}"),
             ))
@@ -85,7 +85,7 @@ impl Lxd {
 
 #[async_trait]
 impl Membership for Lxd {
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.start_empty(node).await
     }
 
@@ -184,13 +184,15 @@ impl Membership for Lxd {
             .iter()
             .map(|member| member["server_name"].as_str().map(str::to_owned))
             .collect::<Option<_>>()
-            .ok_or_else(|| ChangeError::Unclear(op_error("nonsense", "a member without a name")))
+            .ok_or_else(|| {
+                ChangeError::Indeterminate(op_error("nonsense", "a member without a name"))
+            })
     }
 
     /// Whether the daemon can still read, through the leader, a member table that lists other nodes. False if
     /// it is stopped, returns an error, or does not respond while members reject its certificate. The last
     /// case is a removed daemon after a restart: it accepts requests, waits for the database and disconnects.
-    async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
+    async fn can_access_data(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         let half = deadline / 2;
         let query = "SELECT name, address FROM nodes";
         let error = match self.sql(node, Database::Global, query, half).await {

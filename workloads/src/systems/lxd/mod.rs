@@ -33,8 +33,8 @@ use harness_lab::{
 };
 
 use super::{
-    CoreDump, System, SystemError, Timing, fresh::Fresh, packages, rest_daemon::RestDaemon,
-    supervised::Supervised,
+    CoreDump, System, SystemError, SystemTiming, packages, rest_daemon::RestDaemon,
+    save_restore::SaveRestore, supervised::Supervised,
 };
 use crate::{
     client::Clients,
@@ -55,7 +55,7 @@ mod sources;
 pub mod token;
 
 pub use descriptor::DESCRIPTOR;
-pub use options::{FieldError, Options};
+pub use options::{FieldError, LxdOptions};
 
 /// Holds everything that the harness puts on a node for this system.
 pub const BASE: &str = "/srv/harness/lxd";
@@ -68,14 +68,14 @@ pub const PROCESS: Supervised = Supervised {
 };
 
 /// LXD on the nodes of a lab. Cheap to clone.
-pub type Lxd = RestDaemon<Options>;
+pub type Lxd = RestDaemon<LxdOptions>;
 
 impl Lxd {
     /// LXD on these nodes.
     ///
     /// # Errors
     /// If LXD would reject the options.
-    pub fn new(nodes: &[Node], options: Options) -> Result<Self, FieldError> {
+    pub fn new(nodes: &[Node], options: LxdOptions) -> Result<Self, FieldError> {
         options.check()?;
         Ok(Self::on(nodes, options))
     }
@@ -95,12 +95,12 @@ impl System for Lxd {
         is_crash_point(name, file)
     }
 
-    fn fresh(&self) -> Option<Arc<dyn Fresh>> {
+    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
         Some(Arc::new(self.clone()))
     }
 
-    fn timing(&self) -> Option<Timing> {
-        Some(Timing {
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
             settle: self.options.settle(),
             max_voters: Some(self.options.max_voters),
             heartbeat: self.options.heartbeat(),
@@ -134,7 +134,7 @@ impl System for Lxd {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
                 program: format!("{lxd} and {lxc}"),
-                mend: "apt-get install lxd lxd-client there, or name the programs with --lxd-options; harness doctor --lab lab.yaml --system lxd lists what each machine lacks".to_owned(),
+                remedy: "apt-get install lxd lxd-client there, or name the programs with --lxd-options; harness doctor --lab lab.yaml --system lxd lists what each machine lacks".to_owned(),
             });
         }
         Ok(packages(&output.stdout_text()))

@@ -40,7 +40,7 @@ pub const FRAGMENT_LIMIT_BYTES: usize = 64 * 1024;
 /// programs (`/snap/lxd/current/bin/lxd` and `lxc`), and set the library path in `environment`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Options {
+pub struct LxdOptions {
     /// `cluster.offline_threshold`, in seconds. LXD's heartbeat interval is half of it.
     pub offline_threshold_s: u64,
     /// `cluster.max_voters`: an odd number.
@@ -67,7 +67,7 @@ pub struct Options {
     pub join: Option<String>,
 }
 
-impl Default for Options {
+impl Default for LxdOptions {
     fn default() -> Self {
         Self {
             offline_threshold_s: MIN_OFFLINE_THRESHOLD_S,
@@ -94,14 +94,14 @@ pub struct FieldError {
     pub message: String,
 }
 
-fn wrong(field: &'static str, message: impl Into<String>) -> FieldError {
+fn field_error(field: &'static str, message: impl Into<String>) -> FieldError {
     FieldError {
         field,
         message: message.into(),
     }
 }
 
-impl Options {
+impl LxdOptions {
     /// Validates the options.
     ///
     /// # Errors
@@ -109,7 +109,7 @@ impl Options {
     pub fn check(&self) -> Result<(), FieldError> {
         let threshold = MIN_OFFLINE_THRESHOLD_S..=MAX_OFFLINE_THRESHOLD_S;
         if !threshold.contains(&self.offline_threshold_s) {
-            return Err(wrong(
+            return Err(field_error(
                 "offline_threshold_s",
                 format!(
                     "{} is not from {MIN_OFFLINE_THRESHOLD_S} to {MAX_OFFLINE_THRESHOLD_S}; LXD wants more than 10",
@@ -118,7 +118,7 @@ impl Options {
             ));
         }
         if self.max_voters < MIN_VOTERS || self.max_voters.is_multiple_of(2) {
-            return Err(wrong(
+            return Err(field_error(
                 "max_voters",
                 format!(
                     "{} is not an odd number of at least {MIN_VOTERS}",
@@ -127,21 +127,22 @@ impl Options {
             ));
         }
         if self.max_standby > MAX_STANDBY {
-            return Err(wrong(
+            return Err(field_error(
                 "max_standby",
                 format!("{} is more than {MAX_STANDBY}", self.max_standby),
             ));
         }
         if self.port == 0 {
-            return Err(wrong(
+            return Err(field_error(
                 "port",
                 "0 is not a valid port; leave it out for 8443",
             ));
         }
-        check_state_folder(&self.state_folder).map_err(|message| wrong("state_folder", message))?;
+        check_state_folder(&self.state_folder)
+            .map_err(|message| field_error("state_folder", message))?;
         for (field, program) in [("lxd", &self.lxd), ("lxc", &self.lxc)] {
             if program.trim().is_empty() {
-                return Err(wrong(field, "is empty; name a program"));
+                return Err(field_error(field, "is empty; name a program"));
             }
         }
         if let Some(name) = self
@@ -149,7 +150,7 @@ impl Options {
             .keys()
             .find(|name| *name == "LXD_DIR" || !is_variable(name))
         {
-            return Err(wrong(
+            return Err(field_error(
                 "environment",
                 format!("`{name}` is not a valid variable name, or is set by the harness"),
             ));
@@ -256,7 +257,7 @@ fn preseed(
 ) -> Result<String, FieldError> {
     if let Some(fragment) = fragment {
         if fragment.len() > FRAGMENT_LIMIT_BYTES {
-            return Err(wrong(
+            return Err(field_error(
                 field,
                 format!("is longer than {FRAGMENT_LIMIT_BYTES} bytes"),
             ));
@@ -265,11 +266,11 @@ fn preseed(
             .and_then(|fragment| fragment.parse())
             .map_err(|error| {
                 let line = error.position.map_or(1, |at| at.line);
-                wrong(field, format!("line {line} of its text: {}", error.message))
+                field_error(field, format!("line {line} of its text: {}", error.message))
             })?;
-        merge(&mut ours, theirs, "").map_err(|message| wrong(field, message))?;
+        merge(&mut ours, theirs, "").map_err(|message| field_error(field, message))?;
     }
-    serde_yaml::to_string(&ours).map_err(|error| wrong(field, error.to_string()))
+    serde_yaml::to_string(&ours).map_err(|error| field_error(field, error.to_string()))
 }
 
 /// Merges a fragment into the harness's preseed. Overriding an existing value is an error.
@@ -306,16 +307,16 @@ fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn with(change: impl FnOnce(&mut Options)) -> Options {
-        let mut options = Options::default();
+    fn with(change: impl FnOnce(&mut LxdOptions)) -> LxdOptions {
+        let mut options = LxdOptions::default();
         change(&mut options);
         options
     }
 
     #[test]
-    fn what_lxd_would_not_take_is_named() {
-        assert_eq!(Options::default().check(), Ok(()));
-        let cases: [(Options, &str); 12] = [
+    fn invalid_options_name_their_field() {
+        assert_eq!(LxdOptions::default().check(), Ok(()));
+        let cases: [(LxdOptions, &str); 12] = [
             (with(|o| o.offline_threshold_s = 10), "offline_threshold_s"),
             (with(|o| o.offline_threshold_s = 601), "offline_threshold_s"),
             (with(|o| o.max_voters = 4), "max_voters"),
@@ -347,7 +348,7 @@ mod tests {
 
     #[test]
     fn settling_follows_from_the_threshold() {
-        assert_eq!(Options::default().settle(), Duration::from_secs(22));
+        assert_eq!(LxdOptions::default().settle(), Duration::from_secs(22));
         let slow = with(|o| o.offline_threshold_s = 20);
         assert_eq!(slow.settle(), Duration::from_secs(40));
     }
@@ -380,10 +381,10 @@ mod tests {
     }
 
     #[test]
-    fn options_read_back_and_strangers_are_refused() {
-        let written = serde_yaml::to_string(&Options::default()).unwrap();
-        let read: Options = serde_yaml::from_str(&written).unwrap();
-        assert_eq!(read, Options::default());
-        assert!(serde_yaml::from_str::<Options>("offline_treshold_s: 20").is_err());
+    fn options_round_trip_and_reject_unknown_fields() {
+        let written = serde_yaml::to_string(&LxdOptions::default()).unwrap();
+        let read: LxdOptions = serde_yaml::from_str(&written).unwrap();
+        assert_eq!(read, LxdOptions::default());
+        assert!(serde_yaml::from_str::<LxdOptions>("offline_treshold_s: 20").is_err());
     }
 }

@@ -14,7 +14,7 @@
 use harness_core::event::{ANSWERED_ERROR, OpError};
 use harness_lab::{ExitStatus, Output, TransportError, capability::ChangeError};
 
-use super::commands::error_words;
+use super::commands::error_message;
 
 /// How a text is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,91 +24,92 @@ enum Match {
 }
 
 /// An error kind, the message that identifies it, and the reason why it proves that nothing changed.
-struct Refusal {
-    word: &'static str,
+struct RefusalRule {
+    kind: &'static str,
     how: Match,
     text: &'static str,
     why: &'static str,
 }
 
-const JOIN: [Refusal; 5] = [
-    Refusal {
-        word: "bad-token",
+const JOIN: [RefusalRule; 5] = [
+    RefusalRule {
+        kind: "bad-token",
         how: Match::Prefix,
         text: "Invalid cluster join token: ",
         why: "the token is decoded before any request is sent",
     },
-    Refusal {
-        word: "bad-token",
+    RefusalRule {
+        kind: "bad-token",
         how: Match::Prefix,
         text: "Certificate fingerprint mismatch between join token and cluster member ",
         why: "the joiner checks the member's certificate before it sends a request",
     },
-    Refusal {
-        word: "no-such-token",
+    RefusalRule {
+        kind: "no-such-token",
         how: Match::Whole,
         text: "Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: No matching cluster join operation found",
         why: "the member checks the token before it stores the certificate; it was used, cancelled, expired, or never issued there",
     },
-    Refusal {
-        word: "already-clustered",
+    RefusalRule {
+        kind: "already-clustered",
         how: Match::Whole,
         text: "Failed to join cluster: This server is already clustered",
         why: "the joiner checks its own state first",
     },
-    Refusal {
-        word: "bad-name",
+    RefusalRule {
+        kind: "bad-name",
         how: Match::Whole,
         text: "Failed to configure cluster: ServerName is required when enabling clustering",
         why: "the joiner checks the request before it acts on it",
     },
 ];
 
-const REMOVE: [Refusal; 2] = [
-    Refusal {
-        word: "not-found",
+const REMOVE: [RefusalRule; 2] = [
+    RefusalRule {
+        kind: "not-found",
         how: Match::Whole,
         text: "Cluster member not found",
         why: "the leader looks the member up before it acts; a member that is pending is not found either",
     },
-    Refusal {
-        word: "not-clustered",
+    RefusalRule {
+        kind: "not-clustered",
         how: Match::Whole,
         text: "Server is not clustered",
         why: "the daemon that received the request is not in a cluster",
     },
 ];
 
-fn refusal<'a>(table: &'a [Refusal], said: &str) -> Option<&'a Refusal> {
+fn refusal<'a>(table: &'a [RefusalRule], message: &str) -> Option<&'a RefusalRule> {
     table.iter().find(|refusal| match refusal.how {
-        Match::Whole => said == refusal.text,
-        Match::Prefix => said.starts_with(refusal.text),
+        Match::Whole => message == refusal.text,
+        Match::Prefix => message.starts_with(refusal.text),
     })
 }
 
-fn told(kind: &str, message: impl Into<String>) -> OpError {
+fn op_error(kind: &str, message: impl Into<String>) -> OpError {
     OpError {
         kind: kind.to_owned(),
         message: message.into(),
     }
 }
 
-fn judged(table: &[Refusal], output: &Output) -> Result<(), ChangeError> {
+fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
     let stderr = output.stderr_text();
-    let said = error_words(&stderr);
+    let message = error_message(&stderr);
     match output.status {
         ExitStatus::Code(0) => Ok(()),
-        ExitStatus::Code(_) => Err(match refusal(table, said) {
-            Some(refusal) => {
-                ChangeError::Refused(told(refusal.word, format!("{said} ({})", refusal.why)))
-            }
-            None => ChangeError::Unclear(told(ANSWERED_ERROR, said)),
+        ExitStatus::Code(_) => Err(match refusal(table, message) {
+            Some(refusal) => ChangeError::Refused(op_error(
+                refusal.kind,
+                format!("{message} ({})", refusal.why),
+            )),
+            None => ChangeError::Indeterminate(op_error(ANSWERED_ERROR, message)),
         }),
-        ExitStatus::TimedOut => Err(ChangeError::Unclear(told(
+        ExitStatus::TimedOut => Err(ChangeError::Indeterminate(op_error(
             "timeout",
             format!("did not finish within {} ms", output.duration.as_millis()),
         ))),
-        ExitStatus::Signal(signal) => Err(ChangeError::Unclear(told(
+        ExitStatus::Signal(signal) => Err(ChangeError::Indeterminate(op_error(
             "killed",
             format!("the command was ended by signal {signal}"),
         ))),
@@ -120,7 +121,7 @@ fn judged(table: &[Refusal], output: &Output) -> Result<(), ChangeError> {
 /// # Errors
 /// If the join was refused or is indeterminate.
 pub fn join(output: &Output) -> Result<(), ChangeError> {
-    judged(&JOIN, output)
+    classify(&JOIN, output)
 }
 
 /// Classifies the result of `lxc cluster remove`.
@@ -128,16 +129,16 @@ pub fn join(output: &Output) -> Result<(), ChangeError> {
 /// # Errors
 /// If the remove was refused or is indeterminate.
 pub fn remove(output: &Output) -> Result<(), ChangeError> {
-    judged(&REMOVE, output)
+    classify(&REMOVE, output)
 }
 
 /// Classifies the result of a command that does not change membership: any reported error is a refusal.
 ///
 /// # Errors
 /// If it did not succeed.
-pub fn harmless(output: &Output) -> Result<(), ChangeError> {
-    match judged(&[], output) {
-        Err(ChangeError::Unclear(error)) if error.kind == ANSWERED_ERROR => {
+pub fn without_membership_change(output: &Output) -> Result<(), ChangeError> {
+    match classify(&[], output) {
+        Err(ChangeError::Indeterminate(error)) if error.kind == ANSWERED_ERROR => {
             Err(ChangeError::Refused(error))
         }
         other => other,
@@ -147,15 +148,15 @@ pub fn harmless(output: &Output) -> Result<(), ChangeError> {
 /// Classifies a transport error that prevented or interrupted a command.
 #[must_use]
 pub fn not_run(error: &TransportError) -> ChangeError {
-    let said = match std::error::Error::source(error) {
+    let message = match std::error::Error::source(error) {
         Some(cause) => format!("{error}: {cause}"),
         None => error.to_string(),
     };
     match error {
         // Without a session the command never started.
-        TransportError::Unreachable { .. } => ChangeError::Refused(told("not-sent", said)),
-        TransportError::TimedOut { .. } => ChangeError::Unclear(told("timeout", said)),
-        _ => ChangeError::Unclear(told("connection-lost", said)),
+        TransportError::Unreachable { .. } => ChangeError::Refused(op_error("not-sent", message)),
+        TransportError::TimedOut { .. } => ChangeError::Indeterminate(op_error("timeout", message)),
+        _ => ChangeError::Indeterminate(op_error("connection-lost", message)),
     }
 }
 
@@ -178,9 +179,9 @@ mod tests {
 
     #[test]
     fn the_table_has_a_reason_for_each_row_and_no_row_twice() {
-        let rows: Vec<&Refusal> = JOIN.iter().chain(&REMOVE).collect();
+        let rows: Vec<&RefusalRule> = JOIN.iter().chain(&REMOVE).collect();
         for (index, row) in rows.iter().enumerate() {
-            assert!(!row.why.is_empty() && !row.text.is_empty(), "{}", row.word);
+            assert!(!row.why.is_empty() && !row.text.is_empty(), "{}", row.kind);
             assert!(rows[..index].iter().all(|other| other.text != row.text));
         }
     }
@@ -189,7 +190,7 @@ mod tests {
     type Expected = Option<(&'static str, bool)>;
 
     #[test]
-    fn what_was_seen_on_real_daemons_is_judged_by_its_proof() {
+    fn real_daemon_errors_are_classified() {
         let code = ExitStatus::Code(1);
         let hint = "If this is your first time running LXD on this machine, you should also run: lxd init\n\n";
         type Judge = fn(&Output) -> Result<(), ChangeError>;
@@ -214,14 +215,14 @@ mod tests {
             (remove, code, "Error: Failed to cleanup the member: Put \"https://10.88.0.14:8443/1.0/cluster\": Unable to connect to: 10.88.0.14:8443 ([dial tcp 10.88.0.14:8443: connect: connection refused])\n".into(), Some(("answered-error", false))),
             // The same message with a prefix is a different error.
             (remove, code, "Error: Failed to remove member from database: Cluster member not found\n".into(), Some(("answered-error", false))),
-            (harmless, code, "Error: This server is not clustered\n".into(), Some(("answered-error", true))),
-            (harmless, ExitStatus::TimedOut, String::new(), Some(("timeout", false))),
+            (without_membership_change, code, "Error: This server is not clustered\n".into(), Some(("answered-error", true))),
+            (without_membership_change, ExitStatus::TimedOut, String::new(), Some(("timeout", false))),
         ];
         for (judge, status, stderr, expected) in cases {
             let got = match judge(&ended(*status, stderr)) {
                 Ok(()) => None,
                 Err(ChangeError::Refused(error)) => Some((error.kind, true)),
-                Err(ChangeError::Unclear(error)) => Some((error.kind, false)),
+                Err(ChangeError::Indeterminate(error)) => Some((error.kind, false)),
             };
             let got = got
                 .as_ref()

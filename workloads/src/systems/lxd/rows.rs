@@ -16,7 +16,7 @@ use harness_core::view::{Member, MemberState, Role, UnreadKind};
 use serde_json::Value;
 
 use super::membership::NO_ADDRESS;
-use crate::systems::rest_daemon::reading::{Unread, nonsense, unread};
+use crate::systems::rest_daemon::reading::{SourceReadError, malformed_value, unread};
 
 /// Columns and table of a query; rows come in this order of columns.
 pub(super) type Query = (&'static str, &'static str);
@@ -31,7 +31,7 @@ pub(super) const HAS_IDENTITIES: Query = (
     "sqlite_master WHERE type = 'table' AND name = 'identities'",
 );
 
-pub(super) type Rows = Result<Vec<Vec<Value>>, Unread>;
+pub(super) type Rows = Result<Vec<Vec<Value>>, SourceReadError>;
 
 /// The query for members' certificates in the global database, from the answer to [`HAS_IDENTITIES`].
 pub(super) fn global_certificates(identities: &[Vec<Value>]) -> Query {
@@ -44,19 +44,19 @@ pub(super) fn global_certificates(identities: &[Vec<Value>]) -> Query {
 
 pub(super) fn all<R>(
     rows: &[R],
-    one: impl Fn(&R) -> Result<Option<Member>, Unread>,
-) -> Result<Vec<Member>, Unread> {
+    one: impl Fn(&R) -> Result<Option<Member>, SourceReadError>,
+) -> Result<Vec<Member>, SourceReadError> {
     rows.iter().filter_map(|row| one(row).transpose()).collect()
 }
 
 /// Parses a row of `nodes`; `None` for the placeholder of an unclustered daemon.
-pub(super) fn member(row: &[Value]) -> Result<Option<Member>, Unread> {
+pub(super) fn member(row: &[Value]) -> Result<Option<Member>, SourceReadError> {
     let (Some(name), Some(address), Some(state)) = (
         row.first().and_then(Value::as_str),
         row.get(1).and_then(Value::as_str),
         row.get(2).and_then(Value::as_u64),
     ) else {
-        return Err(nonsense("a row of nodes", &row));
+        return Err(malformed_value("a row of nodes", &row));
     };
     if address == NO_ADDRESS {
         return Ok(None);
@@ -65,7 +65,7 @@ pub(super) fn member(row: &[Value]) -> Result<Option<Member>, Unread> {
         0 => MemberState::Active,
         1 => MemberState::Pending,
         2 => MemberState::Evacuated,
-        _ => return Err(nonsense("a row of nodes", &row)),
+        _ => return Err(malformed_value("a row of nodes", &row)),
     };
     Ok(Some(Member {
         name: Some(name.to_owned()),
@@ -76,12 +76,12 @@ pub(super) fn member(row: &[Value]) -> Result<Option<Member>, Unread> {
 }
 
 /// A row of certificates.
-pub(super) fn trusted(row: &[Value]) -> Result<Option<Member>, Unread> {
+pub(super) fn trusted(row: &[Value]) -> Result<Option<Member>, SourceReadError> {
     let (Some(name), Some(fingerprint)) = (
         row.first().and_then(Value::as_str),
         row.get(1).and_then(Value::as_str),
     ) else {
-        return Err(nonsense("a row of certificates", &row));
+        return Err(malformed_value("a row of certificates", &row));
     };
     Ok(Some(Member {
         name: Some(name.to_owned()),
@@ -91,18 +91,18 @@ pub(super) fn trusted(row: &[Value]) -> Result<Option<Member>, Unread> {
 }
 
 /// A row of `raft_nodes`. Rows that an old LXD wrote have no name.
-pub(super) fn server(row: &[Value]) -> Result<Option<Member>, Unread> {
+pub(super) fn server(row: &[Value]) -> Result<Option<Member>, SourceReadError> {
     let role = match row.get(2).and_then(Value::as_u64) {
         Some(0) => Role::Voter,
         Some(1) => Role::StandBy,
         Some(2) => Role::Spare,
-        _ => return Err(nonsense("a row of raft_nodes", &row)),
+        _ => return Err(malformed_value("a row of raft_nodes", &row)),
     };
     let (Some(id), Some(address)) = (
         row.first().and_then(Value::as_u64),
         row.get(1).and_then(Value::as_str),
     ) else {
-        return Err(nonsense("a row of raft_nodes", &row));
+        return Err(malformed_value("a row of raft_nodes", &row));
     };
     let name = row.get(3).and_then(Value::as_str);
     Ok(Some(Member {
@@ -115,7 +115,7 @@ pub(super) fn server(row: &[Value]) -> Result<Option<Member>, Unread> {
 }
 
 /// A member as LXD's list shows it.
-pub(super) fn listed(entry: &Value) -> Result<Option<Member>, Unread> {
+pub(super) fn listed(entry: &Value) -> Result<Option<Member>, SourceReadError> {
     // LXD 4 gives null for a member without a role.
     let roles = match &entry["roles"] {
         Value::Null => Some(&[][..]),
@@ -127,7 +127,7 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, Unread> {
         entry["status"].as_str(),
         roles,
     ) else {
-        return Err(nonsense("a member of the list", entry));
+        return Err(malformed_value("a member of the list", entry));
     };
     let unknown = |what: &str, word: &dyn Debug| {
         let message = format!("the list gives {name} the unknown {what} {word:?}");
@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     /// The schema and responses of one LXD version.
-    struct Version {
+    struct VersionFixture {
         name: &'static str,
         /// Tables of the global database that hold certificates, with their columns.
         schema: &'static [(&'static str, &'static [&'static str])],
@@ -217,26 +217,26 @@ mod tests {
         &["database-standby"],
         &[],
     ];
-    const VERSIONS: [Version; 4] = [
-        Version {
+    const VERSIONS: [VersionFixture; 4] = [
+        VersionFixture {
             name: "5.0.2",
             schema: &[("certificates", CERTIFICATES_5_0)],
             rows: &[(2, "n1", "AB01"), (1, "a client", "cc"), (2, "n2", "ab02")],
             roles: ROLES_5,
         },
-        Version {
+        VersionFixture {
             name: "5.21",
             schema: &[("identities", IDENTITIES_5_21)],
             rows: &[(3, "n1", "ab01"), (1, "a client", "cc"), (3, "n2", "ab02")],
             roles: ROLES_5,
         },
-        Version {
+        VersionFixture {
             name: "6.7",
             schema: &[("identities", IDENTITIES_5_21)],
             rows: &[(3, "n1", "ab01"), (2, "a client", "cc"), (3, "n2", "ab02")],
             roles: ROLES_6_7,
         },
-        Version {
+        VersionFixture {
             name: "6.9",
             schema: &[
                 ("certificates", CERTIFICATES_6_8),
@@ -247,7 +247,7 @@ mod tests {
         },
     ];
 
-    impl Version {
+    impl VersionFixture {
         /// The answer of its global database, or sqlite's refusal.
         fn answer(&self, (columns, table): Query) -> Rows {
             if table.starts_with("sqlite_master WHERE type = 'table' AND name = ") {
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_not_known_makes_the_list_unread() {
+    fn unknown_role_or_status_makes_the_list_unread() {
         for (status, state) in [
             ("Online", MemberState::Active),
             ("Offline", MemberState::Active),

@@ -21,7 +21,7 @@ use async_trait::async_trait;
 use harness_core::view::{Reading, Source, UnreadKind};
 use harness_lab::{
     Node,
-    capability::{Cost, Place, PlaceReading, Sources},
+    capability::{ReadCost, SourceStore, Sources, StoreReading},
 };
 use hyper::Method;
 
@@ -36,18 +36,18 @@ use super::{
 };
 use crate::systems::{
     raft_disk,
-    rest_daemon::reading::{SourceResult, nonsense, place, read_within, unread},
+    rest_daemon::reading::{SourceResult, malformed_value, read_within, source_store, unread},
 };
 
-const DATABASE: Place = place(Source::Database, None, Cost::Low);
-const TRUSTED_GLOBAL: Place = place(Source::Truststore, Some("global"), Cost::Low);
-const TRUSTED_LOCAL: Place = place(Source::Truststore, Some("local"), Cost::Low);
-const RAFT: Place = place(Source::Raft, Some("socket"), Cost::Low);
-const DISK: Place = place(Source::Raft, Some(raft_disk::LABEL), Cost::High);
-const RAFT_NODES: Place = place(Source::Cache, Some("raft_nodes"), Cost::Low);
-const LIST: Place = place(Source::Cache, Some("list"), Cost::High);
+const DATABASE: SourceStore = source_store(Source::Database, None, ReadCost::Low);
+const TRUSTED_GLOBAL: SourceStore = source_store(Source::Truststore, Some("global"), ReadCost::Low);
+const TRUSTED_LOCAL: SourceStore = source_store(Source::Truststore, Some("local"), ReadCost::Low);
+const RAFT: SourceStore = source_store(Source::Raft, Some("socket"), ReadCost::Low);
+const DISK: SourceStore = source_store(Source::Raft, Some(raft_disk::LABEL), ReadCost::High);
+const RAFT_NODES: SourceStore = source_store(Source::Cache, Some("raft_nodes"), ReadCost::Low);
+const LIST: SourceStore = source_store(Source::Cache, Some("list"), ReadCost::High);
 
-const PLACES: [Place; 7] = [
+const STORES: [SourceStore; 7] = [
     DATABASE,
     TRUSTED_GLOBAL,
     TRUSTED_LOCAL,
@@ -58,7 +58,7 @@ const PLACES: [Place; 7] = [
 ];
 
 /// Drops the placeholder configuration of an unclustered daemon, and its raft position.
-fn clustered(mut read: PlaceReading) -> PlaceReading {
+fn clustered(mut read: StoreReading) -> StoreReading {
     if let Reading::Members(members) = &mut read.reading {
         members.retain(|member| {
             let address = member.address.as_deref();
@@ -103,9 +103,9 @@ impl Lxd {
         let exec = self
             .command(["sqlite3", "-readonly", &file, &query])
             .timeout(deadline);
-        let stopped = |said: &str| {
+        let stopped = |cause: &str| {
             let message =
-                format!("lxd is not running, and reading its database file failed: {said}");
+                format!("lxd is not running, and reading its database file failed: {cause}");
             unread(UnreadKind::Stopped, message)
         };
         let output = match node.transport.exec(exec).await {
@@ -117,7 +117,7 @@ impl Lxd {
             .stdout_text()
             .lines()
             .map(|line| {
-                serde_json::from_str(line).map_err(|_| nonsense("a row of its file", &line))
+                serde_json::from_str(line).map_err(|_| malformed_value("a row of its file", &line))
             })
             .collect()
     }
@@ -130,9 +130,14 @@ impl Lxd {
         self.read_raft(node, deadline, clustered).await
     }
 
-    async fn read_place(&self, node: &Node, place: &Place, deadline: Duration) -> SourceResult {
+    async fn read_source(
+        &self,
+        node: &Node,
+        store: &SourceStore,
+        deadline: Duration,
+    ) -> SourceResult {
         let rows = |database, query| self.rows(node, database, query, deadline);
-        let members = match (place.source, place.label) {
+        let members = match (store.source, store.label) {
             (Source::Database, None) => {
                 all(&rows(Database::Global, MEMBERS).await?, |row| member(row))?
             }
@@ -156,7 +161,7 @@ impl Lxd {
             },
             (Source::Raft, Some("socket")) => return self.raft(node, deadline).await,
             _ => {
-                let message = format!("LXD keeps no {} under {:?}", place.source, place.label);
+                let message = format!("LXD keeps no {} under {:?}", store.source, store.label);
                 return Err(unread(UnreadKind::Error, message));
             }
         };
@@ -166,16 +171,21 @@ impl Lxd {
 
 #[async_trait]
 impl Sources for Lxd {
-    fn places(&self) -> &[Place] {
-        &PLACES
+    fn stores(&self) -> &[SourceStore] {
+        &STORES
     }
 
-    async fn read(&self, node: &Node, place: &Place, deadline: Duration) -> Vec<PlaceReading> {
-        if *place == DISK {
+    async fn read(
+        &self,
+        node: &Node,
+        store: &SourceStore,
+        deadline: Duration,
+    ) -> Vec<StoreReading> {
+        if *store == DISK {
             let folder = self.options().raft_folder();
             let read = self.disk.read(node, &folder, deadline).await;
             return read.into_iter().map(clustered).collect();
         }
-        read_within(deadline, place, self.read_place(node, place, deadline)).await
+        read_within(deadline, store, self.read_source(node, store, deadline)).await
     }
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 const TOKEN_LIMIT_BYTES: usize = 16 * 1024;
 
 #[derive(Deserialize)]
-struct Content {
+struct TokenFields {
     server_name: String,
     secret: String,
 }
@@ -31,7 +31,7 @@ pub fn parse(printed: &str, member: &str) -> Result<String, String> {
         return Err(format!("it is longer than {TOKEN_LIMIT_BYTES} bytes"));
     }
     let bytes = STANDARD.decode(line).map_err(|_| "it is not base64")?;
-    let content: Content = serde_json::from_slice(&bytes)
+    let content: TokenFields = serde_json::from_slice(&bytes)
         .map_err(|error| format!("its JSON is malformed ({:?})", error.classify()))?;
     if content.server_name != member {
         return Err(format!(

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use super::{
     Microcluster, facts,
-    options::{DaemonOptions, HookAction, Options, PROGRAM},
+    options::{DaemonOptions, HookAction, MicroclusterOptions, PROGRAM},
 };
 use crate::{
     options::{OptionError, OptionSpec, Type, Values},
     systems::{
-        Configured, Descriptor,
+        Configured, SystemDescriptor,
         storage::{self, Storage},
     },
     workload,
@@ -52,7 +52,7 @@ macro_rules! release {
     };
 }
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     name: "microcluster",
     description: "a daemon that embeds the microcluster library",
     simulated: false,
@@ -76,7 +76,7 @@ pub static DESCRIPTOR: Descriptor = Descriptor {
     sample_interval_per_node: Duration::from_millis(300),
     configure,
     restore: |config| {
-        Options::deserialize(&config["microcluster"])
+        MicroclusterOptions::deserialize(&config["microcluster"])
             .ok()
             .map(configured)
     },
@@ -126,7 +126,7 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
         .into_iter()
         .flat_map(|list| list.split(','));
     let hooks: Result<_, _> = hooks.map(HookAction::parse).collect();
-    let options = Options {
+    let options = MicroclusterOptions {
         release: DESCRIPTOR
             .software_for(values)
             .map(|release| release.name.to_owned()),
@@ -158,7 +158,7 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
     Ok(daemon)
 }
 
-fn configured(options: Options) -> Configured {
+fn configured(options: MicroclusterOptions) -> Configured {
     let mut releases = DESCRIPTOR.software.iter();
     Configured {
         software: releases.find(|release| Some(release.name) == options.release.as_deref()),
@@ -200,7 +200,7 @@ mod tests {
         let stored = configure_with("hooks", "pre-join=1.5s, post-remove=fail")
             .unwrap()
             .stored;
-        let options = Options::deserialize(&stored["microcluster"]).unwrap();
+        let options = MicroclusterOptions::deserialize(&stored["microcluster"]).unwrap();
         let files: Vec<_> = options.hook_files().collect();
         assert!(files[0].0.ends_with("hooks/pre-join.wait") && files[0].1 == "1500ms");
         assert!(files[1].0.ends_with("hooks/post-remove.fail"));

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use harness_core::membership::FailBy;
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Invitation, Leader, Membership, Seen},
+    capability::{CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence},
 };
 use hyper::Method;
 use serde_json::json;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     Microcluster,
-    options::{Options, hook_file},
+    options::{MicroclusterOptions, hook_file},
 };
 use crate::systems::rest_daemon::{
     POLL_INTERVAL, Product,
@@ -46,10 +46,13 @@ const REMOVE_REFUSALS: &Refusals = &[
 ];
 
 fn classify(refusals: &Refusals, error: &RestError) -> ChangeError {
-    match refusals.iter().find(|(text, _)| error.says(text)) {
+    match refusals
+        .iter()
+        .find(|(text, _)| error.message_contains(text))
+    {
         Some((_, kind)) => ChangeError::Refused(op_error(kind, error.describe())),
-        None if error.word() == "not-sent" => ChangeError::Refused(error.to_op_error()),
-        None => ChangeError::Unclear(error.to_op_error()),
+        None if error.kind() == "not-sent" => ChangeError::Refused(error.to_op_error()),
+        None => ChangeError::Indeterminate(error.to_op_error()),
     }
 }
 
@@ -91,8 +94,11 @@ impl Microcluster {
         timeout: Duration,
     ) -> Result<Vec<String>, RestError> {
         let query = "SELECT name FROM core_cluster_members WHERE role <> 'PENDING'";
-        let names = Options::query(self, node, query, timeout).await?.concat();
-        serde_json::from_value(names.into()).map_err(|error| RestError::Nonsense(error.to_string()))
+        let names = MicroclusterOptions::query(self, node, query, timeout)
+            .await?
+            .concat();
+        serde_json::from_value(names.into())
+            .map_err(|error| RestError::Malformed(error.to_string()))
     }
 
     /// A name has one token at a time, so one that a failed join left unused is revoked.
@@ -108,7 +114,10 @@ impl Microcluster {
             )
         };
         let token = match issue().await {
-            Err(error) if error.says("UNIQUE constraint") || error.says("already exists") => {
+            Err(error)
+                if error.message_contains("UNIQUE constraint")
+                    || error.message_contains("already exists") =>
+            {
                 let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
                 self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
                     .await?;
@@ -116,7 +125,7 @@ impl Microcluster {
             }
             answer => answer?,
         };
-        serde_json::from_value(token).map_err(|error| RestError::Nonsense(error.to_string()))
+        serde_json::from_value(token).map_err(|error| RestError::Malformed(error.to_string()))
     }
 
     /// Returns once a heartbeat has given the new member a role.
@@ -133,7 +142,7 @@ impl Microcluster {
             .await
         {
             let error = classify(JOIN_REFUSALS, &error);
-            if matches!(error, ChangeError::Unclear(_)) {
+            if matches!(error, ChangeError::Indeterminate(_)) {
                 sleep_until(until.min(Instant::now() + CLEANUP_TIME)).await;
             }
             return Err(error);
@@ -147,7 +156,7 @@ impl Microcluster {
         }
         let message =
             format!("the join succeeded, but {name} was not observed to leave the role PENDING");
-        Err(ChangeError::Unclear(op_error("timeout", message)))
+        Err(ChangeError::Indeterminate(op_error("timeout", message)))
     }
 
     async fn wait_for_reset(&self, node: &Node, until: Instant) {
@@ -178,7 +187,7 @@ impl Microcluster {
 
 #[async_trait]
 impl Membership for Microcluster {
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.start_empty(node).await
     }
 
@@ -272,7 +281,7 @@ impl Membership for Microcluster {
             .map_err(RestError::into_read_error)
     }
 
-    async fn takes_part(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
+    async fn can_access_data(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         match self.full_members(node, deadline / 2).await {
             Ok(members) => Ok(members.iter().any(|name| name != node.name.as_str())),
             Err(RestError::Answer { .. }) => Ok(false),
@@ -315,7 +324,7 @@ mod tests {
             };
             let kind = match classify(refusals, &error) {
                 ChangeError::Refused(error) => Some(error.kind),
-                ChangeError::Unclear(_) => None,
+                ChangeError::Indeterminate(_) => None,
             };
             assert_eq!(kind.as_deref(), expected, "{message}");
         }

@@ -23,13 +23,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    CoreDump, System, SystemError, Timing,
-    fresh::Fresh,
-    packages,
+    CoreDump, System, SystemError, SystemTiming, packages,
     rest_daemon::{
         POLL_INTERVAL, Product, RestDaemon, STEP_TIMEOUT, not_formed,
         rest::{self, RestError},
     },
+    save_restore::SaveRestore,
     supervised::Supervised,
 };
 use crate::{
@@ -45,7 +44,7 @@ mod options;
 mod sources;
 
 pub use descriptor::DESCRIPTOR;
-use options::Options;
+use options::MicroclusterOptions;
 
 const PROCESS: Supervised = Supervised {
     program: "microcluster",
@@ -66,7 +65,7 @@ dpkg-query -W -f '${Package} ${Version}\n' 'libdqlite[0-9]*' 2>/dev/null || true
 const INSTALL_REMEDY: &str = "copy /usr/local/bin/microd there from an image (harness lab image build --with microcluster), \
 or name a product's daemon with --microcluster-options";
 
-type Microcluster = RestDaemon<Options>;
+type Microcluster = RestDaemon<MicroclusterOptions>;
 
 impl Microcluster {
     /// Sends a request that v2 and v3 serve at different paths. The path that worked last is tried first.
@@ -112,7 +111,7 @@ impl Microcluster {
 
     async fn is_initialized(&self, node: &Node, timeout: Duration) -> Result<bool, RestError> {
         match self.execute(node, "SELECT 1", timeout).await {
-            Err(error) if error.says(NOT_INITIALIZED) => Ok(false),
+            Err(error) if error.message_contains(NOT_INITIALIZED) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -129,7 +128,7 @@ impl Microcluster {
 }
 
 #[async_trait]
-impl Product for Options {
+impl Product for MicroclusterOptions {
     const PROCESS: Supervised = PROCESS;
     const DQLITE_PATH: &'static str = "/core/internal/database";
 
@@ -227,12 +226,12 @@ impl System for Microcluster {
         is_crash_point(name)
     }
 
-    fn fresh(&self) -> Option<Arc<dyn Fresh>> {
+    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
         Some(Arc::new(self.clone()))
     }
 
-    fn timing(&self) -> Option<Timing> {
-        Some(Timing {
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
             settle: self.options.settle(),
             max_voters: Some(MAX_VOTERS),
             heartbeat: self.options.longest_heartbeat_gap(),
@@ -259,7 +258,7 @@ impl System for Microcluster {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
                 program: program.clone(),
-                mend: INSTALL_REMEDY.to_owned(),
+                remedy: INSTALL_REMEDY.to_owned(),
             });
         }
         Ok(packages(&output.stdout_text()))

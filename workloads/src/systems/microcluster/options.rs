@@ -34,7 +34,7 @@ const HOOKS: [&str; 6] = [
 const ELECTION_TIME: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Options {
+pub struct MicroclusterOptions {
     /// The release in the image, such as `microcluster@v2.2.4`.
     pub release: Option<String>,
     pub heartbeat_ms: u64,
@@ -126,7 +126,7 @@ pub fn hook_file(hook: &str, action: &str) -> PathBuf {
     format!("{BASE}/hooks/{hook}.{action}").into()
 }
 
-impl Options {
+impl MicroclusterOptions {
     pub fn arguments(&self) -> Vec<String> {
         self.daemon.arguments.clone().unwrap_or_else(|| {
             vec![

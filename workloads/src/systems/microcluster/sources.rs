@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use harness_core::view::{Member, MemberState, Role, Source, UnreadKind};
 use harness_lab::{
     Exec, Node,
-    capability::{Cost, Place, PlaceReading, Sources},
+    capability::{ReadCost, SourceStore, Sources, StoreReading},
 };
 use hyper::Method;
 use openssl::x509::X509;
@@ -23,24 +23,27 @@ use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{Microcluster, NOT_INITIALIZED, options::Options};
+use super::{Microcluster, NOT_INITIALIZED, options::MicroclusterOptions};
 use crate::systems::{
     cluster_yaml, raft_disk,
     rest_daemon::{
         Product,
-        reading::{SourceResult, Unread, nonsense, place, read_within, unread},
+        reading::{
+            SourceReadError, SourceResult, malformed_value, read_within, source_store, unread,
+        },
         rest::RestError,
     },
 };
 
-const DATABASE: Place = place(Source::Database, None, Cost::Low);
-const TRUSTSTORE: Place = place(Source::Truststore, None, Cost::Low);
-const RAFT: Place = place(Source::Raft, Some("socket"), Cost::Low);
-const DISK: Place = place(Source::Raft, Some(raft_disk::LABEL), Cost::High);
-const CLUSTER_YAML: Place = place(Source::Cache, Some(cluster_yaml::LABEL), Cost::Low);
-const LIST: Place = place(Source::Cache, Some("list"), Cost::High);
+const DATABASE: SourceStore = source_store(Source::Database, None, ReadCost::Low);
+const TRUSTSTORE: SourceStore = source_store(Source::Truststore, None, ReadCost::Low);
+const RAFT: SourceStore = source_store(Source::Raft, Some("socket"), ReadCost::Low);
+const DISK: SourceStore = source_store(Source::Raft, Some(raft_disk::LABEL), ReadCost::High);
+const CLUSTER_YAML: SourceStore =
+    source_store(Source::Cache, Some(cluster_yaml::LABEL), ReadCost::Low);
+const LIST: SourceStore = source_store(Source::Cache, Some("list"), ReadCost::High);
 
-/// In the order of the fields of [`Entry`].
+/// In the order of the fields of [`MemberRecord`].
 const MEMBERS_QUERY: &str = "SELECT name, address, certificate, role FROM core_cluster_members";
 /// Prints the truststore in the state folder `$1` as one stream of YAML documents.
 const TRUSTSTORE_SCRIPT: &str = r#"set -- "$1"/truststore/*.yaml
@@ -48,19 +51,19 @@ case "$1" in */'*.yaml') ;; *) exec sed -s '1i---' "$@" ;; esac"#;
 
 /// A row of the database, an item of the list or a file of the truststore.
 #[derive(Deserialize)]
-struct Entry {
+struct MemberRecord {
     name: String,
     address: String,
     certificate: String,
     role: Option<String>,
 }
 
-fn malformed(error: impl std::fmt::Display) -> Unread {
+fn malformed(error: impl std::fmt::Display) -> SourceReadError {
     unread(UnreadKind::Error, error.to_string())
 }
 
-impl Entry {
-    fn into_member(self) -> Result<Member, Unread> {
+impl MemberRecord {
+    fn into_member(self) -> Result<Member, SourceReadError> {
         let active = Some(MemberState::Active);
         let (role, state) = match self.role.as_deref() {
             None => (None, None),
@@ -70,10 +73,10 @@ impl Entry {
             Some("spare") => (Some(Role::Spare), active),
             // A heartbeat writes this for a member that raft does not have.
             Some("") => (None, active),
-            Some(other) => return Err(nonsense("a member's role", &other)),
+            Some(other) => return Err(malformed_value("a member's role", &other)),
         };
         let der = X509::from_pem(self.certificate.as_bytes()).and_then(|pem| pem.to_der());
-        let der = der.map_err(|_| nonsense("the certificate of a member", &self.name))?;
+        let der = der.map_err(|_| malformed_value("the certificate of a member", &self.name))?;
         Ok(Member {
             name: Some(self.name),
             address: Some(self.address),
@@ -90,18 +93,18 @@ impl Entry {
     }
 }
 
-fn parse_entries(answer: Value) -> Result<Vec<Member>, Unread> {
-    let entries: Vec<Entry> = serde_json::from_value(answer).map_err(malformed)?;
-    entries.into_iter().map(Entry::into_member).collect()
+fn parse_entries(answer: Value) -> Result<Vec<Member>, SourceReadError> {
+    let entries: Vec<MemberRecord> = serde_json::from_value(answer).map_err(malformed)?;
+    entries.into_iter().map(MemberRecord::into_member).collect()
 }
 
-fn parse_truststore(text: &str) -> Result<Vec<Member>, Unread> {
+fn parse_truststore(text: &str) -> Result<Vec<Member>, SourceReadError> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
     serde_yaml::Deserializer::from_str(text)
         .map(|document| {
-            Entry::deserialize(document)
+            MemberRecord::deserialize(document)
                 .map_err(malformed)?
                 .into_member()
         })
@@ -113,15 +116,19 @@ impl Microcluster {
         &self,
         node: &Node,
         answer: Result<Value, RestError>,
-    ) -> Result<Vec<Member>, Unread> {
+    ) -> Result<Vec<Member>, SourceReadError> {
         match answer {
             Ok(entries) => parse_entries(entries),
-            Err(error) if error.says(NOT_INITIALIZED) => Ok(Vec::new()),
+            Err(error) if error.message_contains(NOT_INITIALIZED) => Ok(Vec::new()),
             Err(error) => Err(self.why_unread(node, error).await),
         }
     }
 
-    async fn truststore(&self, node: &Node, deadline: Duration) -> Result<Vec<Member>, Unread> {
+    async fn truststore(
+        &self,
+        node: &Node,
+        deadline: Duration,
+    ) -> Result<Vec<Member>, SourceReadError> {
         let state = self.options.state_folder().display().to_string();
         let exec = Exec::new(["/bin/sh", "-c", TRUSTSTORE_SCRIPT, "sh", &state]);
         let output = node
@@ -135,15 +142,20 @@ impl Microcluster {
         parse_truststore(&output.stdout_text())
     }
 
-    async fn read_source(&self, node: &Node, place: &Place, deadline: Duration) -> SourceResult {
-        let members = match *place {
+    async fn read_source(
+        &self,
+        node: &Node,
+        store: &SourceStore,
+        deadline: Duration,
+    ) -> SourceResult {
+        let members = match *store {
             RAFT => {
                 return self
                     .read_raft(node, deadline, self.is_initialized(node, deadline))
                     .await;
             }
             DATABASE => {
-                let rows = Options::query(self, node, MEMBERS_QUERY, deadline).await;
+                let rows = MicroclusterOptions::query(self, node, MEMBERS_QUERY, deadline).await;
                 self.members_in(node, rows.map(Value::from)).await?
             }
             LIST => {
@@ -154,7 +166,7 @@ impl Microcluster {
             CLUSTER_YAML => cluster_yaml::read(node, &self.options.raft_folder())
                 .await
                 .map_err(malformed)?,
-            _ => return Err(nonsense("a source of microcluster", place)),
+            _ => return Err(malformed_value("a source of microcluster", store)),
         };
         Ok((members, None))
     }
@@ -162,18 +174,23 @@ impl Microcluster {
 
 #[async_trait]
 impl Sources for Microcluster {
-    fn places(&self) -> &[Place] {
+    fn stores(&self) -> &[SourceStore] {
         &[DATABASE, TRUSTSTORE, RAFT, DISK, CLUSTER_YAML, LIST]
     }
 
-    async fn read(&self, node: &Node, place: &Place, deadline: Duration) -> Vec<PlaceReading> {
-        if *place == DISK {
+    async fn read(
+        &self,
+        node: &Node,
+        store: &SourceStore,
+        deadline: Duration,
+    ) -> Vec<StoreReading> {
+        if *store == DISK {
             return self
                 .disk
                 .read(node, &self.options.raft_folder(), deadline)
                 .await;
         }
-        read_within(deadline, place, self.read_source(node, place, deadline)).await
+        read_within(deadline, store, self.read_source(node, store, deadline)).await
     }
 }
 

@@ -23,27 +23,27 @@ const FILE_LIMIT_BYTES: u64 = 64 * 1024 * 1024;
 const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Decoded closed segments by name.
-pub(super) type Kept = HashMap<String, (Stamp, Segment)>;
+pub(super) type SegmentCache = HashMap<String, (FileStamp, Segment)>;
 
 /// Distinguishes a file from an earlier one of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct FileStamp {
     inode: String,
     size_bytes: u64,
     modified: String,
     changed: String,
 }
 
-type Listing = BTreeMap<String, Stamp>;
+type Listing = BTreeMap<String, FileStamp>;
 
-pub(super) enum Miss {
+pub(super) enum FetchError {
     /// The folder changed: try again.
     Changed(String),
     /// Retrying will not help.
     Final(UnreadKind, String),
 }
 
-fn transport(error: &TransportError) -> Miss {
+fn transport(error: &TransportError) -> FetchError {
     let message = match std::error::Error::source(error) {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),
@@ -51,10 +51,10 @@ fn transport(error: &TransportError) -> Miss {
     match error {
         // Raft renamed or deleted a listed file.
         TransportError::Refused { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
-            Miss::Changed(message)
+            FetchError::Changed(message)
         }
-        TransportError::TimedOut { .. } => Miss::Final(UnreadKind::Timeout, message),
-        _ => Miss::Final(UnreadKind::Error, message),
+        TransportError::TimedOut { .. } => FetchError::Final(UnreadKind::Timeout, message),
+        _ => FetchError::Final(UnreadKind::Error, message),
     }
 }
 
@@ -71,7 +71,7 @@ fn parse_listing(text: &str) -> Listing {
         .filter_map(|line| {
             let mut words = line.splitn(5, ' ');
             let mut word = || words.next().map(str::to_owned);
-            let stamp = Stamp {
+            let stamp = FileStamp {
                 inode: word()?,
                 size_bytes: word()?.parse().ok()?,
                 modified: word()?,
@@ -79,12 +79,12 @@ fn parse_listing(text: &str) -> Listing {
             };
             Some((word()?, stamp))
         })
-        .filter(|(name, _)| matters(name))
+        .filter(|(name, _)| is_relevant(name))
         .collect()
 }
 
 /// Whether raft loads the file, or the file is evidence of corruption.
-fn matters(name: &str) -> bool {
+fn is_relevant(name: &str) -> bool {
     !matches!(
         FileName::parse(name),
         FileName::Info
@@ -96,7 +96,7 @@ fn matters(name: &str) -> bool {
     )
 }
 
-async fn list(node: &Node, folder: &Path) -> Result<Listing, Miss> {
+async fn list(node: &Node, folder: &Path) -> Result<Listing, FetchError> {
     let output = node
         .transport
         .exec(Exec::shell(list_script(folder)))
@@ -104,7 +104,7 @@ async fn list(node: &Node, folder: &Path) -> Result<Listing, Miss> {
         .map_err(|error| transport(&error))?;
     if output.stdout_dropped_bytes > 0 {
         let message = format!("{} holds too many files to list", folder.display());
-        return Err(Miss::Final(UnreadKind::Error, message));
+        return Err(FetchError::Final(UnreadKind::Error, message));
     }
     Ok(parse_listing(&output.stdout_text()))
 }
@@ -120,9 +120,13 @@ fn is_same(before: &Listing, after: &Listing) -> bool {
 }
 
 /// Tries once to read a folder. Evicts stale segments from the cache and adds newly decoded ones.
-pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Result<Folder, Miss> {
+pub(super) async fn folder(
+    node: &Node,
+    folder: &Path,
+    cache: &mut SegmentCache,
+) -> Result<Folder, FetchError> {
     let listing = list(node, folder).await?;
-    kept.retain(|name, (stamp, _)| listing.get(name) == Some(stamp));
+    cache.retain(|name, (stamp, _)| listing.get(name) == Some(stamp));
     let mut fetched = Fetched::default();
     // Segments before metadata: else an entry could seem to come from a future term.
     let segments_first = |name: &&String| {
@@ -137,7 +141,7 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
         let stamp = &listing[name];
         match FileName::parse(name) {
             FileName::Closed { first, end } => {
-                if kept.contains_key(name) {
+                if cache.contains_key(name) {
                     continue;
                 }
                 let bytes = fetched.whole(node, folder, name, stamp.size_bytes).await?;
@@ -149,7 +153,7 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
                 })
                 .await?;
                 if decoded.fault().is_none() {
-                    kept.insert(name.clone(), (stamp.clone(), decoded));
+                    cache.insert(name.clone(), (stamp.clone(), decoded));
                 } else {
                     fetched.add(name, bytes, stamp.size_bytes);
                 }
@@ -173,11 +177,11 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
         }
     }
     if !is_same(&listing, &list(node, folder).await?) {
-        return Err(Miss::Changed(
+        return Err(FetchError::Changed(
             "its files changed while they were read".to_owned(),
         ));
     }
-    let decoded = kept.values().map(|(_, segment)| segment.clone()).collect();
+    let decoded = cache.values().map(|(_, segment)| segment.clone()).collect();
     let read = blocking(move || fetched.decode(decoded)).await?;
     // On a live node these problems can be transient. Auto-recovery counts too: without the affected segment,
     // the folder shows an older configuration than the node's active one.
@@ -188,16 +192,18 @@ pub(super) async fn folder(node: &Node, folder: &Path, kept: &mut Kept) -> Resul
         )
     });
     match unfit {
-        Some(problem) => Err(Miss::Changed(problem.to_string())),
+        Some(problem) => Err(FetchError::Changed(problem.to_string())),
         None => Ok(read),
     }
 }
 
 /// Keeps the checksumming of large segments off the async worker threads.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Miss> {
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, FetchError> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(|error| Miss::Final(UnreadKind::Error, error.to_string()))
+        .map_err(|error| FetchError::Final(UnreadKind::Error, error.to_string()))
 }
 
 /// The files fetched in one attempt.
@@ -212,7 +218,7 @@ impl Fetched {
         let files: Vec<File<'_>> = self
             .files
             .iter()
-            .map(|(name, bytes, size_bytes)| File::beginning(name, bytes, *size_bytes))
+            .map(|(name, bytes, size_bytes)| File::prefix(name, bytes, *size_bytes))
             .collect();
         Folder::with_segments(&files, closed)
     }
@@ -228,14 +234,14 @@ impl Fetched {
         name: &str,
         offset_bytes: u64,
         limit_bytes: usize,
-    ) -> Result<Vec<u8>, Miss> {
+    ) -> Result<Vec<u8>, FetchError> {
         self.bytes += limit_bytes;
         if self.bytes > FETCH_LIMIT_BYTES {
             let message = format!(
                 "{} needs more than {FETCH_LIMIT_BYTES} bytes to be read",
                 folder.display()
             );
-            return Err(Miss::Final(UnreadKind::Error, message));
+            return Err(FetchError::Final(UnreadKind::Error, message));
         }
         node.transport
             .read_file(&folder.join(name), offset_bytes, limit_bytes)
@@ -249,10 +255,10 @@ impl Fetched {
         folder: &Path,
         name: &str,
         size_bytes: u64,
-    ) -> Result<Vec<u8>, Miss> {
+    ) -> Result<Vec<u8>, FetchError> {
         if size_bytes > FILE_LIMIT_BYTES {
             let message = format!("{name} has {size_bytes} bytes, too many to be raft's");
-            return Err(Miss::Final(UnreadKind::Error, message));
+            return Err(FetchError::Final(UnreadKind::Error, message));
         }
         let mut bytes = Vec::new();
         while (bytes.len() as u64) < size_bytes {
@@ -262,7 +268,7 @@ impl Fetched {
                 .part(node, folder, name, from, left.min(CHUNK_BYTES))
                 .await?;
             if part.is_empty() {
-                return Err(Miss::Changed(format!("{name} became shorter")));
+                return Err(FetchError::Changed(format!("{name} became shorter")));
             }
             bytes.extend(part);
         }
@@ -271,7 +277,12 @@ impl Fetched {
 
     /// Fetches the used part of an open segment: up to the zeros after its last batch, or the end of the
     /// file.
-    async fn used(&mut self, node: &Node, folder: &Path, name: &str) -> Result<Vec<u8>, Miss> {
+    async fn used(
+        &mut self,
+        node: &Node,
+        folder: &Path,
+        name: &str,
+    ) -> Result<Vec<u8>, FetchError> {
         let mut bytes = Vec::new();
         let (mut want, mut reached) = (FIRST_BYTES, 0);
         loop {

@@ -2,7 +2,7 @@
 //!
 //! A read covers a listing, `metadata1|2`, each snapshot's `.meta` and data header, all closed segments, and
 //! the used part of open ones (8 MiB each, mostly zeros). A listing spawns one process; the agent reads the
-//! files. A [`Reader`] caches only decoded closed segments, which are immutable, by name, inode, size and
+//! files. A [`FolderReader`] caches only decoded closed segments, which are immutable, by name, inode, size and
 //! times.
 //!
 //! Contract:
@@ -18,8 +18,8 @@
 //! - `committed` is set only where raft would assume it: for the first entry, entries covered by a snapshot
 //!   that matches the log, and changes followed by a later change; see [`dqlite_wire::raft::folder`].
 
+mod convert;
 mod fetch;
-mod tell;
 #[cfg(test)]
 mod tests;
 
@@ -32,12 +32,12 @@ use std::{
 
 use dqlite_wire::raft::Folder;
 use harness_core::view::{Reading, UnreadKind};
-use harness_lab::{Node, capability::PlaceReading};
+use harness_lab::{Node, capability::StoreReading};
 use tokio::sync::Mutex;
 
-use self::fetch::{Kept, Miss};
+use self::fetch::{FetchError, SegmentCache};
 
-pub use self::tell::{OLDER_LIMIT, member};
+pub use self::convert::{OLDER_LIMIT, member};
 
 /// The label of the node's active configuration.
 pub const LABEL: &str = "disk";
@@ -45,11 +45,11 @@ pub const LABEL: &str = "disk";
 const TRIES: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(30);
 /// Maximum number of folders whose closed segments are cached.
-const KEPT_FOLDERS: usize = 256;
+const CACHED_FOLDERS: usize = 256;
 
 /// Reads a folder without a cache. Returns at least one reading, the newest configuration first.
-pub async fn read(node: &Node, folder: &Path, deadline: Duration) -> Vec<PlaceReading> {
-    Reader::default().read(node, folder, deadline).await
+pub async fn read(node: &Node, folder: &Path, deadline: Duration) -> Vec<StoreReading> {
+    FolderReader::default().read(node, folder, deadline).await
 }
 
 /// A node's name and a folder on it.
@@ -57,16 +57,16 @@ type Key = (String, PathBuf);
 
 /// Reads folders repeatedly, caching closed segments.
 #[derive(Default)]
-pub struct Reader {
-    kept: Mutex<HashMap<Key, Arc<Mutex<Kept>>>>,
+pub struct FolderReader {
+    caches: Mutex<HashMap<Key, Arc<Mutex<SegmentCache>>>>,
 }
 
-impl Reader {
+impl FolderReader {
     /// Reads a folder. Returns at least one reading: the newest configuration, labelled [`LABEL`], then older
     /// ones that the log holds, labelled [`LOG`](harness_core::view::LOG), the newest of them first.
-    pub async fn read(&self, node: &Node, folder: &Path, deadline: Duration) -> Vec<PlaceReading> {
+    pub async fn read(&self, node: &Node, folder: &Path, deadline: Duration) -> Vec<StoreReading> {
         match tokio::time::timeout(deadline, self.read_unbounded(node, folder)).await {
-            Ok(Ok(read)) => tell::readings(&read),
+            Ok(Ok(read)) => convert::readings(&read),
             Ok(Err((kind, message))) => vec![unread(kind, message)],
             Err(_) => vec![unread(
                 UnreadKind::Timeout,
@@ -84,19 +84,19 @@ impl Reader {
         node: &Node,
         folder: &Path,
     ) -> Result<Folder, (UnreadKind, String)> {
-        let kept = self.kept_of(node, folder).await;
+        let cache = self.cache_for(node, folder).await;
         // Decoded segments stay cached even if the deadline cancels this read.
-        let mut kept = kept.lock().await;
+        let mut cache = cache.lock().await;
         let mut last = String::new();
         for attempt in 0..TRIES {
             if attempt > 0 {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
-            let tried = fetch::folder(node, folder, &mut kept).await;
+            let tried = fetch::folder(node, folder, &mut cache).await;
             return match tried {
                 Ok(read) => Ok(read),
-                Err(Miss::Final(kind, message)) => Err((kind, message)),
-                Err(Miss::Changed(why)) => {
+                Err(FetchError::Final(kind, message)) => Err((kind, message)),
+                Err(FetchError::Changed(why)) => {
                     last = why;
                     continue;
                 }
@@ -108,18 +108,18 @@ impl Reader {
         ))
     }
 
-    async fn kept_of(&self, node: &Node, folder: &Path) -> Arc<Mutex<Kept>> {
+    async fn cache_for(&self, node: &Node, folder: &Path) -> Arc<Mutex<SegmentCache>> {
         let key = (node.name.to_string(), folder.to_owned());
-        let mut all = self.kept.lock().await;
-        if all.len() >= KEPT_FOLDERS && !all.contains_key(&key) {
+        let mut all = self.caches.lock().await;
+        if all.len() >= CACHED_FOLDERS && !all.contains_key(&key) {
             all.clear();
         }
         all.entry(key).or_default().clone()
     }
 }
 
-fn unread(kind: UnreadKind, message: String) -> PlaceReading {
-    PlaceReading {
+fn unread(kind: UnreadKind, message: String) -> StoreReading {
+    StoreReading {
         label: Some(LABEL),
         reading: Reading::Unread { kind, message },
         raft: None,

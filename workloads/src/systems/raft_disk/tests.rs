@@ -19,16 +19,16 @@ use tempfile::TempDir;
 use super::*;
 
 /// A hook that runs before each file read.
-type Meddle = Box<dyn Fn(&Path) + Send + Sync>;
+type ReadHook = Box<dyn Fn(&Path) + Send + Sync>;
 
 /// A transport that uses the local machine as the node.
-struct Here {
+struct LocalFiles {
     read_bytes: AtomicUsize,
-    meddle: Meddle,
+    on_read: ReadHook,
 }
 
 #[async_trait]
-impl Transport for Here {
+impl Transport for LocalFiles {
     fn node(&self) -> &str {
         "n1"
     }
@@ -56,7 +56,7 @@ impl Transport for Here {
     ) -> Result<Vec<u8>, TransportError> {
         // Lets a deadline expire.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        (self.meddle)(path);
+        (self.on_read)(path);
         let refused = |source| TransportError::Refused {
             node: "n1".to_owned(),
             what: format!("read {}", path.display()),
@@ -104,15 +104,15 @@ impl Transport for Here {
 struct Fixture {
     folder: TempDir,
     node: Node,
-    here: Arc<Here>,
+    here: Arc<LocalFiles>,
 }
 
 impl Fixture {
     fn new(name: &str) -> Self {
-        Self::meddled(name, Box::new(|_| {}))
+        Self::with_read_hook(name, Box::new(|_| {}))
     }
 
-    fn meddled(name: &str, meddle: Meddle) -> Self {
+    fn with_read_hook(name: &str, on_read: ReadHook) -> Self {
         let from = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("dqlite-wire/tests/fixtures/raft")
             .join(name);
@@ -124,13 +124,13 @@ impl Fixture {
             let file = fs::File::options().write(true).open(to).unwrap();
             file.set_len(size_bytes.parse().unwrap()).unwrap();
         }
-        Self::at(folder, meddle)
+        Self::at(folder, on_read)
     }
 
-    fn at(folder: TempDir, meddle: Meddle) -> Self {
-        let here = Arc::new(Here {
+    fn at(folder: TempDir, on_read: ReadHook) -> Self {
+        let here = Arc::new(LocalFiles {
             read_bytes: AtomicUsize::new(0),
-            meddle,
+            on_read,
         });
         let node = Node {
             name: NodeName::new("n1"),
@@ -141,13 +141,13 @@ impl Fixture {
         Self { folder, node, here }
     }
 
-    async fn read(&self, reader: &Reader) -> Vec<PlaceReading> {
+    async fn read(&self, reader: &FolderReader) -> Vec<StoreReading> {
         let deadline = Duration::from_secs(60);
         reader.read(&self.node, self.folder.path(), deadline).await
     }
 
-    async fn read_new(&self) -> Vec<PlaceReading> {
-        self.read(&Reader::default()).await
+    async fn read_new(&self) -> Vec<StoreReading> {
+        self.read(&FolderReader::default()).await
     }
 
     fn read_bytes(&self) -> usize {
@@ -155,14 +155,14 @@ impl Fixture {
     }
 }
 
-fn members(reading: &PlaceReading) -> &[Member] {
+fn members(reading: &StoreReading) -> &[Member] {
     match &reading.reading {
         Reading::Members(members) => members,
         Reading::Unread { kind, message } => panic!("{kind:?}: {message}"),
     }
 }
 
-fn why(reading: &PlaceReading) -> (UnreadKind, &str) {
+fn why(reading: &StoreReading) -> (UnreadKind, &str) {
     match &reading.reading {
         Reading::Unread { kind, message } => (*kind, message),
         Reading::Members(members) => panic!("{members:?}"),
@@ -180,7 +180,7 @@ const ALL: [&str; 7] = [
 ];
 
 #[tokio::test]
-async fn real_folders_tell_the_newest_first_and_then_the_older_ones() {
+async fn configurations_are_reported_newest_first() {
     for name in ALL {
         let fixture = Fixture::new(name);
         let readings = fixture.read_new().await;
@@ -206,7 +206,7 @@ async fn real_folders_tell_the_newest_first_and_then_the_older_ones() {
 
 /// This follower's snapshot stores a configuration under the index of the previous one.
 #[tokio::test]
-async fn a_snapshot_that_is_mispaired_contradicts_nobody() {
+async fn mispaired_snapshot_has_no_index() {
     let follower = Fixture::new("bookworm-mispaired").read_new().await;
     let leader = Fixture::new("bookworm-live").read_new().await;
     assert_eq!(follower.len(), 1);
@@ -221,9 +221,9 @@ async fn a_snapshot_that_is_mispaired_contradicts_nobody() {
 }
 
 #[tokio::test]
-async fn closed_segments_are_fetched_once_and_anew_when_they_are_others() {
+async fn closed_segments_are_cached_until_they_change() {
     let fixture = Fixture::new("bookworm-stopped");
-    let reader = Reader::default();
+    let reader = FolderReader::default();
     let first = fixture.read(&reader).await;
     let whole = fixture.read_bytes();
     assert_eq!(fixture.read(&reader).await, first);
@@ -247,7 +247,7 @@ async fn closed_segments_are_fetched_once_and_anew_when_they_are_others() {
 }
 
 #[tokio::test]
-async fn what_holds_nobody_is_told_from_what_cannot_be_read() {
+async fn empty_folder_differs_from_unreadable_folder() {
     // Nothing there, as on a node that stands by.
     let empty = Fixture::at(TempDir::new().unwrap(), Box::new(|_| {}));
     assert!(members(&empty.read_new().await[0]).is_empty());
@@ -287,11 +287,11 @@ async fn a_folder_that_changes_is_read_again_but_not_for_ever() {
         }
     };
     let calm = Fixture::new("bookworm-live").read_new().await;
-    let changing = Fixture::meddled("bookworm-live", Box::new(close));
+    let changing = Fixture::with_read_hook("bookworm-live", Box::new(close));
     assert_eq!(changing.read_new().await, calm);
 
     let count = AtomicUsize::new(0);
-    let restless = Fixture::meddled(
+    let restless = Fixture::with_read_hook(
         "bookworm-live",
         Box::new(move |path| {
             let number = 100 + count.fetch_add(1, Ordering::SeqCst);

@@ -14,15 +14,14 @@ use std::{
 use async_trait::async_trait;
 use harness_lab::{
     Node,
-    capability::{CapabilityError, ChangeError, Kill, Membership, Seen, Start},
+    capability::{CapabilityError, ChangeError, Kill, Membership, ProcessEvidence, Start},
 };
 use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::{
-    SystemError,
-    fresh::{self, Fresh},
-    raft_disk,
+    SystemError, raft_disk,
+    save_restore::{self, SaveRestore},
     supervised::Supervised,
 };
 
@@ -97,7 +96,7 @@ pub trait Product: Clone + Send + Sync + 'static {
 pub struct RestDaemon<P> {
     pub(super) options: Arc<P>,
     pub(super) nodes: Arc<[Node]>,
-    pub(super) disk: Arc<raft_disk::Reader>,
+    pub(super) disk: Arc<raft_disk::FolderReader>,
 }
 
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
@@ -158,21 +157,27 @@ impl<P: Product> RestDaemon<P> {
         SocketAddr::new(node.address, self.options.port())
     }
 
-    pub(super) async fn start_and_wait(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn start_and_wait(
+        &self,
+        node: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let seen = self.start(node).await?;
         let ready = P::wait_ready(self, node).await;
         if ready.is_err() && P::PROCESS.running(node).await?.is_none() {
             return Err(CapabilityError::Failed {
                 what: format!("start {}", P::PROCESS.program),
                 node: node.name.to_string(),
-                detail: P::PROCESS.last_words(node).await,
+                detail: P::PROCESS.log_tail(node).await,
             });
         }
         ready.map(|()| seen)
     }
 
     /// Restarts the daemon with an empty state folder.
-    pub(super) async fn start_empty(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn start_empty(
+        &self,
+        node: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         self.kill(node).await?;
         self.remove_data(node).await?;
         self.start_and_wait(node).await
@@ -202,7 +207,7 @@ impl<P: Product> RestDaemon<P> {
     {
         for node in nodes.iter().skip(1) {
             let failed = |step: &str, error: ChangeError| {
-                let (ChangeError::Refused(cause) | ChangeError::Unclear(cause)) = &error;
+                let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = &error;
                 not_formed(format!("{step} {}: {}: {error}", node.name, cause.kind))
             };
             let invitation = self.invite(&nodes[0], node, timeout).await;
@@ -239,7 +244,7 @@ impl<P: Product> RestDaemon<P> {
         ))
     }
 
-    /// [`Membership::takes_part`] for a node whose daemon gave no answer: it is out if it does not run, or if
+    /// [`Membership::can_access_data`] for a node whose daemon gave no answer: it is out if it does not run, or if
     /// the members refuse its certificate.
     pub(super) async fn takes_part_unanswered(
         &self,
@@ -248,10 +253,10 @@ impl<P: Product> RestDaemon<P> {
         timeout: Duration,
     ) -> Result<bool, ChangeError> {
         let stopped = matches!(P::PROCESS.running_by_files(node).await, Ok(None));
-        if (stopped && error.nobody_listens()) || self.is_forbidden(node, timeout).await {
+        if (stopped && error.is_no_listener()) || self.is_forbidden(node, timeout).await {
             return Ok(false);
         }
-        Err(ChangeError::Unclear(error.to_op_error()))
+        Err(ChangeError::Indeterminate(error.to_op_error()))
     }
 
     fn state_text(&self) -> String {
@@ -260,19 +265,19 @@ impl<P: Product> RestDaemon<P> {
 }
 
 #[async_trait]
-impl<P: Product> Fresh for RestDaemon<P> {
-    async fn keep(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError> {
+impl<P: Product> SaveRestore for RestDaemon<P> {
+    async fn save(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError> {
         self.kill(node).await?;
-        fresh::keep(node, P::PROCESS.program, &self.state_text(), stamp).await
+        save_restore::save(node, P::PROCESS.program, &self.state_text(), stamp).await
     }
 
-    async fn kept(&self, node: &Node) -> Result<Option<String>, CapabilityError> {
-        fresh::kept(node, P::PROCESS.program).await
+    async fn saved_stamp(&self, node: &Node) -> Result<Option<String>, CapabilityError> {
+        save_restore::saved_stamp(node, P::PROCESS.program).await
     }
 
-    async fn put_back(&self, node: &Node) -> Result<(), CapabilityError> {
+    async fn restore(&self, node: &Node) -> Result<(), CapabilityError> {
         self.kill(node).await?;
-        let put_back = fresh::put_back_command(P::PROCESS.program, &self.state_text());
+        let put_back = save_restore::restore_command(P::PROCESS.program, &self.state_text());
         let script = format!("{}\n{put_back}", self.release());
         P::PROCESS.release(node, &script).await?;
         self.start_and_wait(node).await.map(drop)
@@ -289,7 +294,7 @@ impl<P: Product> Fresh for RestDaemon<P> {
         Ok(())
     }
 
-    async fn lead(&self, members: &[Node], wanted: &Node) {
+    async fn prefer_leader(&self, members: &[Node], wanted: &Node) {
         // The caller checks which member leads afterwards.
         let _ = self.request_transfer(members, wanted).await;
     }
@@ -300,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roles_are_those_that_lxd_comes_to() {
+    fn expected_roles_match_lxd() {
         for (members, max_voters, max_standby, wanted) in [
             (1, 3, 2, None),
             (2, 3, 2, None),

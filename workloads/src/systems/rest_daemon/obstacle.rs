@@ -45,7 +45,7 @@ pub(crate) enum Obstacle {
 const SETUP: &str = "set -e\nPATH=\"$PATH:/usr/sbin:/sbin\"\n";
 
 /// The script that installs an obstacle.
-fn put_up(obstacle: Obstacle) -> String {
+fn install_script(obstacle: Obstacle) -> String {
     let heal = |undo: &str| {
         format!(
             "{TAKE_DOWN}\nmkdir -p {NOTES}\ncat >{NOTES}/heal <<HEAL_ENDS\n{SETUP_QUOTED}{undo}\nrm -rf {NOTES}\necho {GONE}\nHEAL_ENDS\n",
@@ -122,13 +122,16 @@ pub(crate) async fn during(
     let Some(obstacle) = obstacle else {
         return join.await;
     };
-    let joined = match run(joiner, put_up(obstacle)).await {
+    let joined = match run(joiner, install_script(obstacle)).await {
         Ok(()) => join.await,
         Err(message) => Err(ChangeError::Refused(op_error("no-obstacle", message))),
     };
     match run(joiner, TAKE_DOWN.to_owned()).await {
         Ok(()) => joined,
-        Err(message) => Err(ChangeError::Unclear(op_error("obstacle-stays", message))),
+        Err(message) => Err(ChangeError::Indeterminate(op_error(
+            "obstacle-stays",
+            message,
+        ))),
     }
 }
 
@@ -137,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_back_is_written_down_before_anything_is_changed() {
+    fn heal_script_is_written_before_any_change() {
         for (obstacle, changes) in [
             (
                 Obstacle::ForeignAddress("10.0.0.3".parse().unwrap()),
@@ -161,7 +164,7 @@ mod tests {
             ),
             (Obstacle::File("/a/b".into(), "x"), "mkdir -p \"$(dirname"),
         ] {
-            let script = put_up(obstacle);
+            let script = install_script(obstacle);
             let written = script.find("\nHEAL_ENDS\n").expect("the heal script");
             let changed = script.find(changes).expect("the change");
             assert!(written < changed, "{script}");

@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use harness_lab::{
     Node,
     capability::{
-        CapabilityError, DataFolder, Kill, LogFiles, Pause, Program, Seen, Start, Stop, Wipe,
+        CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop,
+        Wipe,
     },
 };
 
@@ -45,7 +46,7 @@ rm -rf "$state"
 
 #[async_trait]
 impl<P: Product> Start for RestDaemon<P> {
-    async fn start(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         P::PROCESS
             .start(node, self.arguments(), self.options.environment())
             .await
@@ -69,7 +70,11 @@ impl<P: Product> Start for RestDaemon<P> {
 
 #[async_trait]
 impl<P: Product> Stop for RestDaemon<P> {
-    async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<Seen, CapabilityError> {
+    async fn stop(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let (name, command) = self.options.stop_command();
         P::PROCESS.stop(node, name, &command, at_ns).await
     }
@@ -77,18 +82,18 @@ impl<P: Product> Stop for RestDaemon<P> {
 
 #[async_trait]
 impl<P: Product> Kill for RestDaemon<P> {
-    async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         P::PROCESS.kill(node).await
     }
 }
 
 #[async_trait]
 impl<P: Product> Pause for RestDaemon<P> {
-    async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         P::PROCESS.pause(node).await
     }
 
-    async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         P::PROCESS.resume(node).await
     }
 
@@ -100,7 +105,7 @@ impl<P: Product> Pause for RestDaemon<P> {
 #[async_trait]
 impl<P: Product> Wipe for RestDaemon<P> {
     /// The daemon is not started again: a fresh one would be a cluster of its own.
-    async fn wipe(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         let seen = self.kill(node).await?;
         self.remove_data(node).await?;
         Ok(seen)

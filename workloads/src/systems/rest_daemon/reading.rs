@@ -9,7 +9,7 @@ use harness_core::{
 };
 use harness_lab::{
     Node,
-    capability::{Cost, Place, PlaceReading},
+    capability::{ReadCost, SourceStore, StoreReading},
 };
 
 use super::{Product, RestDaemon, rest::RestError, wire};
@@ -17,37 +17,41 @@ use crate::systems::raft_disk;
 
 /// Why a source could not be read.
 #[derive(Debug)]
-pub(crate) struct Unread {
+pub(crate) struct SourceReadError {
     pub kind: UnreadKind,
     pub message: String,
 }
 
-pub(crate) type SourceResult = Result<(Vec<Member>, Option<RaftPosition>), Unread>;
+pub(crate) type SourceResult = Result<(Vec<Member>, Option<RaftPosition>), SourceReadError>;
 
-pub(crate) const fn place(source: Source, label: Option<&'static str>, cost: Cost) -> Place {
-    Place {
+pub(crate) const fn source_store(
+    source: Source,
+    label: Option<&'static str>,
+    cost: ReadCost,
+) -> SourceStore {
+    SourceStore {
         source,
         label,
         cost,
     }
 }
 
-pub(crate) fn unread(kind: UnreadKind, message: impl Into<String>) -> Unread {
-    Unread {
+pub(crate) fn unread(kind: UnreadKind, message: impl Into<String>) -> SourceReadError {
+    SourceReadError {
         kind,
         message: message.into(),
     }
 }
 
-pub(crate) fn nonsense(what: &str, row: &impl Debug) -> Unread {
+pub(crate) fn malformed_value(what: &str, row: &impl Debug) -> SourceReadError {
     unread(UnreadKind::Error, format!("{what} is malformed: {row:?}"))
 }
 
 pub(crate) async fn read_within(
     deadline: Duration,
-    place: &Place,
+    store: &SourceStore,
     read: impl Future<Output = SourceResult>,
-) -> Vec<PlaceReading> {
+) -> Vec<StoreReading> {
     let read = tokio::time::timeout(deadline, read)
         .await
         .unwrap_or_else(|_| {
@@ -56,10 +60,10 @@ pub(crate) async fn read_within(
         });
     let (reading, raft) = match read {
         Ok((members, raft)) => (Reading::Members(members), raft),
-        Err(Unread { kind, message }) => (Reading::Unread { kind, message }, None),
+        Err(SourceReadError { kind, message }) => (Reading::Unread { kind, message }, None),
     };
-    vec![PlaceReading {
-        label: place.label,
+    vec![StoreReading {
+        label: store.label,
         reading,
         raft,
     }]
@@ -67,9 +71,9 @@ pub(crate) async fn read_within(
 
 impl<P: Product> RestDaemon<P> {
     /// Classifies a failed request. A source counts as `stopped` only if the process is gone.
-    pub(crate) async fn why_unread(&self, node: &Node, error: RestError) -> Unread {
-        if !error.nobody_listens() {
-            let kind = match error.word() {
+    pub(crate) async fn why_unread(&self, node: &Node, error: RestError) -> SourceReadError {
+        if !error.is_no_listener() {
+            let kind = match error.kind() {
                 "timeout" => UnreadKind::Timeout,
                 ANSWERED_ERROR => UnreadKind::Refused,
                 _ => UnreadKind::Error,

@@ -20,8 +20,8 @@ use super::{Product, RestDaemon};
 use crate::{
     client::{Client, Clients, Completion, Invocation},
     systems::{
-        asking::{OnePerNode, get, query_failed},
         http::{self, HttpError},
+        node_queries::{OnePerNode, get, query_failed},
     },
 };
 
@@ -38,7 +38,7 @@ pub enum RestError {
         message: String,
     },
     #[error("the daemon's response is malformed: {0}")]
-    Nonsense(String),
+    Malformed(String),
 }
 
 pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
@@ -51,14 +51,14 @@ pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
 impl RestError {
     /// The error's kind in the history.
     #[must_use]
-    pub fn word(&self) -> &'static str {
+    pub fn kind(&self) -> &'static str {
         match self {
             Self::Unanswered(HttpError::Connect(TransportError::TimedOut { .. })) => "timeout",
             Self::Unanswered(HttpError::Connect(_)) => "not-sent",
             Self::Unanswered(HttpError::TimedOut(_)) => "timeout",
             Self::Unanswered(HttpError::Cut(_)) => "connection-lost",
             Self::Answer { .. } => ANSWERED_ERROR,
-            Self::Nonsense(_) => "nonsense",
+            Self::Malformed(_) => "nonsense",
         }
     }
 
@@ -76,25 +76,25 @@ impl RestError {
     }
 
     pub(crate) fn to_op_error(&self) -> OpError {
-        op_error(self.word(), self.describe())
+        op_error(self.kind(), self.describe())
     }
 
     /// The outcome of a request that changes no membership: any answer is a refusal.
     pub(crate) fn into_read_error(self) -> ChangeError {
-        match self.word() {
+        match self.kind() {
             "not-sent" | ANSWERED_ERROR => ChangeError::Refused(self.to_op_error()),
-            _ => ChangeError::Unclear(self.to_op_error()),
+            _ => ChangeError::Indeterminate(self.to_op_error()),
         }
     }
 
     /// Whether the daemon answered with an error that contains `text`.
-    pub(crate) fn says(&self, text: &str) -> bool {
+    pub(crate) fn message_contains(&self, text: &str) -> bool {
         matches!(self, Self::Answer { message, .. } if message.contains(text))
     }
 
     /// Whether the node's kernel reported that the socket has no listener.
     #[must_use]
-    pub fn nobody_listens(&self) -> bool {
+    pub fn is_no_listener(&self) -> bool {
         use std::io::ErrorKind::{ConnectionRefused, NotFound};
         match self {
             Self::Unanswered(HttpError::Connect(TransportError::Refused { source, .. })) => {
@@ -106,7 +106,7 @@ impl RestError {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct RestResponse {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
@@ -119,15 +119,15 @@ struct Answer {
 
 /// Returns a response's metadata, or its error.
 fn parse(body: &[u8]) -> Result<Value, RestError> {
-    let answer: Answer =
-        serde_json::from_slice(body).map_err(|error| RestError::Nonsense(error.to_string()))?;
+    let answer: RestResponse =
+        serde_json::from_slice(body).map_err(|error| RestError::Malformed(error.to_string()))?;
     match answer.kind.as_str() {
         "sync" => Ok(answer.metadata),
         "error" => Err(RestError::Answer {
             code: answer.error_code,
             message: answer.error,
         }),
-        other => Err(RestError::Nonsense(format!("an answer of type `{other}`"))),
+        other => Err(RestError::Malformed(format!("an answer of type `{other}`"))),
     }
 }
 
@@ -146,12 +146,12 @@ struct SqlResult {
 
 /// The rows in the response to a single statement.
 pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
-    let answer: SqlAnswer =
-        serde_json::from_value(metadata).map_err(|error| RestError::Nonsense(error.to_string()))?;
+    let answer: SqlAnswer = serde_json::from_value(metadata)
+        .map_err(|error| RestError::Malformed(error.to_string()))?;
     let mut results = answer.results.unwrap_or_default();
     match (results.pop(), results.is_empty()) {
         (Some(result), true) => Ok(result.rows.unwrap_or_default()),
-        _ => Err(RestError::Nonsense(
+        _ => Err(RestError::Malformed(
             "expected exactly one result for one statement".to_owned(),
         )),
     }
@@ -171,7 +171,7 @@ impl<P: Product> RestDaemon<P> {
         timeout: Duration,
     ) -> Result<Value, RestError> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        let ask = http::Ask {
+        let request = http::HttpRequest {
             method,
             path,
             host: P::PROCESS.program,
@@ -179,7 +179,7 @@ impl<P: Product> RestDaemon<P> {
             answer_limit_bytes: ANSWER_LIMIT_BYTES,
         };
         let address = Address::Unix(self.options.control_socket());
-        let (_, body) = http::send(node, &address, ask, timeout).await?;
+        let (_, body) = http::send(node, &address, request, timeout).await?;
         parse(&body)
     }
 
@@ -212,7 +212,7 @@ impl<P: Product> Client for WriteProbe<P> {
         let text = format!("{} {} {}", self.node.name, self.process, self.writes);
         match P::write(&self.daemon, &self.node, &text, invocation.deadline).await {
             Ok(()) => Completion::Ok(json!(self.node.name.as_str())),
-            Err(error) if error.word() == "not-sent" => Completion::Fail(error.to_op_error()),
+            Err(error) if error.kind() == "not-sent" => Completion::Fail(error.to_op_error()),
             Err(error) => Completion::Info(error.to_op_error()),
         }
     }
@@ -269,7 +269,7 @@ mod tests {
             other => panic!("{other:?}"),
         }
         for nonsense in [&b"404 page not found"[..], b"", br#"{"type":"async"}"#] {
-            assert!(matches!(parse(nonsense), Err(RestError::Nonsense(_))));
+            assert!(matches!(parse(nonsense), Err(RestError::Malformed(_))));
         }
         for nonsense in [
             json!(null),

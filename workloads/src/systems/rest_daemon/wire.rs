@@ -18,7 +18,7 @@ use dqlite_wire::client::{
 };
 use harness_lab::{
     Address, Node, NodeStream, TransportError,
-    capability::{CapabilityError, Leader, Seen, Transfer},
+    capability::{CapabilityError, Leader, ProcessEvidence, Transfer},
 };
 use openssl::{
     pkey::PKey,
@@ -34,12 +34,12 @@ use tokio_openssl::SslStream;
 
 use super::{Product, RestDaemon};
 use crate::{
-    sql::{Stream, Way},
-    systems::asking::{most_say, socket_address},
+    sql::{LeaderConnector, Stream},
+    systems::node_queries::{most_common_answer, socket_address},
 };
 
 /// Timeout per node when querying several for the leader.
-const ASK_TIMEOUT: Duration = Duration::from_millis(1000);
+const QUERY_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Timeout per node during leader discovery.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2000);
 /// Longest certificate or key that is read, in bytes.
@@ -53,8 +53,8 @@ const FIND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Raft itself abandons a leadership transfer after an election timeout.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for most members to recognize the new leader.
-const SEEN_TIMEOUT: Duration = Duration::from_secs(10);
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::other(error)
@@ -71,11 +71,11 @@ fn as_io(error: TransportError) -> io::Error {
 /// Succeeds if the upgrade response has status 101.
 fn upgraded(head: &str) -> io::Result<()> {
     let line = head.lines().next().unwrap_or_default();
-    let said = format!("the daemon answered the upgrade with {line:?}");
+    let message = format!("the daemon answered the upgrade with {line:?}");
     match line.split_whitespace().nth(1) {
         Some("101") => Ok(()),
-        Some("403") => Err(io::Error::new(io::ErrorKind::PermissionDenied, said)),
-        _ => Err(other(said)),
+        Some("403") => Err(io::Error::new(io::ErrorKind::PermissionDenied, message)),
+        _ => Err(other(message)),
     }
 }
 
@@ -152,16 +152,16 @@ impl<P: Product> RestDaemon<P> {
 
     /// Whether at least one of the other nodes refuses this node's certificate, and none lets it in.
     pub(crate) async fn is_forbidden(&self, node: &Node, timeout: Duration) -> bool {
-        let mut asked = JoinSet::new();
+        let mut queries = JoinSet::new();
         for other in self.nodes.iter().filter(|other| other.name != node.name) {
             let (this, node) = (self.clone(), node.clone());
             let address = SocketAddr::new(other.address, self.options.port());
-            asked.spawn(tokio::time::timeout(timeout, async move {
+            queries.spawn(tokio::time::timeout(timeout, async move {
                 this.dqlite(&node, address, timeout).await.map(drop)
             }));
         }
         let mut forbidden = false;
-        while let Some(answer) = asked.join_next().await {
+        while let Some(answer) = queries.join_next().await {
             match answer {
                 Ok(Ok(Ok(()))) => return false,
                 Ok(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -179,7 +179,7 @@ impl<P: Product> RestDaemon<P> {
         node: &Node,
         deadline: Duration,
     ) -> Result<Connection<Stream>, ClientError> {
-        let from = FromNode {
+        let from = DaemonConnector {
             daemon: self,
             node,
             timeout: deadline,
@@ -206,7 +206,7 @@ impl<P: Product> RestDaemon<P> {
             attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
             limits: Limits::default(),
         };
-        let from = FromNode {
+        let from = DaemonConnector {
             daemon: self,
             node,
             timeout: options.attempt_timeout,
@@ -216,14 +216,14 @@ impl<P: Product> RestDaemon<P> {
 
     /// The leader's address according to most of the responding nodes; `None` on a tie.
     pub(crate) async fn leader_address(&self, nodes: &[Node]) -> Option<String> {
-        let asked = nodes.iter().map(|node| {
+        let queries = nodes.iter().map(|node| {
             let (this, node) = (self.clone(), node.clone());
             async move {
-                let mut own = this.own_dqlite(&node, ASK_TIMEOUT).await.ok()?;
-                Some(own.leader(ASK_TIMEOUT).await.ok()??.address)
+                let mut own = this.own_dqlite(&node, QUERY_TIMEOUT).await.ok()?;
+                Some(own.leader(QUERY_TIMEOUT).await.ok()??.address)
             }
         });
-        most_say(asked, ASK_TIMEOUT).await
+        most_common_answer(queries, QUERY_TIMEOUT).await
     }
 
     /// The servers in the leader's raft configuration.
@@ -302,33 +302,37 @@ impl<P: Product> Leader for RestDaemon<P> {
 
 #[async_trait]
 impl<P: Product> Transfer for RestDaemon<P> {
-    async fn transfer(&self, nodes: &[Node], to: &Node) -> Result<Seen, CapabilityError> {
+    async fn transfer(
+        &self,
+        nodes: &[Node],
+        to: &Node,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let address = self.address(to);
         self.request_transfer(nodes, to).await?;
-        let until = Instant::now() + SEEN_TIMEOUT;
+        let until = Instant::now() + CONFIRM_TIMEOUT;
         while Instant::now() < until {
             if self.leader_address(nodes).await.as_ref() == Some(&address) {
                 let detail = format!("{} leads ({address})", to.name);
-                return Ok(Seen { pid: None, detail });
+                return Ok(ProcessEvidence { pid: None, detail });
             }
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
-        Err(CapabilityError::NotSeen {
+        Err(CapabilityError::NotObserved {
             what: format!("most members to call {address} the leader"),
             node: to.name.to_string(),
-            waited_ms: u64::try_from(SEEN_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
+            waited_ms: u64::try_from(CONFIRM_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
         })
     }
 }
 
 /// Connects from one node.
-struct FromNode<'a, P> {
+struct DaemonConnector<'a, P> {
     daemon: &'a RestDaemon<P>,
     node: &'a Node,
     timeout: Duration,
 }
 
-impl<P: Product> Connector for FromNode<'_, P> {
+impl<P: Product> Connector for DaemonConnector<'_, P> {
     type Stream = Stream;
 
     async fn connect(&self, address: &str) -> io::Result<Stream> {
@@ -338,7 +342,7 @@ impl<P: Product> Connector for FromNode<'_, P> {
 }
 
 #[async_trait]
-impl<P: Product> Way for RestDaemon<P> {
+impl<P: Product> LeaderConnector for RestDaemon<P> {
     async fn to_leader(
         &self,
         node: &Node,

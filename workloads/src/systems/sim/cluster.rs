@@ -17,33 +17,33 @@ use harness_core::{
 use harness_lab::{
     Node,
     capability::{
-        CapabilityError, ChangeError, Cost, Invitation, Membership, Place, PlaceReading, Seen,
-        Sources,
+        CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence, ReadCost,
+        SourceStore, Sources, StoreReading,
     },
 };
 use tokio::time::{Instant, sleep};
 
-use super::{Plant, VOTERS};
+use super::{SimBug, VOTERS};
 
 /// How long each step of a change takes.
 const STEP: Duration = Duration::from_millis(10);
 /// With the planted bug `resurrection`, the delay before a removed member returns.
-const AWAY: Duration = Duration::from_millis(800);
+const RESURRECTION_DELAY: Duration = Duration::from_millis(800);
 /// Members that stand by to become voters.
 const STAND_BYS: usize = 2;
 
-const PLACES: [Place; 4] = [
-    place(Source::Database, None),
-    place(Source::Truststore, None),
-    place(Source::Raft, Some("socket")),
-    place(Source::Cache, Some("raft_nodes")),
+const STORES: [SourceStore; 4] = [
+    source_store(Source::Database, None),
+    source_store(Source::Truststore, None),
+    source_store(Source::Raft, Some("socket")),
+    source_store(Source::Cache, Some("raft_nodes")),
 ];
 
-const fn place(source: Source, label: Option<&'static str>) -> Place {
-    Place {
+const fn source_store(source: Source, label: Option<&'static str>) -> SourceStore {
+    SourceStore {
         source,
         label,
-        cost: Cost::Low,
+        cost: ReadCost::Low,
     }
 }
 
@@ -55,7 +55,7 @@ struct Peer {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct SimMembership {
     /// The table of members: whether each is pending.
     rows: BTreeMap<String, bool>,
     addresses: BTreeMap<String, String>,
@@ -71,19 +71,19 @@ struct State {
 }
 
 #[derive(Debug)]
-pub struct Cluster {
-    plant: Option<Plant>,
-    state: Mutex<State>,
+pub struct SimCluster {
+    plant: Option<SimBug>,
+    state: Mutex<SimMembership>,
 }
 
-fn no(kind: &str, message: impl Into<String>) -> ChangeError {
+fn refused(kind: &str, message: impl Into<String>) -> ChangeError {
     ChangeError::Refused(OpError {
         kind: kind.to_owned(),
         message: message.into(),
     })
 }
 
-impl State {
+impl SimMembership {
     fn number(&mut self) -> u64 {
         self.given += 1;
         self.given
@@ -129,7 +129,7 @@ impl State {
         self.refresh_caches();
     }
 
-    fn come_back(&mut self) {
+    fn resurrect_due(&mut self) {
         let now = Instant::now();
         let (due, later) = std::mem::take(&mut self.returning)
             .into_iter()
@@ -144,24 +144,24 @@ impl State {
     }
 }
 
-impl Cluster {
+impl SimCluster {
     /// An empty cluster.
-    pub fn new(plant: Option<Plant>) -> Self {
+    pub fn new(plant: Option<SimBug>) -> Self {
         Self {
             plant,
             state: Mutex::default(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SimMembership> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.come_back();
+        state.resurrect_due();
         state
     }
 
     pub fn form(&self, nodes: &[Node]) {
         let mut state = self.lock();
-        *state = State::default();
+        *state = SimMembership::default();
         for node in nodes {
             let (name, address) = (node.name.as_str(), node.address.to_string());
             state.add_row(name, &address, false);
@@ -179,7 +179,7 @@ impl Cluster {
     fn must_run(&self, via: &Node) -> Result<(), ChangeError> {
         let runs = self.lock().running.contains(via.name.as_str());
         runs.then_some(())
-            .ok_or_else(|| no("refused", format!("{} does not run", via.name)))
+            .ok_or_else(|| refused("refused", format!("{} does not run", via.name)))
     }
 }
 
@@ -201,12 +201,12 @@ fn peers(raft: &[Peer]) -> Vec<Member> {
 }
 
 #[async_trait]
-impl Membership for Cluster {
-    async fn stand_by(&self, node: &Node) -> Result<Seen, CapabilityError> {
+impl Membership for SimCluster {
+    async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         let mut state = self.lock();
         state.running.remove(node.name.as_str());
         state.trust.remove(node.name.as_str());
-        Ok(Seen {
+        Ok(ProcessEvidence {
             pid: None,
             detail: "SIMULATION: wiped".to_owned(),
         })
@@ -249,10 +249,10 @@ impl Membership for Cluster {
                 .get(token)
                 .is_none_or(|for_whom| for_whom != name)
             {
-                return Err(no("bad-token", "the token is invalid"));
+                return Err(refused("bad-token", "the token is invalid"));
             }
             if state.rows.contains_key(name) {
-                return Err(no("exists", format!("{name} exists already")));
+                return Err(refused("exists", format!("{name} exists already")));
             }
             state.tokens.remove(token);
             state.add_row(name, &address, true);
@@ -265,8 +265,8 @@ impl Membership for Cluster {
             let first = state.first_joiner.get_or_insert_with(|| name.to_owned()) == name;
             first && self.plant.is_some()
         };
-        if first && self.plant == Some(Plant::HalfJoin) {
-            return Err(ChangeError::Unclear(OpError {
+        if first && self.plant == Some(SimBug::HalfJoin) {
+            return Err(ChangeError::Indeterminate(OpError {
                 kind: "connection-lost".to_owned(),
                 message: "SIMULATION: the joiner was killed".to_owned(),
             }));
@@ -285,7 +285,7 @@ impl Membership for Cluster {
         sleep(STEP).await;
         let mut state = self.lock();
         state.rows.insert(name.to_owned(), false);
-        if first && self.plant == Some(Plant::LostMember) {
+        if first && self.plant == Some(SimBug::LostMember) {
             state.raft.retain(|peer| peer.name != name);
             state.refresh_caches();
         }
@@ -305,7 +305,7 @@ impl Membership for Cluster {
             let state = self.lock();
             // A pending member is in no list, so it is not found, as in a real product.
             if state.rows.get(name) != Some(&false) {
-                return Err(no("not-found", format!("{name} is not a member")));
+                return Err(refused("not-found", format!("{name} is not a member")));
             }
             state.raft.iter().find(|peer| peer.name == name).cloned()
         };
@@ -313,9 +313,11 @@ impl Membership for Cluster {
         let mut state = self.lock();
         state.running.remove(name);
         state.trust.remove(name);
-        state.forget(name, self.plant != Some(Plant::GhostAfterRemove));
-        if let (Some(peer), Some(Plant::Resurrection)) = (peer, self.plant) {
-            state.returning.push((Instant::now() + AWAY, peer));
+        state.forget(name, self.plant != Some(SimBug::GhostAfterRemove));
+        if let (Some(peer), Some(SimBug::Resurrection)) = (peer, self.plant) {
+            state
+                .returning
+                .push((Instant::now() + RESURRECTION_DELAY, peer));
         }
         Ok(())
     }
@@ -328,7 +330,7 @@ impl Membership for Cluster {
         Ok(full.map(|(name, _)| name.clone()).collect())
     }
 
-    async fn takes_part(&self, node: &Node, _deadline: Duration) -> Result<bool, ChangeError> {
+    async fn can_access_data(&self, node: &Node, _deadline: Duration) -> Result<bool, ChangeError> {
         let state = self.lock();
         let name = node.name.as_str();
         Ok(state.running.contains(name) && state.raft.iter().any(|peer| peer.name == name))
@@ -336,12 +338,17 @@ impl Membership for Cluster {
 }
 
 #[async_trait]
-impl Sources for Cluster {
-    fn places(&self) -> &[Place] {
-        &PLACES
+impl Sources for SimCluster {
+    fn stores(&self) -> &[SourceStore] {
+        &STORES
     }
 
-    async fn read(&self, node: &Node, place: &Place, _deadline: Duration) -> Vec<PlaceReading> {
+    async fn read(
+        &self,
+        node: &Node,
+        place: &SourceStore,
+        _deadline: Duration,
+    ) -> Vec<StoreReading> {
         let state = self.lock();
         let name = node.name.as_str();
         let reading = if state.running.contains(name) {
@@ -352,7 +359,7 @@ impl Sources for Cluster {
                 message: "SIMULATION: it does not run".to_owned(),
             }
         };
-        vec![PlaceReading {
+        vec![StoreReading {
             label: place.label,
             reading,
             raft: None,
@@ -360,7 +367,7 @@ impl Sources for Cluster {
     }
 }
 
-impl State {
+impl SimMembership {
     /// The members that a source lists on a running node.
     fn members(&self, node: &str, source: Source) -> Vec<Member> {
         match source {

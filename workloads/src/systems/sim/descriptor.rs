@@ -4,14 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::json;
 
-use super::{Plant, Sim};
+use super::{Sim, SimBug};
 use crate::{
     options::{OptionError, OptionSpec, Type, Values},
-    systems::{Configured, Descriptor},
+    systems::{Configured, SystemDescriptor},
     workload::{append, bank, membership, register, set},
 };
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     name: "sim",
     description: "a SIMULATION that needs no lab, for testing the harness",
     simulated: true,
@@ -40,7 +40,7 @@ const OPTIONS: &[OptionSpec] = &[OptionSpec::new(
 
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let name = values.text("plant");
-    let plant: Option<Plant> = values.parse("plant")?;
+    let plant: Option<SimBug> = values.parse("plant")?;
     if let (Some(name), Some(plant), Some(workload)) = (name, plant, values.text("workload"))
         && !plant.workloads().contains(&workload)
     {

@@ -1,6 +1,6 @@
 //! SIMULATION: a system in memory, for testing the harness itself.
 //!
-//! It is strictly serializable unless a [`Plant`] is chosen, which causes one kind of occasional anomaly for
+//! It is strictly serializable unless a [`SimBug`] is chosen, which causes one kind of occasional anomaly for
 //! the checkers to find. It says nothing about real products, and all its outputs are marked as simulated.
 //!
 //! An operation takes effect at one instant between its invocation and its completion. A few end `info`,
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    systems::{CoreDump, System, SystemError, Timing},
+    systems::{CoreDump, System, SystemError, SystemTiming},
     workload::{Workload, append::Append, bank, register},
 };
 
@@ -34,7 +34,7 @@ pub use descriptor::DESCRIPTOR;
 pub use nodes::nodes;
 
 /// A planted bug affects one in this many operations.
-const LIE_ONE_IN: u32 = 25;
+const BUG_ONE_IN: u32 = 25;
 /// One in this many operations ends `info`.
 const INFO_ONE_IN: u32 = 100;
 /// The maximum delay before, and again after, an operation's effect.
@@ -45,7 +45,7 @@ pub(crate) const VOTERS: usize = 3;
 
 /// A bug to plant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plant {
+pub enum SimBug {
     /// A write is acknowledged but not applied.
     LostWrite,
     /// A read returns the previous value.
@@ -76,7 +76,7 @@ pub const PLANTS: [&str; 8] = [
     "ghost-after-remove",
 ];
 
-impl Plant {
+impl SimBug {
     /// The workloads whose checkers can detect this bug.
     #[must_use]
     pub const fn workloads(self) -> &'static [&'static str] {
@@ -92,7 +92,7 @@ impl Plant {
     }
 }
 
-impl FromStr for Plant {
+impl FromStr for SimBug {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -115,19 +115,19 @@ impl FromStr for Plant {
 
 /// The data type that a workload operates on.
 #[derive(Clone)]
-enum Model {
+enum SimDataType {
     Register,
     Set,
-    Bank(bank::Parameters),
+    Bank(bank::BankParameters),
     Append,
 }
 
-impl Model {
+impl SimDataType {
     fn of(workload: &dyn Workload) -> Self {
         let workload: &dyn Any = workload;
-        match workload.downcast_ref::<bank::Parameters>() {
+        match workload.downcast_ref::<bank::BankParameters>() {
             Some(bank) => Self::Bank(bank.clone()),
-            None if workload.is::<register::Parameters>() => Self::Register,
+            None if workload.is::<register::RegisterParameters>() => Self::Register,
             None if workload.is::<Append>() => Self::Append,
             None => Self::Set,
         }
@@ -135,7 +135,7 @@ impl Model {
 }
 
 #[derive(Default)]
-struct State {
+struct SimData {
     registers: BTreeMap<i64, (Option<i64>, Option<i64>)>,
     elements: Vec<i64>,
     accounts: BTreeMap<i64, i64>,
@@ -145,19 +145,19 @@ struct State {
 /// The simulated system.
 #[derive(Clone)]
 pub struct Sim {
-    state: Arc<Mutex<State>>,
-    cluster: Arc<cluster::Cluster>,
+    state: Arc<Mutex<SimData>>,
+    cluster: Arc<cluster::SimCluster>,
     seed: Seed,
-    plant: Option<Plant>,
+    plant: Option<SimBug>,
 }
 
 impl Sim {
     /// An empty system.
     #[must_use]
-    pub fn new(seed: Seed, plant: Option<Plant>) -> Self {
+    pub fn new(seed: Seed, plant: Option<SimBug>) -> Self {
         Self {
             state: Arc::default(),
-            cluster: Arc::new(cluster::Cluster::new(plant)),
+            cluster: Arc::new(cluster::SimCluster::new(plant)),
             seed,
             plant,
         }
@@ -182,8 +182,8 @@ impl System for Sim {
         }
     }
 
-    fn timing(&self) -> Option<Timing> {
-        Some(Timing {
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
             settle: SETTLE,
             max_voters: Some(VOTERS),
             heartbeat: SETTLE / 2,
@@ -209,8 +209,8 @@ impl System for Sim {
         workload: &Arc<dyn Workload>,
     ) -> Result<(), SystemError> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        *state = State::default();
-        if let Model::Bank(parameters) = Model::of(&**workload) {
+        *state = SimData::default();
+        if let SimDataType::Bank(parameters) = SimDataType::of(&**workload) {
             state.accounts = parameters.initial().collect();
         }
         Ok(())
@@ -220,7 +220,7 @@ impl System for Sim {
         Arc::new(SimClients {
             sim: self.clone(),
             nodes: nodes.iter().map(|node| node.name.as_str().into()).collect(),
-            workload: Some(Model::of(&**workload)),
+            workload: Some(SimDataType::of(&**workload)),
         })
     }
 
@@ -244,7 +244,7 @@ impl System for Sim {
 struct SimClients {
     sim: Sim,
     nodes: Vec<Arc<str>>,
-    workload: Option<Model>,
+    workload: Option<SimDataType>,
 }
 
 #[async_trait]
@@ -265,7 +265,7 @@ impl Clients for SimClients {
 
 struct SimClient {
     sim: Sim,
-    workload: Option<Model>,
+    workload: Option<SimDataType>,
     process: u64,
     done: u64,
 }
@@ -273,13 +273,13 @@ struct SimClient {
 #[async_trait]
 impl Client for SimClient {
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
-        let (before, after, lie, info, effect) = {
+        let (before, after, buggy, info, effect) = {
             let stream = self.sim.seed.stream(&format!("sim/{}", self.process));
             let mut rng = stream.draw(self.done);
             (
                 rng.random_range(0..DELAY_MAX_US),
                 rng.random_range(0..DELAY_MAX_US),
-                rng.random_ratio(1, LIE_ONE_IN),
+                rng.random_ratio(1, BUG_ONE_IN),
                 rng.random_ratio(1, INFO_ONE_IN),
                 rng.random_bool(0.5),
             )
@@ -294,7 +294,7 @@ impl Client for SimClient {
                 .state
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            let plant = self.sim.plant.filter(|_| lie);
+            let plant = self.sim.plant.filter(|_| buggy);
             Some(apply(
                 &mut state,
                 self.workload.as_ref(),
@@ -321,35 +321,35 @@ fn fail(kind: &str, message: &str) -> Completion {
 }
 
 fn apply(
-    state: &mut State,
-    workload: Option<&Model>,
+    state: &mut SimData,
+    workload: Option<&SimDataType>,
     invocation: &Invocation<'_>,
-    plant: Option<Plant>,
+    plant: Option<SimBug>,
 ) -> Completion {
     let value = invocation.value;
     match (workload, invocation.f) {
         (None, _) => Completion::Ok(json!("sim")),
-        (Some(Model::Register), f) => register(state, f, value, plant),
-        (Some(Model::Set), "add") => {
+        (Some(SimDataType::Register), f) => register(state, f, value, plant),
+        (Some(SimDataType::Set), "add") => {
             if let Some(element) = value.as_i64()
-                && plant != Some(Plant::LostWrite)
+                && plant != Some(SimBug::LostWrite)
             {
                 state.elements.push(element);
             }
-            if plant == Some(Plant::VanishedElement) && state.elements.len() > 1 {
+            if plant == Some(SimBug::VanishedElement) && state.elements.len() > 1 {
                 state.elements.remove(0);
             }
             Completion::Ok(value.clone())
         }
-        (Some(Model::Set), _) => {
-            let stale = usize::from(plant == Some(Plant::StaleRead));
+        (Some(SimDataType::Set), _) => {
+            let stale = usize::from(plant == Some(SimBug::StaleRead));
             let seen = state.elements.len().saturating_sub(stale);
             Completion::Ok(json!(state.elements[..seen]))
         }
-        (Some(Model::Bank(parameters)), f) => {
+        (Some(SimDataType::Bank(parameters)), f) => {
             bank(state, f, value, parameters.allow_negative, plant)
         }
-        (Some(Model::Append), _) => append(state, value, plant),
+        (Some(SimDataType::Append), _) => append(state, value, plant),
     }
 }
 
@@ -358,20 +358,20 @@ fn replace(
     now: &mut Option<i64>,
     before: &mut Option<i64>,
     new: Option<i64>,
-    plant: Option<Plant>,
+    plant: Option<SimBug>,
 ) {
-    if plant != Some(Plant::LostWrite) {
+    if plant != Some(SimBug::LostWrite) {
         *before = std::mem::replace(now, new);
     }
 }
 
-fn register(state: &mut State, f: &str, value: &Value, plant: Option<Plant>) -> Completion {
+fn register(state: &mut SimData, f: &str, value: &Value, plant: Option<SimBug>) -> Completion {
     let (now, before) = state
         .registers
         .entry(value[0].as_i64().unwrap_or_default())
         .or_default();
     match f {
-        "read" if plant == Some(Plant::StaleRead) => Completion::Ok(json!([value[0], before])),
+        "read" if plant == Some(SimBug::StaleRead) => Completion::Ok(json!([value[0], before])),
         "read" => Completion::Ok(json!([value[0], now])),
         "write" => {
             replace(now, before, value[1].as_i64(), plant);
@@ -386,11 +386,11 @@ fn register(state: &mut State, f: &str, value: &Value, plant: Option<Plant>) -> 
 }
 
 fn bank(
-    state: &mut State,
+    state: &mut SimData,
     f: &str,
     value: &Value,
     allow_negative: bool,
-    plant: Option<Plant>,
+    plant: Option<SimBug>,
 ) -> Completion {
     let number = |name: &str| value[name].as_i64().unwrap_or_default();
     if f == "read" {
@@ -405,17 +405,17 @@ fn bank(
     if cover < number("amount") && !allow_negative {
         return fail("no-cover", "the account has insufficient funds");
     }
-    if plant == Some(Plant::LostWrite) {
+    if plant == Some(SimBug::LostWrite) {
         return Completion::Ok(value.clone());
     }
-    if plant != Some(Plant::BrokenTotal) {
+    if plant != Some(SimBug::BrokenTotal) {
         *state.accounts.entry(number("from")).or_default() -= number("amount");
     }
     *state.accounts.entry(number("to")).or_default() += number("amount");
     Completion::Ok(value.clone())
 }
 
-fn append(state: &mut State, value: &Value, plant: Option<Plant>) -> Completion {
+fn append(state: &mut SimData, value: &Value, plant: Option<SimBug>) -> Completion {
     let steps = value.as_array().cloned().unwrap_or_default();
     let done: Vec<Value> = steps
         .into_iter()
@@ -425,12 +425,12 @@ fn append(state: &mut State, value: &Value, plant: Option<Plant>) -> Completion 
                 .entry(step[1].as_i64().unwrap_or_default())
                 .or_default();
             match (step[0].as_str(), plant) {
-                (Some("append"), Some(Plant::LostWrite)) => step,
+                (Some("append"), Some(SimBug::LostWrite)) => step,
                 (Some("append"), _) => {
                     list.extend(step[2].as_i64());
                     step
                 }
-                (_, Some(Plant::StaleRead)) => {
+                (_, Some(SimBug::StaleRead)) => {
                     let seen = list.len().saturating_sub(1);
                     json!(["r", step[1], list[..seen]])
                 }

@@ -23,18 +23,18 @@ pub fn nodes(count: usize) -> Vec<Node> {
             name: NodeName::new(&name),
             ordinal,
             address: Ipv4Addr::from(u32::from(FIRST_ADDRESS).saturating_add(last)).into(),
-            transport: Arc::new(Nowhere { name }),
+            transport: Arc::new(NullTransport { name }),
         }
     };
     (0..count.min(NODES_MAX)).map(node).collect()
 }
 
 /// Refuses everything.
-struct Nowhere {
+struct NullTransport {
     name: String,
 }
 
-impl Nowhere {
+impl NullTransport {
     fn refuse<T>(&self, what: &str) -> Result<T, TransportError> {
         Err(TransportError::Refused {
             node: self.name.clone(),
@@ -45,7 +45,7 @@ impl Nowhere {
 }
 
 #[async_trait]
-impl Transport for Nowhere {
+impl Transport for NullTransport {
     fn node(&self) -> &str {
         &self.name
     }

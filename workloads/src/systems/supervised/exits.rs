@@ -22,7 +22,7 @@ pub(super) struct ExitFile {
 }
 
 impl ExitFile {
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match (self.code, self.signal) {
             (_, Some(signal)) => format!("ended by signal {signal}"),
             (Some(code), _) => format!("exited with code {code}"),
@@ -128,11 +128,11 @@ mod tests {
     }
 
     #[test]
-    fn exits_are_read_one_a_line_and_noise_is_passed_over() {
+    fn exit_records_are_parsed_and_other_lines_skipped() {
         let text = "gone 7\n{\"pid\":7,\"signal\":9,\"core\":false,\"wall_ns\":5}\n\n{\"pid\":8,\"code\":2}\n";
         let exits = exits_in(text);
         assert_eq!(exits.len(), 2);
-        assert_eq!(exits[0].words(), "ended by signal 9");
-        assert_eq!(exits[1].words(), "exited with code 2");
+        assert_eq!(exits[0].describe(), "ended by signal 9");
+        assert_eq!(exits[1].describe(), "exited with code 2");
     }
 }

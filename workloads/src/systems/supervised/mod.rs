@@ -10,7 +10,7 @@ use std::{
 
 use harness_lab::{
     Daemon, Exec, Node, TransportError,
-    capability::{CapabilityError, Seen},
+    capability::{CapabilityError, ProcessEvidence},
 };
 
 use self::exits::{ExitFile, exits_in};
@@ -23,13 +23,13 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A new process must survive this long to count as started.
 const START_WATCH: Duration = Duration::from_millis(100);
 /// Lines of the log that go into an error message.
-const LAST_WORDS_LINES: usize = 5;
+const LOG_TAIL_LINES: usize = 5;
 /// Bytes read of a file that holds a line or two.
 const SMALL_FILE_BYTES: usize = 4096;
 
 /// The status line of a script.
 #[derive(Debug, PartialEq, Eq)]
-enum Said {
+enum ScriptStatus {
     Running(u32),
     Absent,
     Gone(u32),
@@ -37,18 +37,18 @@ enum Said {
     State(u32, String),
 }
 
-fn parse(text: &str) -> Option<Said> {
+fn parse(text: &str) -> Option<ScriptStatus> {
     // The last status line counts, since a script may print the initial state first.
     text.lines().rev().find_map(|line| {
         let mut words = line.split_whitespace();
         let word = words.next()?;
         let pid = words.next().and_then(|pid| pid.parse().ok());
         match (word, pid) {
-            ("running", Some(pid)) => Some(Said::Running(pid)),
-            ("absent", None) => Some(Said::Absent),
-            ("gone", Some(pid)) => Some(Said::Gone(pid)),
-            ("alive", Some(pid)) => Some(Said::Alive(pid)),
-            ("state", Some(pid)) => Some(Said::State(pid, words.next()?.to_owned())),
+            ("running", Some(pid)) => Some(ScriptStatus::Running(pid)),
+            ("absent", None) => Some(ScriptStatus::Absent),
+            ("gone", Some(pid)) => Some(ScriptStatus::Gone(pid)),
+            ("alive", Some(pid)) => Some(ScriptStatus::Alive(pid)),
+            ("state", Some(pid)) => Some(ScriptStatus::State(pid, words.next()?.to_owned())),
             _ => None,
         }
     })
@@ -75,7 +75,7 @@ pub(super) async fn script(
     })
 }
 
-fn nonsense(what: &str, node: &Node, text: &str) -> CapabilityError {
+fn unexpected_output(what: &str, node: &Node, text: &str) -> CapabilityError {
     CapabilityError::Failed {
         what: what.to_owned(),
         node: node.name.to_string(),
@@ -130,18 +130,18 @@ impl Supervised {
         let what = format!("look for {}", self.program);
         let text = script(node, &what, scripts::probe(self.base), SCRIPT_TIMEOUT).await?;
         match parse(&text) {
-            Some(Said::Running(pid)) => Ok(Some(pid)),
-            Some(Said::Absent) => Ok(None),
-            _ => Err(nonsense(&what, node, &text)),
+            Some(ScriptStatus::Running(pid)) => Ok(Some(pid)),
+            Some(ScriptStatus::Absent) => Ok(None),
+            _ => Err(unexpected_output(&what, node, &text)),
         }
     }
 
     /// The process that was started last, whether it still runs or not.
     pub(super) async fn newest(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
-        let kept = read_if_there(node, &self.pid_file()).await?;
-        let first = kept
+        let pid_record = read_if_exists(node, &self.pid_file()).await?;
+        let first = pid_record
             .as_deref()
-            .and_then(|kept| kept.split_whitespace().next());
+            .and_then(|pid_record| pid_record.split_whitespace().next());
         Ok(first.and_then(|pid| pid.parse().ok()))
     }
 
@@ -150,17 +150,17 @@ impl Supervised {
         &self,
         node: &Node,
     ) -> Result<Option<u32>, TransportError> {
-        let Some(kept) = read_if_there(node, &self.pid_file()).await? else {
+        let Some(pid_record) = read_if_exists(node, &self.pid_file()).await? else {
             return Ok(None);
         };
-        let mut words = kept.split_whitespace();
+        let mut words = pid_record.split_whitespace();
         let (Some(pid), Some(start)) = (
             words.next().and_then(|word| word.parse::<u32>().ok()),
             words.next(),
         ) else {
             return Ok(None);
         };
-        let stat = read_if_there(node, Path::new(&format!("/proc/{pid}/stat"))).await?;
+        let stat = read_if_exists(node, Path::new(&format!("/proc/{pid}/stat"))).await?;
         Ok(stat.filter(|stat| is_process(stat, start)).map(|_| pid))
     }
 
@@ -170,16 +170,19 @@ impl Supervised {
         &self,
         node: &Node,
         words: &str,
-        ask: &str,
+        command: &str,
         at_ns: Option<i64>,
-    ) -> Result<Seen, CapabilityError> {
-        let ask = at_ns.map_or_else(|| ask.to_owned(), |at_ns| scripts::at_instant(at_ns, ask));
-        let text = scripts::stop(self.base, &ask, self.stop_wait_s);
+    ) -> Result<ProcessEvidence, CapabilityError> {
+        let command = at_ns.map_or_else(
+            || command.to_owned(),
+            |at_ns| scripts::at_instant(at_ns, command),
+        );
+        let text = scripts::stop(self.base, &command, self.stop_wait_s);
         self.end(node, words, text, self.stop_wait_s).await
     }
 
     /// Sends SIGKILL and waits for the exit.
-    pub(super) async fn kill(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         let text = scripts::kill(self.base);
         self.end(node, "SIGKILL", text, scripts::KILL_WAIT_S).await
     }
@@ -191,45 +194,48 @@ impl Supervised {
         signal: &str,
         text: String,
         wait_s: u32,
-    ) -> Result<Seen, CapabilityError> {
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let what = format!("end {} by {signal}", self.program);
         let timeout = Duration::from_secs(u64::from(wait_s)) + SCRIPT_TIMEOUT;
         let text = script(node, &what, text, timeout).await?;
         match parse(&text) {
-            Some(Said::Absent) => Ok(Seen {
+            Some(ScriptStatus::Absent) => Ok(ProcessEvidence {
                 pid: None,
                 detail: "no process was there".to_owned(),
             }),
-            Some(Said::Gone(pid)) => {
+            Some(ScriptStatus::Gone(pid)) => {
                 let end = exits_in(&text)
                     .iter()
                     .find(|exit| exit.pid == pid)
-                    .map_or_else(|| "its exit status is unknown".to_owned(), ExitFile::words);
+                    .map_or_else(
+                        || "its exit status is unknown".to_owned(),
+                        ExitFile::describe,
+                    );
                 let late = scripts::lateness_us(&text).map_or_else(String::new, |late| {
                     format!(", asked {late} µs after the instant that was set for all")
                 });
-                Ok(Seen {
+                Ok(ProcessEvidence {
                     pid: Some(pid),
                     detail: format!("process {pid} gone after {signal}, {end}{late}"),
                 })
             }
-            Some(Said::Alive(pid)) => Err(CapabilityError::NotSeen {
+            Some(ScriptStatus::Alive(pid)) => Err(CapabilityError::NotObserved {
                 what: format!("the end of process {pid} after {signal}"),
                 node: node.name.to_string(),
                 waited_ms: u64::from(wait_s) * 1000,
             }),
-            _ => Err(nonsense(&what, node, &text)),
+            _ => Err(unexpected_output(&what, node, &text)),
         }
     }
 
     /// Sends SIGSTOP and waits for state T.
-    pub(super) async fn pause(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.change_state(node, "SIGSTOP", scripts::pause(self.base))
             .await
     }
 
     /// Sends SIGCONT and waits until the state is not T.
-    pub(super) async fn resume(&self, node: &Node) -> Result<Seen, CapabilityError> {
+    pub(super) async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.change_state(node, "SIGCONT", scripts::resume(self.base))
             .await
     }
@@ -239,24 +245,24 @@ impl Supervised {
         node: &Node,
         signal: &str,
         text: String,
-    ) -> Result<Seen, CapabilityError> {
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let what = format!("send {signal} to {}", self.program);
         let text = script(node, &what, text, SCRIPT_TIMEOUT).await?;
         match parse(&text) {
-            Some(Said::Absent) => Ok(Seen {
+            Some(ScriptStatus::Absent) => Ok(ProcessEvidence {
                 pid: None,
                 detail: "no process was there".to_owned(),
             }),
-            Some(Said::State(pid, state)) => Ok(Seen {
+            Some(ScriptStatus::State(pid, state)) => Ok(ProcessEvidence {
                 pid: Some(pid),
                 detail: format!("process {pid} in state {state} after {signal}"),
             }),
-            Some(Said::Alive(pid)) => Err(CapabilityError::NotSeen {
+            Some(ScriptStatus::Alive(pid)) => Err(CapabilityError::NotObserved {
                 what: format!("the effect of {signal} on process {pid}"),
                 node: node.name.to_string(),
                 waited_ms: u64::from(scripts::PAUSE_WAIT_S) * 1000,
             }),
-            _ => Err(nonsense(&what, node, &text)),
+            _ => Err(unexpected_output(&what, node, &text)),
         }
     }
 
@@ -266,7 +272,7 @@ impl Supervised {
         node: &Node,
         argv: Vec<String>,
         env: Vec<(String, String)>,
-    ) -> Result<Seen, CapabilityError> {
+    ) -> Result<ProcessEvidence, CapabilityError> {
         if let Some(running) = self.prepare_start(node).await? {
             return Ok(running);
         }
@@ -274,18 +280,21 @@ impl Supervised {
     }
 
     /// Waits for a pending stop, and returns the running process, if any.
-    pub(super) async fn prepare_start(&self, node: &Node) -> Result<Option<Seen>, CapabilityError> {
+    pub(super) async fn prepare_start(
+        &self,
+        node: &Node,
+    ) -> Result<Option<ProcessEvidence>, CapabilityError> {
         let prepare = format!("prepare the start of {}", self.program);
         let timeout = Duration::from_secs(u64::from(self.stop_wait_s)) + SCRIPT_TIMEOUT;
         let before = scripts::before_start(self.base, self.stop_wait_s);
         let text = script(node, &prepare, before, timeout).await?;
         match parse(&text) {
-            Some(Said::Running(pid)) => Ok(Some(Seen {
+            Some(ScriptStatus::Running(pid)) => Ok(Some(ProcessEvidence {
                 pid: Some(pid),
                 detail: format!("process {pid} was running"),
             })),
-            Some(Said::Absent) => Ok(None),
-            _ => Err(nonsense(&prepare, node, &text)),
+            Some(ScriptStatus::Absent) => Ok(None),
+            _ => Err(unexpected_output(&prepare, node, &text)),
         }
     }
 
@@ -295,7 +304,7 @@ impl Supervised {
         node: &Node,
         argv: Vec<String>,
         env: Vec<(String, String)>,
-    ) -> Result<Seen, CapabilityError> {
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let pid = node
             .transport
             .spawn(Daemon {
@@ -308,7 +317,7 @@ impl Supervised {
             .await?;
         tokio::time::sleep(START_WATCH).await;
         if self.running(node).await? == Some(pid) {
-            return Ok(Seen {
+            return Ok(ProcessEvidence {
                 pid: Some(pid),
                 detail: format!("process {pid} runs"),
             });
@@ -316,7 +325,7 @@ impl Supervised {
         Err(CapabilityError::Failed {
             what: format!("start {}", self.program),
             node: node.name.to_string(),
-            detail: self.last_words(node).await,
+            detail: self.log_tail(node).await,
         })
     }
 
@@ -336,20 +345,20 @@ impl Supervised {
         let timeout = Duration::from_secs(u64::from(scripts::KILL_WAIT_S) * 2);
         let text = script(node, &what, text, timeout).await?;
         match parse(&text) {
-            Some(Said::Absent | Said::Gone(_)) => Ok(()),
-            Some(Said::Alive(pid)) => Err(CapabilityError::NotSeen {
+            Some(ScriptStatus::Absent | ScriptStatus::Gone(_)) => Ok(()),
+            Some(ScriptStatus::Alive(pid)) => Err(CapabilityError::NotObserved {
                 what: format!("the end of process {pid} before its data is wiped"),
                 node: node.name.to_string(),
                 waited_ms: u64::from(scripts::KILL_WAIT_S) * 1000,
             }),
-            _ => Err(nonsense(&what, node, &text)),
+            _ => Err(unexpected_output(&what, node, &text)),
         }
     }
 
     /// The last lines of its log, for error messages.
-    pub(super) async fn last_words(&self, node: &Node) -> String {
+    pub(super) async fn log_tail(&self, node: &Node) -> String {
         let tail = format!(
-            "tail -n {LAST_WORDS_LINES} {} 2>/dev/null",
+            "tail -n {LOG_TAIL_LINES} {} 2>/dev/null",
             self.log_file().display()
         );
         match node.transport.exec(Exec::shell(tail)).await {
@@ -360,7 +369,7 @@ impl Supervised {
 }
 
 /// A small file as text; `None` if it is not there.
-pub(super) async fn read_if_there(
+pub(super) async fn read_if_exists(
     node: &Node,
     path: &Path,
 ) -> Result<Option<String>, TransportError> {
@@ -392,16 +401,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_scripts_print_is_understood() {
+    fn script_output_is_parsed() {
         for (text, expected) in [
-            ("running 12 S\n", Some(Said::Running(12))),
-            ("absent\n", Some(Said::Absent)),
+            ("running 12 S\n", Some(ScriptStatus::Running(12))),
+            ("absent\n", Some(ScriptStatus::Absent)),
             (
                 "gone 7\n{\"pid\":7,\"signal\":9,\"core\":false}\n",
-                Some(Said::Gone(7)),
+                Some(ScriptStatus::Gone(7)),
             ),
-            ("alive 7\n", Some(Said::Alive(7))),
-            ("state 7 T\n", Some(Said::State(7, "T".to_owned()))),
+            ("alive 7\n", Some(ScriptStatus::Alive(7))),
+            ("state 7 T\n", Some(ScriptStatus::State(7, "T".to_owned()))),
             ("", None),
             ("running\n", None),
         ] {
@@ -437,31 +446,40 @@ mod tests {
                 .unwrap();
             shell.wait().unwrap();
             let probe = run(&scripts::probe(&at), &base);
-            assert!(matches!(parse(&probe), Some(Said::Running(_))), "{probe}");
-            let Some(Said::Running(pid)) = parse(&probe) else {
+            assert!(
+                matches!(parse(&probe), Some(ScriptStatus::Running(_))),
+                "{probe}"
+            );
+            let Some(ScriptStatus::Running(pid)) = parse(&probe) else {
                 panic!("{probe}")
             };
             let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-            let kept = std::fs::read_to_string(base.join("pid")).unwrap();
-            assert!(is_process(&stat, kept.split_whitespace().last().unwrap()));
+            let pid_record = std::fs::read_to_string(base.join("pid")).unwrap();
+            assert!(is_process(
+                &stat,
+                pid_record.split_whitespace().last().unwrap()
+            ));
             assert!(!is_process(&stat, "1"));
             let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap();
             assert!(String::from_utf8_lossy(&environment).contains("A_NAME=two words"));
             let paused = run(&scripts::pause(&at), &base);
             assert!(
-                matches!(parse(&paused), Some(Said::State(_, ref state)) if state == "T"),
+                matches!(parse(&paused), Some(ScriptStatus::State(_, ref state)) if state == "T"),
                 "{paused}"
             );
             let resumed = run(&scripts::resume(&at), &base);
             assert!(
-                matches!(parse(&resumed), Some(Said::State(_, ref state)) if state != "T"),
+                matches!(parse(&resumed), Some(ScriptStatus::State(_, ref state)) if state != "T"),
                 "{resumed}"
             );
             assert!(matches!(
                 parse(&run(&scripts::kill(&at), &base)),
-                Some(Said::Gone(_))
+                Some(ScriptStatus::Gone(_))
             ));
-            assert_eq!(parse(&run(&scripts::kill(&at), &base)), Some(Said::Absent));
+            assert_eq!(
+                parse(&run(&scripts::kill(&at), &base)),
+                Some(ScriptStatus::Absent)
+            );
             run(&scripts::wipe(&at, ":"), &base);
             assert_eq!(std::fs::read_dir(&base).unwrap().count(), 0);
             std::fs::remove_dir_all(&base).unwrap();

@@ -26,7 +26,7 @@ use harness_core::{
 use rand::{Rng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::{Cast, Change, Parameters};
+use super::{AllowedChange, MembershipParameters, NodeAssignment};
 
 /// Consecutive unsuccessful changes after which the load skips a member.
 pub const TRIES: u32 = 3;
@@ -36,23 +36,23 @@ pub const PAUSE: Duration = Duration::from_secs(5);
 const FORCE_ONE_IN: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum ExpectedStatus {
     In,
-    Out(Past),
+    Out(OutReason),
     InDoubt,
 }
 
 /// Why a node is out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Past {
+enum OutReason {
     Never,
     JoinFailed,
     Removed,
 }
 
 #[derive(Clone, Debug)]
-struct Known {
-    standing: Standing,
+struct NodeModel {
+    status: ExpectedStatus,
     busy: bool,
     /// Consecutive unsuccessful changes.
     tries: u32,
@@ -60,7 +60,7 @@ struct Known {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Decided {
+struct PlannedChange {
     kind: ChangeKind,
     member: Arc<str>,
     force: bool,
@@ -69,15 +69,15 @@ struct Decided {
 
 enum Decision {
     /// Invoke this change, then the remaining joins of its batch.
-    Do(Decided, Vec<Arc<str>>),
+    Do(PlannedChange, Vec<Arc<str>>),
     /// Wait until this time, or until an operation completes.
     Wait(Option<u64>),
 }
 
-pub struct Changes {
-    parameters: Parameters,
+pub struct ChangeGenerator {
+    parameters: MembershipParameters,
     floor: usize,
-    known: BTreeMap<Arc<str>, Known>,
+    nodes: BTreeMap<Arc<str>, NodeModel>,
     stream: Stream,
     pauses: Stream,
     count: u64,
@@ -87,29 +87,29 @@ pub struct Changes {
     batch: (u64, usize),
     next_ns: u64,
     /// Changes in flight, by thread.
-    open: BTreeMap<usize, Decided>,
+    in_flight: BTreeMap<usize, PlannedChange>,
 }
 
-impl Changes {
+impl ChangeGenerator {
     #[must_use]
-    pub fn new(parameters: &Parameters, cast: &Cast, seed: Seed) -> Self {
-        let known = |standing| Known {
-            standing,
+    pub fn new(parameters: &MembershipParameters, cast: &NodeAssignment, seed: Seed) -> Self {
+        let node = |status| NodeModel {
+            status,
             busy: false,
             tries: 0,
             not_before_ns: 0,
         };
-        let members = cast.initial.iter().map(|name| (name, Standing::In));
+        let members = cast.initial.iter().map(|name| (name, ExpectedStatus::In));
         let others = cast
             .standing_by
             .iter()
-            .map(|name| (name, Standing::Out(Past::Never)));
+            .map(|name| (name, ExpectedStatus::Out(OutReason::Never)));
         Self {
             parameters: parameters.clone(),
             floor: cast.floor,
-            known: members
+            nodes: members
                 .chain(others)
-                .map(|(name, standing)| (Arc::clone(name), known(standing)))
+                .map(|(name, status)| (Arc::clone(name), node(status)))
                 .collect(),
             stream: seed.stream("workload/changes"),
             pauses: seed.stream("workload/changes/pauses"),
@@ -118,16 +118,16 @@ impl Changes {
             rest: Vec::new(),
             batch: (0, 0),
             next_ns: 0,
-            open: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
     /// The number of certain members that are not being removed.
     #[must_use]
     pub fn members(&self) -> usize {
-        self.known
+        self.nodes
             .values()
-            .filter(|known| known.standing == Standing::In && !known.busy)
+            .filter(|node| node.status == ExpectedStatus::In && !node.busy)
             .count()
     }
 
@@ -135,32 +135,36 @@ impl Changes {
     fn failure(&self) -> Option<(FailBy, &str)> {
         let by = self.parameters.fail_by?;
         let (member, _) = self
-            .known
+            .nodes
             .iter()
-            .find(|(_, known)| known.standing == Standing::In)?;
+            .find(|(_, node)| node.status == ExpectedStatus::In)?;
         Some((by, member))
     }
 
-    fn may_join(&self, past: Past) -> bool {
-        match past {
-            Past::Never => true,
-            Past::JoinFailed => self.parameters.allows(Change::RetryFailed),
-            Past::Removed => self.parameters.allows(Change::Rejoin),
+    fn may_join(&self, reason: OutReason) -> bool {
+        match reason {
+            OutReason::Never => true,
+            OutReason::JoinFailed => self.parameters.allows(AllowedChange::RetryFailed),
+            OutReason::Removed => self.parameters.allows(AllowedChange::Rejoin),
         }
     }
 
     /// The idle nodes that satisfy `wanted` and have tries left, and the time at which the next backoff ends.
-    fn ready(&self, now_ns: u64, wanted: impl Fn(&Known) -> bool) -> (Vec<Arc<str>>, Option<u64>) {
+    fn ready(
+        &self,
+        now_ns: u64,
+        wanted: impl Fn(&NodeModel) -> bool,
+    ) -> (Vec<Arc<str>>, Option<u64>) {
         let mut ready = Vec::new();
         let mut later_ns = None;
-        for (name, known) in &self.known {
-            if known.busy || known.tries >= TRIES || !wanted(known) {
+        for (name, node) in &self.nodes {
+            if node.busy || node.tries >= TRIES || !wanted(node) {
                 continue;
             }
-            if known.not_before_ns <= now_ns {
+            if node.not_before_ns <= now_ns {
                 ready.push(Arc::clone(name));
             } else {
-                let at_ns = known.not_before_ns;
+                let at_ns = node.not_before_ns;
                 later_ns = Some(later_ns.map_or(at_ns, |soonest: u64| soonest.min(at_ns)));
             }
         }
@@ -172,26 +176,27 @@ impl Changes {
         if let Some((member, rest)) = self.rest.split_first() {
             return Decision::Do(self.join(member, Some(self.batch)), rest.to_vec());
         }
-        if !self.open.is_empty() && !self.parameters.allows(Change::Concurrent) {
+        if !self.in_flight.is_empty() && !self.parameters.allows(AllowedChange::Concurrent) {
             return Decision::Wait(None);
         }
         if now_ns < self.next_ns {
             return Decision::Wait(Some(self.next_ns));
         }
-        let joinable =
-            |known: &Known| matches!(known.standing, Standing::Out(past) if self.may_join(past));
+        let joinable = |node: &NodeModel| matches!(node.status, ExpectedStatus::Out(reason) if self.may_join(reason));
         let (mut joiners, join_ns) = self.ready(now_ns, joinable);
         let removable = self.members() > self.floor;
-        let (members, remove_ns) =
-            self.ready(now_ns, |known| removable && known.standing == Standing::In);
-        let in_doubt = |known: &Known| {
-            self.parameters.allows(Change::RetryFailed) && known.standing == Standing::InDoubt
+        let (members, remove_ns) = self.ready(now_ns, |node| {
+            removable && node.status == ExpectedStatus::In
+        });
+        let in_doubt = |node: &NodeModel| {
+            self.parameters.allows(AllowedChange::RetryFailed)
+                && node.status == ExpectedStatus::InDoubt
         };
         let (doubtful, doubt_ns) = self.ready(now_ns, in_doubt);
         let mut rng = self.stream.draw(self.count);
         // A batch waits until it is full, unless nothing else could ever fill it.
         let wanted = self.parameters.parallel_join;
-        let busy = self.known.values().any(|known| known.busy);
+        let busy = self.nodes.values().any(|node| node.busy);
         let full = joiners.len() >= wanted;
         let never_fuller = !busy && members.is_empty() && remove_ns.is_none() && join_ns.is_none();
         let size = joiners.len().min(wanted);
@@ -216,8 +221,8 @@ impl Changes {
                 let first = chosen.remove(0);
                 Decision::Do(self.join(&first, batch), chosen)
             }
-            Some(1) => self.one(members.choose(&mut rng), &mut rng),
-            Some(_) => self.one(doubtful.choose(&mut rng), &mut rng),
+            Some(1) => self.decide_remove(members.choose(&mut rng), &mut rng),
+            Some(_) => self.decide_remove(doubtful.choose(&mut rng), &mut rng),
             None => {
                 let soonest = [join_ns, remove_ns, doubt_ns].into_iter().flatten().min();
                 Decision::Wait(soonest)
@@ -225,8 +230,8 @@ impl Changes {
         }
     }
 
-    fn join(&self, member: &Arc<str>, batch: Option<(u64, usize)>) -> Decided {
-        Decided {
+    fn join(&self, member: &Arc<str>, batch: Option<(u64, usize)>) -> PlannedChange {
+        PlannedChange {
             kind: ChangeKind::Join,
             member: Arc::clone(member),
             force: false,
@@ -234,17 +239,18 @@ impl Changes {
         }
     }
 
-    fn one(&self, member: Option<&Arc<str>>, rng: &mut ChaCha8Rng) -> Decision {
+    fn decide_remove(&self, member: Option<&Arc<str>>, rng: &mut ChaCha8Rng) -> Decision {
         let Some(member) = member else {
             return Decision::Wait(None);
         };
-        let known = &self.known[member];
-        let refused = known.tries > 0 && self.parameters.allows(Change::RemoveDead);
-        let drawn = rng.random_ratio(1, FORCE_ONE_IN) && self.parameters.allows(Change::Force);
-        let remove = Decided {
+        let node = &self.nodes[member];
+        let refused = node.tries > 0 && self.parameters.allows(AllowedChange::RemoveDead);
+        let drawn =
+            rng.random_ratio(1, FORCE_ONE_IN) && self.parameters.allows(AllowedChange::Force);
+        let remove = PlannedChange {
             kind: ChangeKind::Remove,
             member: Arc::clone(member),
-            force: known.standing == Standing::InDoubt || refused || drawn,
+            force: node.status == ExpectedStatus::InDoubt || refused || drawn,
             batch: None,
         };
         Decision::Do(remove, Vec::new())
@@ -257,35 +263,35 @@ impl Changes {
         nanos(pause.unwrap_or(Duration::ZERO))
     }
 
-    fn ended(&mut self, time_ns: u64, change: &Decided, event_type: EventType) {
-        let Some(known) = self.known.get_mut(&change.member) else {
+    fn ended(&mut self, time_ns: u64, change: &PlannedChange, event_type: EventType) {
+        let Some(node) = self.nodes.get_mut(&change.member) else {
             return;
         };
-        known.busy = false;
+        node.busy = false;
         if event_type == EventType::Ok {
-            known.tries = 0;
-            known.not_before_ns = 0;
+            node.tries = 0;
+            node.not_before_ns = 0;
         } else {
-            known.tries += 1;
-            let pause_ns = nanos(PAUSE).saturating_mul(u64::from(known.tries));
-            known.not_before_ns = time_ns.saturating_add(pause_ns);
+            node.tries += 1;
+            let pause_ns = nanos(PAUSE).saturating_mul(u64::from(node.tries));
+            node.not_before_ns = time_ns.saturating_add(pause_ns);
         }
-        let before = known.standing;
-        known.standing = match (change.kind, event_type) {
-            (ChangeKind::Join, EventType::Ok) => Standing::In,
+        let before = node.status;
+        node.status = match (change.kind, event_type) {
+            (ChangeKind::Join, EventType::Ok) => ExpectedStatus::In,
             // Removing a node in doubt prepares a retry of its join.
-            (ChangeKind::Remove, EventType::Ok) if before == Standing::InDoubt => {
-                Standing::Out(Past::JoinFailed)
+            (ChangeKind::Remove, EventType::Ok) if before == ExpectedStatus::InDoubt => {
+                ExpectedStatus::Out(OutReason::JoinFailed)
             }
-            (ChangeKind::Remove, EventType::Ok) => Standing::Out(Past::Removed),
-            (ChangeKind::Join, EventType::Fail) => Standing::Out(Past::JoinFailed),
+            (ChangeKind::Remove, EventType::Ok) => ExpectedStatus::Out(OutReason::Removed),
+            (ChangeKind::Join, EventType::Fail) => ExpectedStatus::Out(OutReason::JoinFailed),
             (ChangeKind::Remove, EventType::Fail) => before,
             (_, EventType::Info | EventType::Invoke) => {
                 // A node that newly becomes indeterminate gets a full set of tries.
-                if before != Standing::InDoubt {
-                    known.tries = 0;
+                if before != ExpectedStatus::InDoubt {
+                    node.tries = 0;
                 }
-                Standing::InDoubt
+                ExpectedStatus::InDoubt
             }
         };
     }
@@ -295,7 +301,7 @@ fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-fn spec(change: &Decided, failure: Option<(FailBy, &str)>) -> OpSpec {
+fn spec(change: &PlannedChange, failure: Option<(FailBy, &str)>) -> OpSpec {
     let member = change.member.to_string();
     match change.kind {
         ChangeKind::Join => {
@@ -320,7 +326,7 @@ fn spec(change: &Decided, failure: Option<(FailBy, &str)>) -> OpSpec {
     }
 }
 
-impl Generator for Changes {
+impl Generator for ChangeGenerator {
     fn peek(&self, context: &Context<'_>) -> Next {
         if context.free_thread().is_none() {
             return Next::Pending { until_ns: None };
@@ -335,16 +341,16 @@ impl Generator for Changes {
         let Decision::Do(change, rest) = self.decide(context) else {
             return;
         };
-        if let Some(known) = self.known.get_mut(&change.member) {
-            known.busy = true;
+        if let Some(node) = self.nodes.get_mut(&change.member) {
+            node.busy = true;
         }
         if let Some((number, size)) = change.batch {
             self.batches = number;
             self.batch = (number, size);
             // Reserve the rest of the batch.
             for member in &rest {
-                if let Some(known) = self.known.get_mut(member) {
-                    known.busy = true;
+                if let Some(node) = self.nodes.get_mut(member) {
+                    node.busy = true;
                 }
             }
         }
@@ -353,7 +359,7 @@ impl Generator for Changes {
             self.parameters.fail_by = None;
         }
         self.rest = rest;
-        self.open.insert(op.thread, change);
+        self.in_flight.insert(op.thread, change);
         self.next_ns = context.time_ns.saturating_add(self.pause_ns());
         self.count += 1;
     }
@@ -362,7 +368,7 @@ impl Generator for Changes {
         if event.event_type == EventType::Invoke {
             return;
         }
-        if let Some(change) = self.open.remove(&thread) {
+        if let Some(change) = self.in_flight.remove(&thread) {
             self.ended(event.time_ns, &change, event.event_type);
         }
     }

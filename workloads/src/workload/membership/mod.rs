@@ -22,20 +22,20 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::{
-    Checkers, Descriptor, Load, Workload,
+    Checkers, Load, Workload, WorkloadDescriptor,
     set::{self, Set},
 };
 use crate::{
     client::Invocation,
     options::{OptionError, OptionSpec, Type, Values},
-    sql::session::{Session, SqlError},
+    sql::session::{SqlError, SqlSession},
 };
 
 pub mod changes;
 pub mod probes;
 pub mod roster;
 
-pub static DESCRIPTOR: Descriptor = Descriptor {
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "membership",
     description: "joins and removes of members, beside a light set workload",
     options: OPTIONS,
@@ -94,16 +94,16 @@ const OPTIONS: &[OptionSpec] = &[
 ];
 
 fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
-    let usual_changes = Change::USUAL.map(|change| change.to_string());
+    let usual_changes = AllowedChange::USUAL.map(|change| change.to_string());
     values.set_default("changes", usual_changes.join(","));
     values.set_default("parallel-join", 1);
     values.set_default("change-timeout", length::write(CHANGE_TIMEOUT));
     values.set_default("change-interval", length::write(CHANGE_INTERVAL));
-    Ok(Arc::new(Parameters {
+    Ok(Arc::new(MembershipParameters {
         initial: values.positive_count("initial")?,
         floor: values.positive_count("floor")?,
         parallel_join: values.positive_count("parallel-join")?.unwrap_or_default(),
-        changes: Change::parse_list(values.text("changes").unwrap_or_default())
+        changes: AllowedChange::parse_list(values.text("changes").unwrap_or_default())
             .map_err(|error| OptionError::new("changes", error))?,
         change_timeout: values.time("change-timeout")?.unwrap_or_default(),
         change_interval: values.time("change-interval")?.unwrap_or_default(),
@@ -133,7 +133,7 @@ const THREADS_BESIDE_JOINS: usize = 3;
 
 /// A change that the load may make besides joining new nodes and removing running members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Change {
+pub enum AllowedChange {
     /// Remove the leader.
     RemoveLeader,
     /// Force the removal of a member whose ordinary remove was refused, as happens for a dead one.
@@ -150,7 +150,7 @@ pub enum Change {
     Concurrent,
 }
 
-impl Change {
+impl AllowedChange {
     /// All, by the names in `--changes`.
     pub const ALL: [(Self, &'static str); 7] = [
         (Self::RemoveLeader, "remove-leader"),
@@ -191,14 +191,14 @@ impl Change {
     }
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for AllowedChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = Self::ALL.iter().find(|(change, _)| change == self);
         f.write_str(named.map_or("", |(_, name)| name))
     }
 }
 
-impl FromStr for Change {
+impl FromStr for AllowedChange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -213,21 +213,21 @@ impl FromStr for Change {
     }
 }
 
-impl Serialize for Change {
+impl Serialize for AllowedChange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Parameters {
+pub struct MembershipParameters {
     /// The number of initial members. Defaults to [`INITIAL`], or fewer in a small lab.
     pub initial: Option<usize>,
     /// The minimum number of members. Defaults to the initial number, at most [`INITIAL`].
     pub floor: Option<usize>,
     /// The number of joins that start together.
     pub parallel_join: usize,
-    pub changes: BTreeSet<Change>,
+    pub changes: BTreeSet<AllowedChange>,
     /// How long a join or a remove may take.
     #[serde(rename = "change_timeout_ms", serialize_with = "as_ms")]
     pub change_timeout: Duration,
@@ -246,13 +246,13 @@ fn as_ms<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Erro
     serializer.serialize_u64(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
-impl Default for Parameters {
+impl Default for MembershipParameters {
     fn default() -> Self {
         Self {
             initial: None,
             floor: None,
             parallel_join: 1,
-            changes: Change::USUAL.into_iter().collect(),
+            changes: AllowedChange::USUAL.into_iter().collect(),
             change_timeout: CHANGE_TIMEOUT,
             change_interval: CHANGE_INTERVAL,
             fail_by: None,
@@ -263,7 +263,7 @@ impl Default for Parameters {
 
 /// The nodes' initial assignment: members, nodes that stand by, and the canary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cast {
+pub struct NodeAssignment {
     pub initial: Vec<Arc<str>>,
     /// Nodes that stand by, without the canary.
     pub standing_by: Vec<Arc<str>>,
@@ -272,12 +272,12 @@ pub struct Cast {
     pub floor: usize,
 }
 
-impl Parameters {
+impl MembershipParameters {
     /// Divides the nodes into members, nodes that stand by, and the canary.
     ///
     /// # Errors
     /// If an option does not fit the number of nodes. The message starts with the option's name.
-    pub fn cast(&self, nodes: &[Arc<str>]) -> Result<Cast, String> {
+    pub fn assign_nodes(&self, nodes: &[Arc<str>]) -> Result<NodeAssignment, String> {
         let count = nodes.len();
         let [others @ .., canary] = nodes else {
             return Err("nodes: there are none".to_owned());
@@ -285,7 +285,7 @@ impl Parameters {
         if self.only.is_some() {
             let initial = self.initial.unwrap_or(count);
             let (initial, standing_by) = nodes.split_at(initial.min(count));
-            return Ok(Cast {
+            return Ok(NodeAssignment {
                 initial: initial.to_vec(),
                 standing_by: standing_by.to_vec(),
                 canary: Arc::clone(canary),
@@ -320,7 +320,7 @@ impl Parameters {
             ));
         }
         let (initial, standing_by) = others.split_at(initial);
-        Ok(Cast {
+        Ok(NodeAssignment {
             initial: initial.to_vec(),
             standing_by: standing_by.to_vec(),
             canary: Arc::clone(canary),
@@ -335,14 +335,14 @@ impl Parameters {
     }
 
     #[must_use]
-    pub fn allows(&self, change: Change) -> bool {
+    pub fn allows(&self, change: AllowedChange) -> bool {
         self.changes.contains(&change)
     }
 }
 
 #[async_trait]
-impl Workload for Parameters {
-    fn descriptor(&self) -> &'static Descriptor {
+impl Workload for MembershipParameters {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
     }
 
@@ -362,13 +362,13 @@ impl Workload for Parameters {
             return only.clone().once().boxed();
         }
         let data = Set.load(load);
-        let Ok(cast) = self.cast(&load.names) else {
+        let Ok(assignment) = self.assign_nodes(&load.names) else {
             // The run's setup has already rejected these parameters.
             return data;
         };
         let list =
             repeat(OpSpec::new(LIST, ())).stagger(LIST_INTERVAL, load.seed.stream("workload/list"));
-        let changes = changes::Changes::new(self, &cast, load.seed);
+        let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
         reserve(
             [(self.parallel_join + 1, changes.boxed()), (1, list.boxed())],
             data,
@@ -391,7 +391,7 @@ impl Workload for Parameters {
 
     async fn execute(
         &self,
-        session: Session<'_>,
+        session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError> {
         Set.execute(session, invocation).await
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lab_is_cast() {
+    fn nodes_are_assigned_by_lab_size() {
         for (nodes, given, floor, initial, standing_by, kept) in [
             (5, None, None, 3, 1, 3),
             (7, Some(3), None, 3, 3, 3),
@@ -418,21 +418,21 @@ mod tests {
             // No node can join or be removed.
             (5, Some(4), Some(4), 4, 0, 4),
         ] {
-            let parameters = Parameters {
+            let parameters = MembershipParameters {
                 initial: given,
                 floor,
-                ..Parameters::default()
+                ..MembershipParameters::default()
             };
-            let cast = parameters.cast(&names(nodes)).unwrap();
-            assert_eq!(cast.initial.len(), initial, "{nodes} nodes");
-            assert_eq!(cast.standing_by.len(), standing_by, "{nodes} nodes");
-            assert_eq!(&*cast.canary, format!("n{nodes}"));
-            assert_eq!(cast.floor, kept, "{nodes} nodes");
+            let assignment = parameters.assign_nodes(&names(nodes)).unwrap();
+            assert_eq!(assignment.initial.len(), initial, "{nodes} nodes");
+            assert_eq!(assignment.standing_by.len(), standing_by, "{nodes} nodes");
+            assert_eq!(&*assignment.canary, format!("n{nodes}"));
+            assert_eq!(assignment.floor, kept, "{nodes} nodes");
         }
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_with_its_option() {
+    fn assignment_errors_name_the_option() {
         for (nodes, initial, floor, parallel_join, option) in [
             (2, None, None, 1, "nodes"),
             (5, Some(5), None, 1, "initial"),
@@ -442,24 +442,31 @@ mod tests {
             (5, None, None, 2, "parallel-join"),
             (5, None, None, 0, "parallel-join"),
         ] {
-            let parameters = Parameters {
+            let parameters = MembershipParameters {
                 initial,
                 floor,
                 parallel_join,
-                ..Parameters::default()
+                ..MembershipParameters::default()
             };
-            let said = parameters.cast(&names(nodes)).unwrap_err();
-            assert!(said.starts_with(option), "{said}");
+            let message = parameters.assign_nodes(&names(nodes)).unwrap_err();
+            assert!(message.starts_with(option), "{message}");
         }
     }
 
     #[test]
     fn changes_are_read_by_name() {
-        assert_eq!(Change::parse_list("none").unwrap(), BTreeSet::new());
-        let two = Change::parse_list("force, rejoin").unwrap();
-        assert_eq!(two, BTreeSet::from([Change::Rejoin, Change::Force]));
-        assert!(Change::parse_list("forec").unwrap_err().contains("forec"));
-        for (change, name) in Change::ALL {
+        assert_eq!(AllowedChange::parse_list("none").unwrap(), BTreeSet::new());
+        let two = AllowedChange::parse_list("force, rejoin").unwrap();
+        assert_eq!(
+            two,
+            BTreeSet::from([AllowedChange::Rejoin, AllowedChange::Force])
+        );
+        assert!(
+            AllowedChange::parse_list("forec")
+                .unwrap_err()
+                .contains("forec")
+        );
+        for (change, name) in AllowedChange::ALL {
             assert_eq!(change.to_string(), name);
             assert_eq!(name.parse(), Ok(change));
         }

@@ -38,17 +38,17 @@ pub const PAUSE: Duration = Duration::from_secs(2);
 const LEADS: &str = "leads";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
+enum FinalStep {
     CanaryJoin,
     CanaryRemove {
         force: bool,
     },
-    AskBeforeRetry,
+    ListBeforeRetry,
     RetryUnwiped,
     RetryRemove {
         force: bool,
     },
-    AskWhetherIn,
+    ListAfterRemove,
     /// `last`: a remove succeeded already.
     RetryJoin {
         last: bool,
@@ -59,59 +59,59 @@ enum Step {
     RemovedProbe,
 }
 
-pub struct Probes {
-    steps: VecDeque<(Step, String)>,
+pub struct FinalProbes {
+    steps: VecDeque<(FinalStep, String)>,
     tried: u32,
     not_before_ns: u64,
-    open: bool,
-    look: Duration,
+    in_flight: bool,
+    sample_pause: Duration,
 }
 
-impl Probes {
+impl FinalProbes {
     /// The steps of a run: its canary, members in doubt, removed nodes.
     pub fn new<'a>(
         canary: &str,
         in_doubt: impl IntoIterator<Item = &'a str>,
         removed: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        let mut steps = VecDeque::from([(Step::CanaryJoin, canary.to_owned())]);
+        let mut steps = VecDeque::from([(FinalStep::CanaryJoin, canary.to_owned())]);
         let with = |step| move |name: &'a str| (step, name.to_owned());
         // Probe removed nodes first: retrying members in doubt takes time and may join nodes.
-        steps.extend(removed.into_iter().map(with(Step::RemovedProbe)));
+        steps.extend(removed.into_iter().map(with(FinalStep::RemovedProbe)));
         steps.extend(
             in_doubt
                 .into_iter()
-                .map(with(Step::RetryRemove { force: true })),
+                .map(with(FinalStep::RetryRemove { force: true })),
         );
         Self {
             steps,
             tried: 0,
             not_before_ns: 0,
-            open: false,
-            look: Duration::ZERO,
+            in_flight: false,
+            sample_pause: Duration::ZERO,
         }
     }
 
     /// For these members in doubt, first retries the join without a wipe. The duration is the pause after
     /// such a join, which may have changed the sources, so that they are sampled before the next step.
     #[must_use]
-    pub fn asking_unwiped(mut self, joins: &[&str], look: Duration) -> Self {
-        self.look = look;
+    pub fn with_unwiped_retries(mut self, joins: &[&str], sample_pause: Duration) -> Self {
+        self.sample_pause = sample_pause;
         for (step, member) in &mut self.steps {
-            if matches!(step, Step::RetryRemove { .. }) && joins.contains(&member.as_str()) {
-                *step = Step::AskBeforeRetry;
+            if matches!(step, FinalStep::RetryRemove { .. }) && joins.contains(&member.as_str()) {
+                *step = FinalStep::ListBeforeRetry;
             }
         }
         self
     }
 
-    fn then(&mut self, step: Step, member: &str) {
+    fn then(&mut self, step: FinalStep, member: &str) {
         self.steps.push_front((step, member.to_owned()));
     }
 
-    fn pause(&mut self, length: Duration, event: &Event) {
-        let length_ns = u64::try_from(length.as_nanos()).unwrap_or(u64::MAX);
-        self.not_before_ns = event.time_ns.saturating_add(length_ns);
+    fn pause(&mut self, duration: Duration, event: &Event) {
+        let duration_ns = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+        self.not_before_ns = event.time_ns.saturating_add(duration_ns);
     }
 
     fn ended(&mut self, event: &Event) {
@@ -122,15 +122,15 @@ impl Probes {
         self.tried += 1;
         // An indeterminate join is not retried, since its name may now be taken.
         let again = match step {
-            Step::CanaryJoin | Step::RetryUnwiped | Step::RetryJoin { .. } => {
+            FinalStep::CanaryJoin | FinalStep::RetryUnwiped | FinalStep::RetryJoin { .. } => {
                 event.event_type == EventType::Fail
             }
-            Step::CanaryRemove { .. }
-            | Step::RetryRemove { .. }
-            | Step::RetryRemoveLast { .. }
-            | Step::AskBeforeRetry
-            | Step::AskWhetherIn
-            | Step::RemovedProbe => !ok,
+            FinalStep::CanaryRemove { .. }
+            | FinalStep::RetryRemove { .. }
+            | FinalStep::RetryRemoveLast { .. }
+            | FinalStep::ListBeforeRetry
+            | FinalStep::ListAfterRemove
+            | FinalStep::RemovedProbe => !ok,
         };
         if again && self.tried < TRIES {
             self.pause(PAUSE, event);
@@ -140,8 +140,8 @@ impl Probes {
                 .as_ref()
                 .is_some_and(|error| error.kind == LEADS);
             let next = match step {
-                Step::RetryRemove { .. } => Step::RetryRemove { force: !leads },
-                Step::RetryRemoveLast { .. } => Step::RetryRemoveLast { force: !leads },
+                FinalStep::RetryRemove { .. } => FinalStep::RetryRemove { force: !leads },
+                FinalStep::RetryRemoveLast { .. } => FinalStep::RetryRemoveLast { force: !leads },
                 other => other,
             };
             self.then(next, &member);
@@ -153,39 +153,41 @@ impl Probes {
             names.is_some_and(|names| names.iter().any(|name| name == member.as_str()))
         };
         match (step, event.event_type) {
-            (Step::CanaryJoin, EventType::Ok) => {
-                self.then(Step::CanaryRemove { force: false }, &member);
+            (FinalStep::CanaryJoin, EventType::Ok) => {
+                self.then(FinalStep::CanaryRemove { force: false }, &member);
             }
-            (Step::CanaryJoin, EventType::Info) => {
-                self.then(Step::CanaryRemove { force: true }, &member);
+            (FinalStep::CanaryJoin, EventType::Info) => {
+                self.then(FinalStep::CanaryRemove { force: true }, &member);
             }
-            (Step::AskBeforeRetry, EventType::Ok) if !listed() => {
-                self.then(Step::RetryUnwiped, &member);
+            (FinalStep::ListBeforeRetry, EventType::Ok) if !listed() => {
+                self.then(FinalStep::RetryUnwiped, &member);
             }
-            (Step::AskBeforeRetry, _) => self.then(Step::RetryRemove { force: true }, &member),
-            (Step::RetryUnwiped, _) => {
+            (FinalStep::ListBeforeRetry, _) => {
+                self.then(FinalStep::RetryRemove { force: true }, &member)
+            }
+            (FinalStep::RetryUnwiped, _) => {
                 // A refused join changed nothing.
                 if event.event_type != EventType::Fail {
-                    self.pause(self.look, event);
+                    self.pause(self.sample_pause, event);
                 }
-                self.then(Step::RetryRemove { force: true }, &member);
+                self.then(FinalStep::RetryRemove { force: true }, &member);
             }
-            (Step::RetryRemove { .. }, EventType::Ok) => {
-                self.then(Step::RetryJoin { last: true }, &member);
+            (FinalStep::RetryRemove { .. }, EventType::Ok) => {
+                self.then(FinalStep::RetryJoin { last: true }, &member);
             }
-            (Step::RetryRemove { .. }, _) => self.then(Step::AskWhetherIn, &member),
-            (Step::AskWhetherIn, EventType::Ok) if !listed() => {
-                self.then(Step::RetryJoin { last: false }, &member);
+            (FinalStep::RetryRemove { .. }, _) => self.then(FinalStep::ListAfterRemove, &member),
+            (FinalStep::ListAfterRemove, EventType::Ok) if !listed() => {
+                self.then(FinalStep::RetryJoin { last: false }, &member);
             }
-            (Step::RetryJoin { last: false }, EventType::Ok) => {
-                self.then(Step::RetryRemoveLast { force: true }, &member);
+            (FinalStep::RetryJoin { last: false }, EventType::Ok) => {
+                self.then(FinalStep::RetryRemoveLast { force: true }, &member);
             }
             _ => {}
         }
     }
 }
 
-fn spec(step: Step, member: &str) -> OpSpec {
+fn spec(step: FinalStep, member: &str) -> OpSpec {
     let join = |f: &str| {
         let value = JoinValue {
             member: member.to_owned(),
@@ -201,21 +203,21 @@ fn spec(step: Step, member: &str) -> OpSpec {
         OpSpec::new(f, value)
     };
     match step {
-        Step::CanaryJoin => join(CANARY_JOIN),
-        Step::CanaryRemove { force } => remove(CANARY_REMOVE, force),
-        Step::RetryRemove { force } | Step::RetryRemoveLast { force } => {
+        FinalStep::CanaryJoin => join(CANARY_JOIN),
+        FinalStep::CanaryRemove { force } => remove(CANARY_REMOVE, force),
+        FinalStep::RetryRemove { force } | FinalStep::RetryRemoveLast { force } => {
             remove(RETRY_REMOVE, force)
         }
-        Step::RetryUnwiped => join(RETRY_UNWIPED),
-        Step::RetryJoin { .. } => join(RETRY_JOIN),
-        Step::AskBeforeRetry | Step::AskWhetherIn => OpSpec::new(LIST, Value::Null),
-        Step::RemovedProbe => OpSpec::new(REMOVED_PROBE, json!({ "member": member })),
+        FinalStep::RetryUnwiped => join(RETRY_UNWIPED),
+        FinalStep::RetryJoin { .. } => join(RETRY_JOIN),
+        FinalStep::ListBeforeRetry | FinalStep::ListAfterRemove => OpSpec::new(LIST, Value::Null),
+        FinalStep::RemovedProbe => OpSpec::new(REMOVED_PROBE, json!({ "member": member })),
     }
 }
 
-impl Generator for Probes {
+impl Generator for FinalProbes {
     fn peek(&self, context: &Context<'_>) -> Next {
-        if self.open {
+        if self.in_flight {
             return Next::Pending { until_ns: None };
         }
         let Some((step, member)) = self.steps.front() else {
@@ -230,12 +232,12 @@ impl Generator for Probes {
     }
 
     fn commit(&mut self, _context: &Context<'_>, _op: &Op) {
-        self.open = true;
+        self.in_flight = true;
     }
 
     fn update(&mut self, _context: &Context<'_>, _thread: usize, event: &Event) {
         if event.event_type != EventType::Invoke {
-            self.open = false;
+            self.in_flight = false;
             self.ended(event);
         }
     }
@@ -243,13 +245,13 @@ impl Generator for Probes {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::generator::simulate::{Response, simulate};
+    use harness_core::generator::simulate::{SimulatedResponse, simulate};
 
     use super::*;
 
     /// The operations invoked when each completes as `answer` specifies.
-    fn asked(
-        probes: &mut Probes,
+    fn invoked_operations(
+        probes: &mut FinalProbes,
         mut answer: impl FnMut(&str) -> (EventType, Value),
     ) -> Vec<String> {
         let simulated = simulate(
@@ -258,7 +260,7 @@ mod tests {
             1000,
             &mut |op, _| {
                 let (event_type, value) = answer(&op.f);
-                Response {
+                SimulatedResponse {
                     latency_ns: 1,
                     event_type,
                     value,
@@ -323,9 +325,9 @@ mod tests {
             ),
         ];
         for (what, answer, expected) in table {
-            let mut probes = Probes::new("n5", ["n4"], []);
+            let mut probes = FinalProbes::new("n5", ["n4"], []);
             let mut counts = std::collections::BTreeMap::new();
-            let all = asked(&mut probes, |f| {
+            let all = invoked_operations(&mut probes, |f| {
                 if f.starts_with("canary") {
                     return (Ok, Value::Null);
                 }
@@ -353,8 +355,9 @@ mod tests {
                 &["list ", "retry-unwiped n4", "retry-unwiped n4"],
             ),
         ] {
-            let mut probes = Probes::new("n5", ["n3", "n4"], []).asking_unwiped(&["n4"], PAUSE);
-            let all = asked(&mut probes, |f| match f {
+            let mut probes =
+                FinalProbes::new("n5", ["n3", "n4"], []).with_unwiped_retries(&["n4"], PAUSE);
+            let all = invoked_operations(&mut probes, |f| match f {
                 "list" => (Ok, listed.clone()),
                 "retry-unwiped" => (retried, Value::Null),
                 _ => (Ok, Value::Null),
@@ -371,8 +374,8 @@ mod tests {
 
     #[test]
     fn a_canary_that_cannot_join_is_not_removed_and_removed_nodes_are_asked() {
-        let mut probes = Probes::new("n5", [], ["n2", "n3"]);
-        let all = asked(&mut probes, |f| match f {
+        let mut probes = FinalProbes::new("n5", [], ["n2", "n3"]);
+        let all = invoked_operations(&mut probes, |f| match f {
             CANARY_JOIN => (EventType::Fail, Value::Null),
             _ => (EventType::Ok, Value::Null),
         });
@@ -389,9 +392,9 @@ mod tests {
 
     /// A forced removal of the leader is refused; a graceful one transfers leadership first.
     #[test]
-    fn a_member_in_doubt_that_leads_is_removed_in_order() {
-        let mut probes = Probes::new("n5", ["n2"], []);
-        let fails = |probes: &mut Probes, kind: &str| {
+    fn leader_in_doubt_is_removed_gracefully() {
+        let mut probes = FinalProbes::new("n5", ["n2"], []);
+        let fails = |probes: &mut FinalProbes, kind: &str| {
             probes.ended(&Event {
                 index: 0,
                 time_ns: 0,
@@ -408,10 +411,10 @@ mod tests {
             probes.steps.front().map(|(step, _)| *step)
         };
         for (kind, force) in [(LEADS, false), ("busy", true)] {
-            probes.steps = [(Step::RetryRemove { force: true }, "n2".to_owned())].into();
+            probes.steps = [(FinalStep::RetryRemove { force: true }, "n2".to_owned())].into();
             probes.tried = 0;
             let next = fails(&mut probes, kind);
-            assert_eq!(next, Some(Step::RetryRemove { force }), "{kind}");
+            assert_eq!(next, Some(FinalStep::RetryRemove { force }), "{kind}");
         }
     }
 }

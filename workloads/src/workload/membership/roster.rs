@@ -8,13 +8,13 @@ use harness_core::{
     membership::{
         ChangeKind, Purpose, member_of,
         roster::Roster,
-        standing::{Changes, Status},
+        standing::{Changes, MemberStatus},
     },
 };
 
 /// Names of nodes, each list sorted.
 #[derive(Clone, Debug, Default)]
-pub struct Aftermath {
+pub struct MembersAfterLoad {
     /// Certainly members.
     pub certain: Vec<String>,
     /// Their last change in the load, ignoring failed ones, is `info`; or a change is still in flight.
@@ -25,7 +25,7 @@ pub struct Aftermath {
     pub removed: Vec<String>,
 }
 
-impl Aftermath {
+impl MembersAfterLoad {
     /// # Errors
     /// If the events do not pair up to operations.
     pub fn of(initial: &[String], events: Vec<Event>) -> Result<Self, HistoryError> {
@@ -45,7 +45,7 @@ impl Aftermath {
                 all.in_doubt.push(name());
                 continue;
             }
-            if changes.standing(id, u64::MAX).status == Status::In {
+            if changes.status_at(id, u64::MAX).status == MemberStatus::In {
                 all.certain.push(name());
             }
             // Changes of one member do not overlap, so the last invoked is the last completed.
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     /// Applies sequential operations to a cluster of n1. Each is a name, a member and its completion, if any.
-    fn roster(operations: &[(&str, &str, Option<EventType>)]) -> Aftermath {
+    fn roster(operations: &[(&str, &str, Option<EventType>)]) -> MembersAfterLoad {
         let mut events = Vec::new();
         for (process, (f, member, end)) in operations.iter().enumerate() {
             let event = |event_type, value| Event {
@@ -97,11 +97,11 @@ mod tests {
             events.push(event(EventType::Invoke, json!({ "member": member })));
             events.extend(end.map(|end| event(end, Value::Null)));
         }
-        Aftermath::of(&["n1".to_owned()], events).unwrap()
+        MembersAfterLoad::of(&["n1".to_owned()], events).unwrap()
     }
 
     #[test]
-    fn who_is_in_out_and_in_doubt() {
+    fn nodes_are_classified_by_their_changes() {
         let none: &[&str] = &[];
         for (operations, certain, in_doubt, removed) in [
             (vec![], vec!["n1"], none, none),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_join_is_in_doubt() {
+    fn indeterminate_joins_are_listed() {
         for (operations, joins) in [
             (vec![("join", "n4", Some(Info))], &["n4"][..]),
             // Neither failed operations nor probes resolve the doubt.

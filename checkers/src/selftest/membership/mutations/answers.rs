@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) fn list_forgets(run: &mut Run) -> bool {
+pub(super) fn list_forgets(run: &mut ModelRun) -> bool {
     let list = run
         .events
         .iter_mut()
@@ -15,7 +15,7 @@ pub(super) fn list_forgets(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn token_twice(run: &mut Run) -> bool {
+pub(super) fn token_twice(run: &mut ModelRun) -> bool {
     for event in &mut run.events {
         if matches!(event.value["member"].as_str(), Some("n8" | "n11"))
             && event.value.get("token").is_some()
@@ -26,7 +26,7 @@ pub(super) fn token_twice(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn removed_writes(run: &mut Run) -> bool {
+pub(super) fn removed_writes(run: &mut ModelRun) -> bool {
     let probe = run
         .events
         .iter_mut()
@@ -36,36 +36,36 @@ pub(super) fn removed_writes(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn no_write(run: &mut Run) -> bool {
-    end_otherwise(run, EventType::Fail, "no-leader", |event| {
+pub(super) fn no_write(run: &mut ModelRun) -> bool {
+    change_outcome(run, EventType::Fail, "no-leader", |event| {
         &*event.f == "availability" && event.node.as_deref() == Some("n1")
     })
 }
 
-pub(super) fn not_restored(run: &mut Run) -> bool {
+pub(super) fn not_restored(run: &mut ModelRun) -> bool {
     let recover_ns = run.meta.phases[0].start_ns as u64;
-    end_otherwise(run, EventType::Fail, "no-leader", |event| {
+    change_outcome(run, EventType::Fail, "no-leader", |event| {
         &*event.f == "availability" && event.time_ns < recover_ns
     })
 }
 
-pub(super) fn canary_refused(run: &mut Run) -> bool {
+pub(super) fn canary_refused(run: &mut ModelRun) -> bool {
     erase(run, 11);
     run.events.retain(|event| &*event.f != "canary-remove");
-    end_otherwise(run, EventType::Fail, "refused", |event| {
+    change_outcome(run, EventType::Fail, "refused", |event| {
         &*event.f == "canary-join"
     })
 }
 
-pub(super) fn burnt_name(run: &mut Run) -> bool {
+pub(super) fn burnt_name(run: &mut ModelRun) -> bool {
     erase(run, 10);
-    end_otherwise(run, EventType::Fail, "refused", |event| {
+    change_outcome(run, EventType::Fail, "refused", |event| {
         event.f.starts_with("retry-") && event.value["member"] == "n10"
     })
 }
 
 /// Leaves n10 in some sources from its join until it is wiped and rejoined. A remove does not find it.
-fn not_found(run: &mut Run, which: impl Fn(&View) -> bool) -> bool {
+fn not_found(run: &mut ModelRun, which: impl Fn(&View) -> bool) -> bool {
     let of = |event: &&Event, f: &str| &*event.f == f && event.value["member"] == "n10";
     let begin = |f| {
         let mut all = run.events.iter();
@@ -88,17 +88,17 @@ fn not_found(run: &mut Run, which: impl Fn(&View) -> bool) -> bool {
     })
 }
 
-pub(super) fn half_joined_not_found(run: &mut Run) -> bool {
+pub(super) fn half_joined_not_found(run: &mut ModelRun) -> bool {
     not_found(run, |view| {
         matches!(view.source, Source::Database | Source::Truststore)
     })
 }
 
-pub(super) fn certificate_not_found(run: &mut Run) -> bool {
+pub(super) fn certificate_not_found(run: &mut ModelRun) -> bool {
     not_found(run, |view| view.source == Source::Truststore)
 }
 
-pub(super) fn refused_unwiped(run: &mut Run) -> bool {
+pub(super) fn refused_unwiped(run: &mut ModelRun) -> bool {
     let mut any = false;
     for event in &mut run.events {
         if &*event.f == "retry-unwiped"
@@ -112,14 +112,14 @@ pub(super) fn refused_unwiped(run: &mut Run) -> bool {
     any
 }
 
-pub(super) fn list_hangs(run: &mut Run) -> bool {
+pub(super) fn list_hangs(run: &mut ModelRun) -> bool {
     let last = run
         .events
         .iter()
         .rfind(|event| &*event.f == "list")
         .unwrap()
         .time_ns;
-    end_otherwise(run, EventType::Info, "timeout", |event| {
+    change_outcome(run, EventType::Info, "timeout", |event| {
         &*event.f == "list" && event.time_ns == last
     })
 }

@@ -1,29 +1,29 @@
 //! Mutations that plant one bug each, with the exact set of invariants that must fail.
 
 mod answers;
-mod places;
+mod sources;
 
 use std::collections::BTreeMap;
 
 use harness_core::{
     event::{Event, EventType, OpError},
-    fault::{Intent, LedgerLine, Step, fold},
+    fault::{Intent, LedgerLine, LedgerStep, fold},
     view::{LOG, Member, MemberState, Reading, Role, Source, UnreadKind, View},
 };
 use serde_json::json;
 
 use super::{
-    LOCAL_TRUST, Layout, MS, Profile, RAFT_ONLY, REPLICATED_TRUST, Run, emit::address, name,
+    LOCAL_TRUST, Layout, MS, ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, emit::address, name,
 };
 use answers::*;
-use places::*;
+use sources::*;
 
 pub struct Mutation {
     pub name: &'static str,
     pub layout: Layout,
     pub profile: Profile,
     /// Applies the mutation. Returns false if it does not apply to this run.
-    pub breaks: fn(&mut Run) -> bool,
+    pub breaks: fn(&mut ModelRun) -> bool,
     /// The invariants that must fail, sorted.
     pub fails: &'static [&'static str],
 }
@@ -31,7 +31,7 @@ pub struct Mutation {
 const fn row(
     name: &'static str,
     layout: Layout,
-    breaks: fn(&mut Run) -> bool,
+    breaks: fn(&mut ModelRun) -> bool,
     fails: &'static [&'static str],
 ) -> Mutation {
     Mutation {
@@ -94,7 +94,7 @@ fn is(member: &Member, node: usize) -> bool {
 
 /// Changes the matching views from `from_ns` on. Returns false if there are none.
 pub fn edit(
-    run: &mut Run,
+    run: &mut ModelRun,
     from_ns: u64,
     which: impl Fn(&View) -> bool,
     mut change: impl FnMut(&mut Vec<Member>),
@@ -114,7 +114,7 @@ pub fn edit(
 }
 
 /// Gives the configurations of the last quiet window a new index, as if one more change had been made.
-fn next_index(run: &mut Run) {
+fn next_index(run: &mut ModelRun) {
     for view in &mut run.views {
         if view.start_ns >= run.final_ns
             && let Some(raft) = &mut view.raft
@@ -125,7 +125,7 @@ fn next_index(run: &mut Run) {
     }
 }
 
-fn lose(run: &mut Run, node: usize, which: impl Fn(&View) -> bool) -> bool {
+fn lose(run: &mut ModelRun, node: usize, which: impl Fn(&View) -> bool) -> bool {
     let from = run.final_ns;
     edit(run, from, which, |members| {
         members.retain(|member| !is(member, node))
@@ -134,7 +134,7 @@ fn lose(run: &mut Run, node: usize, which: impl Fn(&View) -> bool) -> bool {
 
 /// Adds the node to the matching views from `from_ns` on, if absent. Returns false if none match.
 pub fn gain(
-    run: &mut Run,
+    run: &mut ModelRun,
     node: usize,
     from_ns: u64,
     state: MemberState,
@@ -165,12 +165,12 @@ pub fn gain(
     any
 }
 
-fn began(run: &Run, node: usize) -> u64 {
+fn began(run: &ModelRun, node: usize) -> u64 {
     run.began[&name(node)]
 }
 
 /// Matches views taken shortly after a membership change, outside any quiet window.
-fn moving(run: &Run) -> impl Fn(&View) -> bool + use<> {
+fn moving(run: &ModelRun) -> impl Fn(&View) -> bool + use<> {
     let ends: Vec<u64> = run
         .events
         .iter()
@@ -187,8 +187,8 @@ fn moving(run: &Run) -> impl Fn(&View) -> bool + use<> {
 }
 
 /// Changes the outcome of the matching `ok` operations. Returns false if there are none.
-pub fn end_otherwise(
-    run: &mut Run,
+pub fn change_outcome(
+    run: &mut ModelRun,
     event_type: EventType,
     kind: &str,
     which: impl Fn(&Event) -> bool,
@@ -208,7 +208,7 @@ pub fn end_otherwise(
 }
 
 /// Removes a member from all views, and drops its own views.
-pub fn erase(run: &mut Run, node: usize) {
+pub fn erase(run: &mut ModelRun, node: usize) {
     for view in &mut run.views {
         if let Reading::Members(members) = &mut view.reading {
             members.retain(|member| !is(member, node));

@@ -2,18 +2,18 @@
 
 use std::path::Path;
 
-use harness_checkers::generate::{Parameters, Plant, Workload};
+use harness_checkers::generate::{GeneratedWorkload, Parameters, Plant};
 use harness_core::{format::Format, seed::Seed, verdict::Verdict};
 use serde_json::json;
 
-use super::Row;
+use super::CheckerBenchmark;
 use crate::{commands::convert, failure::Failure};
 
 /// Number of etcd logs that ship with Porcupine.
 const LOGS: u64 = 102;
 
 /// Parameters without `fail` or `info` outcomes, so that every operation is checked.
-fn certain(workload: Workload, operations: u64, processes: u64, keys: u64) -> Parameters {
+fn all_ok(workload: GeneratedWorkload, operations: u64, processes: u64, keys: u64) -> Parameters {
     Parameters {
         processes,
         keys,
@@ -44,7 +44,7 @@ fn etcd(folder: &Path) -> Result<(), Failure> {
             seed: Seed(seed),
             values: 5,
             info: 0.05,
-            ..certain(Workload::CasRegister, 170, 5, 1)
+            ..all_ok(GeneratedWorkload::CasRegister, 170, 5, 1)
         };
         let path = folder.join(format!("{seed:03}.jsonl"));
         convert::write_generated(&parameters, Format::Ours, &path)?;
@@ -52,13 +52,13 @@ fn etcd(folder: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn one(parameters: &Parameters, folder: &Path) -> Result<(), Failure> {
+fn write_history(parameters: &Parameters, folder: &Path) -> Result<(), Failure> {
     convert::write_generated(parameters, Format::Ours, &folder.join("history.jsonl"))
 }
 
-pub fn rows() -> Vec<Row> {
+pub fn rows() -> Vec<CheckerBenchmark> {
     vec![
-        Row {
+        CheckerBenchmark {
             name: "etcd",
             work: "etcd logs in one sweep (real ones if HARNESS_CORPORA is set: 67, else 102 generated)",
             baseline: "Porcupine 483 ms",
@@ -71,7 +71,7 @@ pub fn rows() -> Vec<Row> {
             verdict: None,
             make: etcd,
         },
-        Row {
+        CheckerBenchmark {
             name: "kv-50",
             work: "kv, 50 clients, valid (2,500 operations on 50 keys: puts, appends, half gets)",
             baseline: "Porcupine 163 ms",
@@ -82,9 +82,11 @@ pub fn rows() -> Vec<Row> {
             options: || json!({"model": "key-value"}),
             witness: None,
             verdict: Some(Verdict::Valid),
-            make: |folder| one(&certain(Workload::KeyValue, 2_500, 50, 50), folder),
+            make: |folder| {
+                write_history(&all_ok(GeneratedWorkload::KeyValue, 2_500, 50, 50), folder)
+            },
         },
-        Row {
+        CheckerBenchmark {
             name: "kv-10-whole",
             work: "kv, 10 clients, no per-key partition, invalid (450 operations on 10 keys, a stale read)",
             baseline: "Porcupine 3.8 s",
@@ -98,12 +100,12 @@ pub fn rows() -> Vec<Row> {
             make: |folder| {
                 let parameters = Parameters {
                     plant: Some(Plant::StaleRead),
-                    ..certain(Workload::KeyValue, 450, 10, 10)
+                    ..all_ok(GeneratedWorkload::KeyValue, 450, 10, 10)
                 };
-                one(&parameters, folder)
+                write_history(&parameters, folder)
             },
         },
-        Row {
+        CheckerBenchmark {
             name: "kv-1m",
             work: "1,000,000 unique-write key-value operations, 1,000 keys, 20 clients",
             baseline: "Porcupine 2.1 s, 641 MB",
@@ -114,9 +116,14 @@ pub fn rows() -> Vec<Row> {
             options: || json!({"model": "register"}),
             witness: None,
             verdict: Some(Verdict::Valid),
-            make: |folder| one(&certain(Workload::Register, 1_000_000, 20, 1_000), folder),
+            make: |folder| {
+                write_history(
+                    &all_ok(GeneratedWorkload::Register, 1_000_000, 20, 1_000),
+                    folder,
+                )
+            },
         },
-        Row {
+        CheckerBenchmark {
             name: "one-key-100k",
             work: "100,000 operations on one key, 10 clients",
             baseline: "Porcupine gives up at 60 s with 14.6 GB",
@@ -127,9 +134,11 @@ pub fn rows() -> Vec<Row> {
             options: || json!({"model": "register"}),
             witness: None,
             verdict: Some(Verdict::Valid),
-            make: |folder| one(&certain(Workload::Register, 100_000, 10, 1), folder),
+            make: |folder| {
+                write_history(&all_ok(GeneratedWorkload::Register, 100_000, 10, 1), folder)
+            },
         },
-        Row {
+        CheckerBenchmark {
             name: "one-key-10m",
             work: "10,000,000 operations on one key, 10 clients",
             baseline: "",
@@ -140,7 +149,12 @@ pub fn rows() -> Vec<Row> {
             options: || json!({"model": "register"}),
             witness: None,
             verdict: Some(Verdict::Valid),
-            make: |folder| one(&certain(Workload::Register, 10_000_000, 10, 1), folder),
+            make: |folder| {
+                write_history(
+                    &all_ok(GeneratedWorkload::Register, 10_000_000, 10, 1),
+                    folder,
+                )
+            },
         },
     ]
 }

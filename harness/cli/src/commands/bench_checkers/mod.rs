@@ -21,7 +21,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::sources;
+use super::results;
 use crate::{
     failure::{Failure, chain},
     terminal,
@@ -32,7 +32,7 @@ const ROW_MEMORY_MIB: u64 = 16 * 1024;
 
 /// One benchmark.
 #[derive(Clone, Copy)]
-pub struct Row {
+pub struct CheckerBenchmark {
     /// Its name on the command line.
     pub name: &'static str,
     /// Description for the table.
@@ -55,7 +55,7 @@ pub struct Row {
     pub make: fn(&Path) -> Result<(), Failure>,
 }
 
-fn rows() -> Vec<Row> {
+fn rows() -> Vec<CheckerBenchmark> {
     let mut rows = linear::rows();
     rows.extend(txn::rows());
     rows
@@ -63,7 +63,7 @@ fn rows() -> Vec<Row> {
 
 /// Measurements of one row.
 #[derive(Debug, Serialize, Deserialize)]
-struct Figures {
+struct BenchMeasurement {
     files: usize,
     bytes: u64,
     time_ms: f64,
@@ -73,7 +73,7 @@ struct Figures {
 }
 
 /// CPU time used so far by all threads of this process.
-fn processor_ms() -> f64 {
+fn cpu_time_ms() -> f64 {
     let taken = clock_gettime(ClockId::ProcessCPUTime);
     taken.tv_sec as f64 * 1e3 + taken.tv_nsec as f64 / 1e6
 }
@@ -96,9 +96,9 @@ pub fn checkers(
             known.join(", ")
         )));
     }
-    let own = tempfile::tempdir()
+    let temporary = tempfile::tempdir()
         .map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
-    let folder = folder.unwrap_or_else(|| own.path().to_owned());
+    let folder = folder.unwrap_or_else(|| temporary.path().to_owned());
     let chosen = rows.iter().filter(|row| {
         if names.is_empty() {
             large || !row.large
@@ -106,21 +106,21 @@ pub fn checkers(
             names.iter().any(|name| name == row.name)
         }
     });
-    let mut told = Vec::new();
+    let mut json_rows = Vec::new();
     if !as_json {
         terminal::print_lines(
             "| work | baseline | budget | measured | CPU | files |\n| --- | --- | --- | --- | --- | --- |",
         );
     }
     for row in chosen {
-        let place = folder.join(row.name);
-        if !place.exists() {
-            std::fs::create_dir_all(&place).map_err(|error| {
+        let row_folder = folder.join(row.name);
+        if !row_folder.exists() {
+            std::fs::create_dir_all(&row_folder).map_err(|error| {
                 Failure::because("cannot create a folder for the histories", &error)
             })?;
-            (row.make)(&place)?;
+            (row.make)(&row_folder)?;
         }
-        let figures = elsewhere(row, &place)?;
+        let figures = measure_in_child(row, &row_folder)?;
         if let Some(expected) = row.verdict
             && figures.verdict != expected
         {
@@ -132,22 +132,22 @@ pub fn checkers(
             )));
         }
         if as_json {
-            told.push(json!({ "row": row.name, "baseline": row.baseline, "time_limit_ms": row.time_ms, "memory_limit_mb": row.memory_mb, "measured": figures }));
+            json_rows.push(json!({ "row": row.name, "baseline": row.baseline, "time_limit_ms": row.time_ms, "memory_limit_mb": row.memory_mb, "measured": figures }));
         } else {
             terminal::print(&line(row, &figures));
         }
-        if place.starts_with(own.path()) {
+        if row_folder.starts_with(temporary.path()) {
             // Free the disk space before the next row.
-            drop(std::fs::remove_dir_all(&place));
+            drop(std::fs::remove_dir_all(&row_folder));
         }
     }
     if as_json {
-        crate::json::print(Value::from(told));
+        crate::json::print(Value::from(json_rows));
     }
     Ok(Exit::Valid)
 }
 
-fn line(row: &Row, figures: &Figures) -> String {
+fn line(row: &CheckerBenchmark, figures: &BenchMeasurement) -> String {
     let limit = row
         .memory_mb
         .map_or_else(String::new, |memory| format!(", {memory:.0} MB"));
@@ -168,12 +168,15 @@ fn line(row: &Row, figures: &Figures) -> String {
 }
 
 /// Measures a row in a child process.
-fn elsewhere(row: &Row, place: &Path) -> Result<Figures, Failure> {
+fn measure_in_child(
+    row: &CheckerBenchmark,
+    row_folder: &Path,
+) -> Result<BenchMeasurement, Failure> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::because("this program cannot be found", &error))?;
     let output = Command::new(program)
         .args(["bench", "checkers", "--row", row.name, "--measure"])
-        .arg(place)
+        .arg(row_folder)
         .stderr(Stdio::inherit())
         .output()
         .map_err(|error| Failure::because("cannot start the benchmark process", &error))?;
@@ -188,23 +191,24 @@ fn elsewhere(row: &Row, place: &Path) -> Result<Figures, Failure> {
 }
 
 /// Measures a row in this process and prints the result as JSON.
-pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
+pub fn measure(names: &[String], row_folder: &Path) -> Result<Exit, Failure> {
     let rows = rows();
     let row = rows
         .iter()
         .find(|row| names.iter().any(|name| name == row.name))
         .ok_or_else(|| Failure::usage("measure: name the row by --row"))?;
-    let unread = |error: &std::io::Error| Failure::because("the histories cannot be read", error);
-    let mut files: Vec<(PathBuf, u64)> = std::fs::read_dir(place)
-        .map_err(|error| unread(&error))?
+    let read_error =
+        |error: &std::io::Error| Failure::because("the histories cannot be read", error);
+    let mut files: Vec<(PathBuf, u64)> = std::fs::read_dir(row_folder)
+        .map_err(|error| read_error(&error))?
         .map(|entry| entry.and_then(|entry| Ok((entry.path(), entry.metadata()?.len()))))
         .collect::<Result<_, _>>()
-        .map_err(|error| unread(&error))?;
+        .map_err(|error| read_error(&error))?;
     files.sort();
-    let limits = sources::limits(ROW_TIMEOUT, ROW_MEMORY_MIB)?;
+    let limits = results::limits(ROW_TIMEOUT, ROW_MEMORY_MIB)?;
     let options = (row.options)();
-    let began = Instant::now();
-    let processor_before_ms = processor_ms();
+    let started = Instant::now();
+    let processor_before_ms = cpu_time_ms();
     let judging = Judging {
         checker: Some(row.checker),
         options,
@@ -214,8 +218,8 @@ pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
         .iter()
         .map(|(path, _)| Ok(judging.file(path, None, false)?.verdict))
         .collect::<Result<Vec<VerdictFile>, Failure>>()?;
-    let time_ms = began.elapsed().as_secs_f64() * 1e3;
-    let processor_ms = processor_ms() - processor_before_ms;
+    let time_ms = started.elapsed().as_secs_f64() * 1e3;
+    let processor_ms = cpu_time_ms() - processor_before_ms;
     let witnesses = judged.iter().flat_map(|file| &file.results);
     let shortest = witnesses
         .flat_map(|result| &result.witnesses)
@@ -227,7 +231,7 @@ pub fn measure(names: &[String], place: &Path) -> Result<Exit, Failure> {
             row.name, row.witness
         )));
     }
-    let figures = Figures {
+    let figures = BenchMeasurement {
         files: files.len(),
         bytes: files.iter().map(|(_, bytes)| bytes).sum(),
         time_ms,

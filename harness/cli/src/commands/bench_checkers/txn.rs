@@ -2,18 +2,18 @@
 
 use std::path::Path;
 
-use harness_checkers::generate::{Parameters, Plant, Workload};
+use harness_checkers::generate::{GeneratedWorkload, Parameters, Plant};
 use harness_core::{format::Format, verdict::Verdict};
 use serde_json::json;
 
-use super::Row;
+use super::CheckerBenchmark;
 use crate::{commands::convert, failure::Failure};
 
 /// Transactions of a row that is not large.
 const TRANSACTIONS: u64 = 1_000_000;
 
 /// Transactions in the history with one giant cycle.
-const ONE_CIRCLE: u64 = 10_000;
+const GIANT_CYCLE_TRANSACTIONS: u64 = 10_000;
 
 /// List-append: 1 to 4 micro-operations, half of them reads, 10 active keys, 32 appends per key, all `ok`.
 fn lists(folder: &Path, transactions: u64, format: Format) -> Result<(), Failure> {
@@ -21,7 +21,7 @@ fn lists(folder: &Path, transactions: u64, format: Format) -> Result<(), Failure
         processes: 20,
         info: 0.0,
         fail: 0.0,
-        ..Parameters::new(Workload::ListAppend, transactions)
+        ..Parameters::new(GeneratedWorkload::ListAppend, transactions)
     };
     convert::write_generated(&parameters, format, &folder.join("history"))
 }
@@ -33,7 +33,7 @@ fn old_snapshots(folder: &Path) -> Result<(), Failure> {
         info: 0.0,
         fail: 0.0,
         plant: Some(Plant::OldSnapshot),
-        ..Parameters::new(Workload::ListAppend, ONE_CIRCLE)
+        ..Parameters::new(GeneratedWorkload::ListAppend, GIANT_CYCLE_TRANSACTIONS)
     };
     convert::write_generated(&parameters, Format::Edn, &folder.join("history"))
 }
@@ -47,13 +47,13 @@ fn registers(folder: &Path) -> Result<(), Failure> {
         fail: 0.0,
         transaction_min: 8,
         transaction_max: 8,
-        ..Parameters::new(Workload::RwRegister, TRANSACTIONS)
+        ..Parameters::new(GeneratedWorkload::RwRegister, TRANSACTIONS)
     };
     convert::write_generated(&parameters, Format::Plume, &folder.join("history"))
 }
 
-pub fn rows() -> Vec<Row> {
-    let lists_row = Row {
+pub fn rows() -> Vec<CheckerBenchmark> {
+    let lists_row = CheckerBenchmark {
         name: "list-append",
         work: "list-append, strict serializable, 1,000,000 transactions, 20 processes, EDN",
         baseline: "Elle: check 94 s, parse 61 s, 10.8 GB",
@@ -66,7 +66,7 @@ pub fn rows() -> Vec<Row> {
         verdict: Some(Verdict::Valid),
         make: |folder| lists(folder, TRANSACTIONS, Format::Edn),
     };
-    let registers_row = Row {
+    let registers_row = CheckerBenchmark {
         name: "read-committed",
         work: "read committed, 1,000,000 transactions, 50 sessions, 1,000 keys",
         baseline: "AWDIT 4.5 s",
@@ -81,21 +81,21 @@ pub fn rows() -> Vec<Row> {
     };
     vec![
         lists_row,
-        Row {
+        CheckerBenchmark {
             name: "list-append-jsonl",
             work: "the same as JSON lines",
             baseline: "",
             make: |folder| lists(folder, TRANSACTIONS, Format::Ours),
             ..lists_row
         },
-        Row {
+        CheckerBenchmark {
             name: "list-append-serializable",
             work: "the same, serializable, EDN",
             baseline: "",
             options: || json!({"model": "serializable"}),
             ..lists_row
         },
-        Row {
+        CheckerBenchmark {
             name: "list-append-10m",
             work: "list-append, strict serializable, 10,000,000 transactions, EDN",
             baseline: "",
@@ -105,7 +105,7 @@ pub fn rows() -> Vec<Row> {
             make: |folder| lists(folder, 10 * TRANSACTIONS, Format::Edn),
             ..lists_row
         },
-        Row {
+        CheckerBenchmark {
             name: "giant-circle",
             work: "10,000 transactions, nearly all on one real-time cycle, strong snapshot isolation, EDN",
             baseline: "Elle times out and says only that there is a cycle",
@@ -118,7 +118,7 @@ pub fn rows() -> Vec<Row> {
             make: old_snapshots,
             ..lists_row
         },
-        Row {
+        CheckerBenchmark {
             name: "giant-circle-serializable",
             work: "the same, serializable",
             baseline: "",
@@ -129,7 +129,7 @@ pub fn rows() -> Vec<Row> {
             ..lists_row
         },
         registers_row,
-        Row {
+        CheckerBenchmark {
             name: "read-atomic",
             work: "read atomic, the same",
             baseline: "AWDIT 10.6 s",
@@ -137,7 +137,7 @@ pub fn rows() -> Vec<Row> {
             options: || json!({"model": "read-atomic"}),
             ..registers_row
         },
-        Row {
+        CheckerBenchmark {
             name: "causal",
             work: "causal, the same",
             baseline: "AWDIT 130 s, 17.8 GB",

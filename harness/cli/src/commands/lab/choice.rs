@@ -6,7 +6,7 @@ use harness_lab::{
     image::{Recipe, Software, Suite},
     inventory,
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec},
-    state::State,
+    state::StateFolder,
 };
 use harness_workloads::systems::catalog;
 
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The lab in the file `lab`; else the running lab if it matches `nodes` and `suite`; else the built-in one.
-fn spec_or_up(
+fn select_spec(
     lab: Option<&Path>,
     nodes: Option<usize>,
     suite: Option<&str>,
@@ -26,24 +26,26 @@ fn spec_or_up(
             inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
         return spec(file, nodes, suite);
     }
-    let record = State::look_from_environment().map(|state| state.read_lab());
+    let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
     let up = match record {
-        Ok(Ok(Some(record))) if is_to_be_used(&record) => Some(record.spec),
+        Ok(Ok(Some(record))) if is_default_lab(&record) => Some(record.spec),
         _ => None,
     };
     match up {
         Some(up) if nodes.is_none() && suite.is_none() => Ok(up),
         up => {
-            let asked = spec(LabSpec::default(), nodes, suite)?;
-            Ok(up.filter(|up| serves(up, &asked)).unwrap_or(asked))
+            let requested = spec(LabSpec::default(), nodes, suite)?;
+            Ok(up
+                .filter(|up| satisfies(up, &requested))
+                .unwrap_or(requested))
         }
     }
 }
 
 /// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
-pub fn spec_to_look_at(lab: Option<&Path>) -> Result<LabSpec, Failure> {
+pub fn spec_to_inspect(lab: Option<&Path>) -> Result<LabSpec, Failure> {
     match lab {
-        None => spec_or_up(None, None, None),
+        None => select_spec(None, None, None),
         Some(file) => inventory::read_without_files(file, catalog())
             .map_err(|error| Failure::usage(chain(&error))),
     }
@@ -51,7 +53,7 @@ pub fn spec_to_look_at(lab: Option<&Path>) -> Result<LabSpec, Failure> {
 
 /// Whether a command without `--lab` uses the recorded lab. An SSH or LXD lab that never came up is skipped,
 /// because its file may be wrong.
-fn is_to_be_used(record: &LabRecord) -> bool {
+fn is_default_lab(record: &LabRecord) -> bool {
     match record.phase {
         LabPhase::Up => true,
         LabPhase::ComingUp => matches!(record.spec, LabSpec::Lxc(_)),
@@ -61,12 +63,12 @@ fn is_to_be_used(record: &LabRecord) -> bool {
 
 /// Whether the running containers have the requested count, suite and systems. Their network and extra
 /// software are ignored, because a run's repeat command specifies neither.
-fn serves(up: &LabSpec, asked: &LabSpec) -> bool {
-    match (up, asked) {
-        (LabSpec::Lxc(up), LabSpec::Lxc(asked)) => {
-            up.nodes == asked.nodes
-                && up.image.suite() == asked.image.suite()
-                && up.image.systems().is_superset(asked.image.systems())
+fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
+    match (up, requested) {
+        (LabSpec::Lxc(up), LabSpec::Lxc(requested)) => {
+            up.nodes == requested.nodes
+                && up.image.suite() == requested.image.suite()
+                && up.image.systems().is_superset(requested.image.systems())
         }
         _ => false,
     }
@@ -74,7 +76,7 @@ fn serves(up: &LabSpec, asked: &LabSpec) -> bool {
 
 /// The chosen lab, with this software added to the image if the harness builds one.
 pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
-    let mut spec = spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    let mut spec = select_spec(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
     if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
         if let Some(suite) = other_suite(choice, image, software) {
             // That suite may lack the other systems of the lab that is up.
@@ -96,7 +98,7 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
 
 /// The chosen lab with the systems of `--with`, and no others, in its image.
 pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
-    let mut spec = spec_or_up(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    let mut spec = select_spec(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
     if with.is_empty() {
         return Ok(spec);
     }
@@ -190,14 +192,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_up_serves_who_asks_for_its_nodes_and_suite() {
-        let asked = |nodes, suite: Suite| {
+    fn a_running_lab_is_reused_if_nodes_and_suite_match() {
+        let requested = |nodes, suite: Suite| {
             spec(LabSpec::default(), Some(nodes), Some(suite.name())).unwrap()
         };
         let both = up(&["dqlite", "lxd"]);
-        assert!(serves(&both, &asked(3, Suite::Trixie)));
-        assert!(!serves(&both, &asked(4, Suite::Trixie)));
-        assert!(!serves(&both, &asked(3, Suite::Bookworm)));
-        assert!(!serves(&up(&["lxd"]), &asked(3, Suite::Trixie)));
+        assert!(satisfies(&both, &requested(3, Suite::Trixie)));
+        assert!(!satisfies(&both, &requested(4, Suite::Trixie)));
+        assert!(!satisfies(&both, &requested(3, Suite::Bookworm)));
+        assert!(!satisfies(&up(&["lxd"]), &requested(3, Suite::Trixie)));
     }
 }

@@ -6,10 +6,10 @@ use harness_core::exit::Exit;
 use harness_lab::{
     lab::{self, Lab, UpOptions},
     provider::LabSpec,
-    state::{RunLock, State},
+    state::{RunLock, StateFolder},
 };
 use harness_run::{
-    cancel::{Cancel, Level},
+    cancel::{Cancel, CancelLevel},
     signals,
 };
 
@@ -17,7 +17,7 @@ use super::{bring_up, failure, lock, open_faults, runtime_block, state, take_dow
 use crate::{failure::Failure, terminal};
 
 /// The message for a signal, by its name and the level that it raised.
-type OnSignal = fn(&str, Level) -> &'static str;
+type OnSignal = fn(&str, CancelLevel) -> &'static str;
 
 pub struct LabRequest<'a> {
     /// Shown to other commands that find the lab locked.
@@ -46,7 +46,7 @@ pub fn interruptible(
 ) -> Result<Exit, Failure> {
     runtime_block(async {
         let cancel = Cancel::new();
-        let report = move |name, level| terminal::say(on_signal(name, level));
+        let report = move |name, level| terminal::eprint(on_signal(name, level));
         let _signals = signals::listen(cancel.clone(), report)
             .map_err(|error| Failure::because("signals cannot be caught", &error))?;
         work(&cancel).await
@@ -56,7 +56,7 @@ pub fn interruptible(
 /// Runs work on a locked, running lab without leftover faults. Call [`super::elevate_for`] first.
 pub fn with_lab(
     request: &LabRequest<'_>,
-    work: impl AsyncFnOnce(&State, &Lab, &Cancel) -> Result<Exit, Failure>,
+    work: impl AsyncFnOnce(&StateFolder, &Lab, &Cancel) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
     interruptible(request.on_signal, async |cancel| {
         let state = state()?;
@@ -74,7 +74,7 @@ pub fn with_lab(
         };
         let up = tokio::select! {
             up = bring_up(&state, &lock, request.spec, &options) => up?,
-            () = cancel.reached(Level::Stop) => return Ok(Exit::Interrupted),
+            () = cancel.reached(CancelLevel::Stop) => return Ok(Exit::Interrupted),
         };
         if request.afterwards == Afterwards::Keep {
             lab::keep(&state, &lock).map_err(|error| failure(&error))?;
@@ -89,11 +89,15 @@ pub fn with_lab(
 }
 
 /// Takes the lab down, unless it is an SSH lab with an unhealed fault.
-async fn down_after_run(state: &State, lock: &RunLock, spec: &LabSpec) -> Result<(), Failure> {
+async fn down_after_run(
+    state: &StateFolder,
+    lock: &RunLock,
+    spec: &LabSpec,
+) -> Result<(), Failure> {
     if matches!(spec, LabSpec::Ssh(_))
-        && let Some(fault) = crate::heal::left_on_lab(state)?
+        && let Some(fault) = crate::heal::unhealed_fault(state)?
     {
-        terminal::say(&format!(
+        terminal::eprint(&format!(
             "harness: the lab stays up, because a fault is left on its machines ({fault}); harness lab heal, then harness lab down"
         ));
         return Ok(());

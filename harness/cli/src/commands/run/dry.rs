@@ -9,25 +9,28 @@ use harness_core::{
     seed::Seed,
 };
 use harness_lab::provider::LabSpec;
-use harness_workloads::options::{Origin, unquoted};
+use harness_workloads::options::{OptionOrigin, unquoted};
 use serde_json::{Value, json};
 
 use super::{
-    Session,
-    offered::{self, NotOffered},
+    RunCommand,
+    offered::{self, UnsupportedFaults},
 };
 use crate::terminal;
 
 /// Longer settings are ignored when the origin column is aligned.
 const WIDTH_MAX: usize = 50;
 
-impl Session {
+impl RunCommand {
     pub(super) fn dry_run(&self, seed: Seed, plan: &Plan) -> Exit {
         let settings = self.settings(seed);
-        let offers = offered::offers(self.spec.as_ref(), &self.faults.lanes);
+        let offers = offered::kernel_support(self.spec.as_ref(), &self.faults.lanes);
         if self.args.json {
-            let not_offered: Vec<Value> =
-                offers.not_offered.iter().map(NotOffered::value).collect();
+            let not_offered: Vec<Value> = offers
+                .not_offered
+                .iter()
+                .map(UnsupportedFaults::value)
+                .collect();
             let all = json!({
                 "config": self.config_json(seed), "settings": settings, "plan": plan, "not_offered": not_offered, "by_relay": offers.by_relay,
             });
@@ -94,7 +97,7 @@ impl Session {
         let origin = values
             .origin("seed")
             .cloned()
-            .unwrap_or(Origin::Implied("drawn".to_owned()));
+            .unwrap_or(OptionOrigin::Implied("drawn".to_owned()));
         values.remove("seed");
         values.add("seed", seed.to_string(), origin);
         match &self.spec {

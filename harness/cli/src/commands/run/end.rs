@@ -14,11 +14,11 @@ use harness_run::{
     store::{RunFolder, StoreError},
 };
 
-use super::Session;
+use super::RunCommand;
 use crate::{
-    commands::sources,
-    failure::{Failure, chain, is_unwritable, make_writable},
-    progress::Bars,
+    commands::results,
+    failure::{Failure, chain, is_unwritable, write_remedy},
+    progress::ProgressDisplay,
     terminal,
 };
 
@@ -31,7 +31,7 @@ pub struct RunEnd {
 
 impl RunEnd {
     /// The merged verdict, and the checkers that returned it.
-    pub fn found(&self) -> Option<(Verdict, Vec<&str>)> {
+    pub fn deciding_checkers(&self) -> Option<(Verdict, Vec<&str>)> {
         let file = self.verdict.as_ref()?;
         let same = file.results.iter();
         let same = same.filter(|result| result.verdict == file.verdict);
@@ -43,25 +43,25 @@ impl RunEnd {
 }
 
 /// The failure to create a run folder: exit 255 for a full or unwritable disk, 254 for a bad path.
-pub fn no_folder(error: &StoreError) -> Failure {
+pub fn folder_failure(error: &StoreError) -> Failure {
     let message = chain(error);
     match error {
         StoreError::Io { source, .. } if is_unwritable(source) => Failure::harness(format!(
             "{message}; {}, or choose another folder with --results DIR",
-            make_writable(error)
+            write_remedy(error)
         )),
         _ => Failure::usage(message),
     }
 }
 
-impl Session {
+impl RunCommand {
     /// Handles a run that ended with an error. After a write error, the partial history is still checked.
     pub(super) async fn failed(
         &self,
         error: &ConductError,
         folder: &RunFolder,
         seed: Seed,
-        bars: &Arc<Bars>,
+        bars: &Arc<ProgressDisplay>,
     ) -> Result<RunEnd, Failure> {
         let message = chain(error);
         match error {
@@ -79,14 +79,17 @@ impl Session {
                 }
                 return Err(Failure::harness(format!(
                     "{message}; {}, or choose another folder with --results DIR, and repeat the run",
-                    make_writable(error)
+                    write_remedy(error)
                 )));
             }
             _ => {}
         }
         let logs = folder.path("logs");
         let message = match logs.is_dir() {
-            true => format!("{message}; logs are in {}", sources::shown(&logs).display()),
+            true => format!(
+                "{message}; logs are in {}",
+                results::display_path(&logs).display()
+            ),
             false => message,
         };
         match error {
@@ -100,7 +103,7 @@ impl Session {
         &self,
         folder: &RunFolder,
         seed: Seed,
-        bars: &Arc<Bars>,
+        bars: &Arc<ProgressDisplay>,
     ) -> Result<RunEnd, Failure> {
         let (folder, bars) = (folder.clone(), Arc::clone(bars));
         let limits = Limits {
@@ -110,23 +113,23 @@ impl Session {
         };
         let as_json = self.args.json;
         tokio::task::spawn_blocking(move || {
-            bars.live("check: running the checkers");
-            let JudgedRun { run, verdict, .. } = sources::judge_run(folder, &Judging::new(limits))?;
-            let kept = sources::with_model(&run, &verdict, |model| {
-                let kept = sources::keep(&run, Some(&verdict), model);
+            bars.set_status("check: running the checkers");
+            let JudgedRun { run, verdict, .. } = results::judge_run(folder, &Judging::new(limits))?;
+            let kept = results::with_model(&run, &verdict, |model| {
+                let kept = results::write_results(&run, Some(&verdict), model);
                 bars.clear();
-                sources::print_results(model, as_json);
+                results::print_results(model, as_json);
                 kept
             });
             for failure in &run.meta.harness_failures {
-                terminal::say(&format!("harness: {failure}"));
+                terminal::eprint(&format!("harness: {failure}"));
             }
             if run.meta.lab_dirty {
-                terminal::say("harness: faults are left on the nodes; harness lab heal");
+                terminal::eprint("harness: faults are left on the nodes; harness lab heal");
             }
-            let mut exit = sources::exit(&run.meta, &verdict);
+            let mut exit = results::exit(&run.meta, &verdict);
             if let Err(failure) = kept {
-                terminal::say(&format!("harness: {failure}"));
+                terminal::eprint(&format!("harness: {failure}"));
                 exit = exit.worst(failure.exit);
             }
             Ok(RunEnd {

@@ -9,51 +9,51 @@ use std::{
 };
 
 use harness_lab::{
-    doctor::{Check, KernelFeature, Status},
+    doctor::{Check, CheckStatus, KernelFeature},
     provider::LabSpec,
 };
-use harness_nemesis::plan::{Lane, WaitsFor};
+use harness_nemesis::plan::{Lane, TriggerSpec};
 use serde_json::{Value, json};
 
 /// Stands for every fault at a crash point.
 const AT_FUNCTION: &str = "@fn=";
 
 /// Faults that are unsupported, or whose support could not be determined.
-pub struct NotOffered {
+pub struct UnsupportedFaults {
     faults: Vec<String>,
     why: Check,
 }
 
 /// Kernel support for the faults of a run.
 #[derive(Default)]
-pub struct Offers {
-    pub not_offered: Vec<NotOffered>,
+pub struct KernelSupport {
+    pub not_offered: Vec<UnsupportedFaults>,
     /// Done by the agent's relay, in user space, because the kernel has no netem.
     pub by_relay: Vec<String>,
 }
 
 /// Probes the kernel features that the lanes need, if the nodes will share this kernel.
-pub fn offers(spec: Option<&LabSpec>, lanes: &[Lane]) -> Offers {
+pub fn kernel_support(spec: Option<&LabSpec>, lanes: &[Lane]) -> KernelSupport {
     if !matches!(spec, Some(LabSpec::Lxc(_))) {
-        return Offers::default();
+        return KernelSupport::default();
     }
     let mut users: BTreeMap<KernelFeature, BTreeSet<&str>> = BTreeMap::new();
     for lane in lanes {
         for feature in lane.kind.needs.kernel {
             users.entry(*feature).or_default().insert(lane.kind.name);
         }
-        if matches!(lane.trigger, Some(WaitsFor::Entry(_))) {
+        if matches!(lane.trigger, Some(TriggerSpec::Entry(_))) {
             for feature in [KernelFeature::Uprobes, KernelFeature::Bpf] {
                 users.entry(feature).or_default().insert(AT_FUNCTION);
             }
         }
     }
-    let mut offers = Offers::default();
+    let mut offers = KernelSupport::default();
     for (feature, faults) in users {
         let faults = faults.into_iter().map(str::to_owned).collect();
         let why = feature.check();
-        if why.status != Status::Pass {
-            offers.not_offered.push(NotOffered { faults, why });
+        if why.status != CheckStatus::Pass {
+            offers.not_offered.push(UnsupportedFaults { faults, why });
         } else if feature.is_relayed() {
             offers.by_relay.extend(faults);
         }
@@ -61,14 +61,14 @@ pub fn offers(spec: Option<&LabSpec>, lanes: &[Lane]) -> Offers {
     offers
 }
 
-impl NotOffered {
+impl UnsupportedFaults {
     /// For `--json`.
     pub fn value(&self) -> Value {
         json!({ "faults": self.faults, "lacking": self.why.name, "reason": self.why.detail, "mend": self.why.mend })
     }
 }
 
-impl fmt::Display for NotOffered {
+impl fmt::Display for UnsupportedFaults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Check {
             name, detail, mend, ..

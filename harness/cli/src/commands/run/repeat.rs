@@ -16,11 +16,11 @@ use harness_lab::{inventory, provider::LabSpec};
 use harness_run::store::{RunFolder, StoreError};
 use harness_workloads::options::Values;
 
-use super::Session;
+use super::RunCommand;
 use crate::options::file::NO_FILE;
 
 /// The copy of a file that an option names.
-struct Input {
+struct CopiedInput {
     option: &'static str,
     /// Precedes the path in the option's value.
     prefix: &'static str,
@@ -28,9 +28,9 @@ struct Input {
     text: String,
 }
 
-impl Session {
-    fn inputs(&self) -> Vec<Input> {
-        let input = |option, prefix, stem: &str, text: &str| Input {
+impl RunCommand {
+    fn inputs(&self) -> Vec<CopiedInput> {
+        let input = |option, prefix, stem: &str, text: &str| CopiedInput {
             option,
             prefix,
             file: format!("{stem}.yaml"),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_built_in_lab_that_was_up_is_told_by_its_nodes_and_suite() {
+    fn a_built_in_lab_is_repeated_by_nodes_and_suite() {
         let line = line(&Values::default(), Some(&trixie()));
         for part in [
             "--seed 0x7",
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lab_of_a_file_is_told_by_its_file() {
+    fn a_lab_file_is_repeated_by_path() {
         let mut chosen = Values::default();
         chosen.set("lab", "lab.yaml");
         let line = line(&chosen, Some(&trixie()));
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_are_named_where_the_folder_is() {
+    fn paths_of_copies_follow_a_moved_folder() {
         let meta = Meta {
             id: "20261218T020739Z-0263".to_owned(),
             repeat: [

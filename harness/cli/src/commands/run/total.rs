@@ -17,29 +17,29 @@ const CHECKERS_MAX: usize = 5;
 const SEEDS_MAX: usize = 50;
 
 /// The summary lines; empty for a single run.
-pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
-    if asked < 2 || ends.is_empty() {
+pub fn lines(ends: &[RunEnd], requested: u32) -> Vec<String> {
+    if requested < 2 || ends.is_empty() {
         return Vec::new();
     }
     let mut parts = Vec::new();
     let mut seeds = Vec::new();
     for verdict in [Verdict::Valid, Verdict::Unknown, Verdict::Invalid] {
         let mut by_checker: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut of = Vec::new();
+        let mut matching_seeds = Vec::new();
         for end in ends {
-            if let Some((found, checkers)) = end.found()
+            if let Some((found, checkers)) = end.deciding_checkers()
                 && found == verdict
             {
-                of.push(end.seed.to_string());
+                matching_seeds.push(end.seed.to_string());
                 for checker in checkers {
                     *by_checker.entry(checker).or_default() += 1;
                 }
             }
         }
-        if of.is_empty() {
+        if matching_seeds.is_empty() {
             continue;
         }
-        let part = format!("{} {}", of.len(), verdict.as_str());
+        let part = format!("{} {}", matching_seeds.len(), verdict.as_str());
         if verdict == Verdict::Valid {
             parts.push(part);
             continue;
@@ -52,12 +52,12 @@ pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
             .map(|(name, count)| format!("{name} {count}"));
         parts.push(format!(
             "{part} ({})",
-            first(checkers.collect(), CHECKERS_MAX, ", ")
+            join_first(checkers.collect(), CHECKERS_MAX, ", ")
         ));
         seeds.push(format!(
             "{}: {}",
             verdict.as_str(),
-            first(of, SEEDS_MAX, " ")
+            join_first(matching_seeds, SEEDS_MAX, " ")
         ));
     }
     let count = |exit: Exit| ends.iter().filter(|end| end.exit == exit).count();
@@ -69,9 +69,9 @@ pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
             parts.push(format!("{} {words}", count(exit)));
         }
     }
-    let runs = match ends.len() == asked as usize {
-        true => format!("{asked} runs"),
-        false => format!("{} of {asked} runs", ends.len()),
+    let runs = match ends.len() == requested as usize {
+        true => format!("{requested} runs"),
+        false => format!("{} of {requested} runs", ends.len()),
     };
     let mut lines = vec![format!("{runs}: {}", parts.join(", "))];
     lines.append(&mut seeds);
@@ -79,7 +79,7 @@ pub fn lines(ends: &[RunEnd], asked: u32) -> Vec<String> {
 }
 
 /// Joins the first `most` items and counts the rest.
-fn first(all: Vec<String>, most: usize, between: &str) -> String {
+fn join_first(all: Vec<String>, most: usize, between: &str) -> String {
     let more = all.len().saturating_sub(most);
     let mut text = all[..all.len() - more].join(between);
     if more > 0 {

@@ -1,16 +1,16 @@
 //! Lines of EDN, and of a log of etcd.
 
-use super::{Lines, NEMESIS, Raw, event_type, piece, unnumbered, value};
+use super::{EventLines, NEMESIS, RawEvent, event_type, piece, uninterned, value};
 use crate::{
-    compact::{Atom, Shape, cursor::Cursor},
+    compact::{Atom, AtomShape, cursor::ByteCursor},
     event::{EventType, OpError},
-    format::{MISMATCH, assemble::op_error, edn::Reader},
+    format::{MISMATCH, assemble::op_error, edn::EdnReader},
 };
 
 const LOG_PREFIX: &[u8] = b"jepsen.util - ";
 
-impl Lines<'_> {
-    pub(super) fn edn(&self, cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
+impl EventLines<'_> {
+    pub(super) fn edn(&self, cursor: &mut ByteCursor<'_>, raw: &mut RawEvent) -> Option<()> {
         cursor.expect(b'{')?;
         let mut key = None;
         let mut error: Option<OpError> = None;
@@ -53,7 +53,7 @@ impl Lines<'_> {
                     let start = cursor.at;
                     if edn_value(cursor, raw).is_none() {
                         cursor.at = start;
-                        raw.shape = Shape::Odd;
+                        raw.shape = AtomShape::Odd;
                         skip_edn(cursor)?;
                     }
                 }
@@ -77,7 +77,7 @@ impl Lines<'_> {
         self.finish(raw, key, error.or(exception))
     }
 
-    pub(super) fn log(&self, cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
+    pub(super) fn log(&self, cursor: &mut ByteCursor<'_>, raw: &mut RawEvent) -> Option<()> {
         let rest = &cursor.bytes[cursor.at..];
         let length = rest
             .iter()
@@ -89,7 +89,7 @@ impl Lines<'_> {
             .windows(LOG_PREFIX.len())
             .position(|window| window == LOG_PREFIX)?;
         let end = cursor.at + length;
-        let mut columns = Cursor {
+        let mut columns = ByteCursor {
             bytes: &cursor.bytes[..end],
             at: cursor.at + prefix + LOG_PREFIX.len(),
         };
@@ -113,7 +113,7 @@ impl Lines<'_> {
             edn_value(&mut columns, raw)?;
         }
         let mut error = None;
-        if raw.shape == Shape::Single
+        if raw.shape == AtomShape::Single
             && let Some(word) = piece(raw.atoms[0])
         {
             error = Some(std::str::from_utf8(word.of(self.bytes)).ok()?.to_owned());
@@ -130,12 +130,12 @@ impl Lines<'_> {
     }
 }
 
-fn edn_atom(cursor: &mut Cursor<'_>) -> Option<Atom> {
+fn edn_atom(cursor: &mut ByteCursor<'_>) -> Option<Atom> {
     match cursor.peek()? {
-        b'"' => unnumbered(cursor.quoted()?),
+        b'"' => uninterned(cursor.quoted()?),
         b':' => {
             cursor.at += 1;
-            unnumbered(cursor.keyword()?)
+            uninterned(cursor.keyword()?)
         }
         b'n' => {
             let nil = cursor.keyword()?;
@@ -145,7 +145,7 @@ fn edn_atom(cursor: &mut Cursor<'_>) -> Option<Atom> {
     }
 }
 
-fn edn_value(cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
+fn edn_value(cursor: &mut ByteCursor<'_>, raw: &mut RawEvent) -> Option<()> {
     value(
         cursor,
         raw,
@@ -159,8 +159,8 @@ fn edn_value(cursor: &mut Cursor<'_>, raw: &mut Raw) -> Option<()> {
 }
 
 /// Consumes any EDN form.
-fn skip_edn(cursor: &mut Cursor<'_>) -> Option<serde_json::Value> {
-    let mut reader = Reader::new(&cursor.bytes[cursor.at..]);
+fn skip_edn(cursor: &mut ByteCursor<'_>) -> Option<serde_json::Value> {
+    let mut reader = EdnReader::new(&cursor.bytes[cursor.at..]);
     let value = reader.next_value().ok()??;
     cursor.at += reader.offset();
     Some(value)

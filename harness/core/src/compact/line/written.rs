@@ -6,17 +6,17 @@
 //! {"index":7,"time_ns":52,"process":3,"node":"n1","type":"invoke","f":"write","value":[4,9]}
 //! ```
 
-use super::{Raw, unnumbered};
+use super::{RawEvent, uninterned};
 use crate::{
-    compact::{Atom, Shape, cursor::Piece},
+    compact::{Atom, AtomShape, cursor::ByteSpan},
     digits::{self, EVERY, HIGH_BITS, first},
     event::EventType,
 };
 
 /// Parses the line at `start`, including its newline.
 #[inline]
-pub(super) fn event(bytes: &[u8], start: usize) -> Option<Raw> {
-    let mut line = Line { bytes, at: start };
+pub(super) fn event(bytes: &[u8], start: usize) -> Option<RawEvent> {
+    let mut line = LineParser { bytes, at: start };
     line.literal(b"{\"index\":")?;
     let index = line.number()?;
     line.literal(b",\"time_ns\":")?;
@@ -41,7 +41,7 @@ pub(super) fn event(bytes: &[u8], start: usize) -> Option<Raw> {
     line.literal(b",\"value\":")?;
     let (shape, atoms) = line.value()?;
     line.literal(b"}\n")?;
-    Some(Raw {
+    Some(RawEvent {
         process,
         index,
         kind,
@@ -55,12 +55,12 @@ pub(super) fn event(bytes: &[u8], start: usize) -> Option<Raw> {
     })
 }
 
-struct Line<'a> {
+struct LineParser<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-impl Line<'_> {
+impl LineParser<'_> {
     #[inline(always)]
     fn literal<const N: usize>(&mut self, text: &[u8; N]) -> Option<()> {
         let rest = self.bytes.get(self.at..)?;
@@ -78,7 +78,7 @@ impl Line<'_> {
 
     /// A quoted string without escapes and control characters.
     #[inline(always)]
-    fn quoted(&mut self) -> Option<Piece> {
+    fn quoted(&mut self) -> Option<ByteSpan> {
         self.literal(b"\"")?;
         let start = self.at;
         loop {
@@ -93,36 +93,36 @@ impl Line<'_> {
         }
         let len = u32::try_from(self.at - start).ok()?;
         self.literal(b"\"")?;
-        Some(Piece { start, len })
+        Some(ByteSpan { start, len })
     }
 
     #[inline(always)]
     fn atom(&mut self) -> Option<Atom> {
         match self.bytes.get(self.at)? {
             b'0'..=b'9' => Atom::integer(i64::try_from(self.number()?).ok()?),
-            b'"' => unnumbered(self.quoted()?),
+            b'"' => uninterned(self.quoted()?),
             _ => self.literal(b"null").map(|()| Atom::NULL),
         }
     }
 
     /// `a`, `[a,b]` or `[a,[b,c]]`.
     #[inline(always)]
-    fn value(&mut self) -> Option<(Shape, [Atom; 3])> {
+    fn value(&mut self) -> Option<(AtomShape, [Atom; 3])> {
         if self.literal(b"[").is_none() {
-            return Some((Shape::Single, [self.atom()?, Atom::NULL, Atom::NULL]));
+            return Some((AtomShape::Single, [self.atom()?, Atom::NULL, Atom::NULL]));
         }
         let first = self.atom()?;
         self.literal(b",")?;
         if self.literal(b"[").is_none() {
             let second = self.atom()?;
             self.literal(b"]")?;
-            return Some((Shape::Pair, [first, second, Atom::NULL]));
+            return Some((AtomShape::Pair, [first, second, Atom::NULL]));
         }
         let second = self.atom()?;
         self.literal(b",")?;
         let third = self.atom()?;
         self.literal(b"]]")?;
-        Some((Shape::Nested, [first, second, third]))
+        Some((AtomShape::Nested, [first, second, third]))
     }
 }
 
@@ -136,22 +136,22 @@ mod tests {
     use rand::Rng;
 
     use super::{
-        super::{Lines, one_line},
+        super::{EventLines, one_line},
         *,
     };
-    use crate::{compact::cursor::Cursor, format::Format, seed::Seed};
+    use crate::{compact::cursor::ByteCursor, format::Format, seed::Seed};
 
     /// Parses a line with the general parser.
-    fn of_any_shape(bytes: &[u8]) -> Option<Raw> {
-        let lines = Lines {
+    fn parse_general(bytes: &[u8]) -> Option<RawEvent> {
+        let lines = EventLines {
             bytes,
             format: Format::Ours,
             observing: &[],
             range: 0..bytes.len(),
             remark: None,
         };
-        let mut raw = Raw::begins(0);
-        let mut cursor = Cursor { bytes, at: 0 };
+        let mut raw = RawEvent::starting_at(0);
+        let mut cursor = ByteCursor { bytes, at: 0 };
         lines.json(&mut cursor, &mut raw, true)?;
         one_line(&cursor, 0)?;
         raw.end = cursor.at + 1;
@@ -184,7 +184,7 @@ mod tests {
     ];
 
     #[test]
-    fn what_is_taken_is_found_by_the_reader_of_any_shape_too() {
+    fn fast_path_agrees_with_general_parser() {
         let (mut whole, mut damaged) = (0, 0);
         for seed in 0..60_000 {
             let mut rng = Seed(seed).stream("written").draw(0);
@@ -245,7 +245,7 @@ mod tests {
             };
             *if harm { &mut damaged } else { &mut whole } += 1;
             let shown = String::from_utf8_lossy(&line);
-            let general = of_any_shape(&line);
+            let general = parse_general(&line);
             assert_eq!(
                 format!("{:?}", Some(taken)),
                 format!("{general:?}"),

@@ -8,8 +8,9 @@
 use std::ops::Range;
 
 use super::{
-    Assembler, Fields, Format, FormatError, Head, Names, Payload, Progress, Syntax, Text, Words,
-    complete, each_event, edn, header_end, ours, stamped, text, usual,
+    Assembler, BorrowedFields, FieldNames, Format, FormatError, Head, NameCache, Payload,
+    ReadProgress, Syntax, ValueText, complete, each_event, edn, header_end, ours, parse_fast,
+    stamped, text,
 };
 use crate::{
     event::{EventType, Process},
@@ -23,13 +24,13 @@ const PARALLEL_FROM_BYTES: usize = 2 * PIECE_BYTES;
 const EVENT_BYTES: usize = 128;
 
 /// A line parsed by the fast path.
-pub struct Usual<'f, 'a> {
-    fields: &'f Fields<'a>,
+pub struct FastPathLine<'f, 'a> {
+    fields: &'f BorrowedFields<'a>,
     event_type: EventType,
-    text: Text<'a>,
+    text: ValueText<'a>,
 }
 
-impl<'a> Usual<'_, 'a> {
+impl<'a> FastPathLine<'_, 'a> {
     /// As [`Head::event_type`].
     #[must_use]
     pub fn event_type(&self) -> EventType {
@@ -45,7 +46,7 @@ impl<'a> Usual<'_, 'a> {
 
     /// The unparsed value.
     #[must_use]
-    pub fn text(&self) -> &Text<'a> {
+    pub fn text(&self) -> &ValueText<'a> {
         &self.text
     }
 }
@@ -54,14 +55,14 @@ impl<'a> Usual<'_, 'a> {
 pub type EachAhead<'e, 'a, S> =
     dyn FnMut(Head, Payload<'a>, Option<&mut S>) -> Result<(), FormatError> + 'e;
 
-struct Made<'a, S> {
+struct ParsedPiece<'a, S> {
     range: Range<usize>,
-    lines: Vec<(Fields<'a>, Text<'a>)>,
+    lines: Vec<(BorrowedFields<'a>, ValueText<'a>)>,
     /// `None` if the fast path rejected a line.
     prepared: Option<S>,
 }
 
-enum Stop {
+enum ReadAheadStop {
     /// The fast path rejected the piece that starts at this offset.
     Unusual(usize),
     Failed(FormatError),
@@ -75,7 +76,7 @@ pub fn each_event_ahead<'a, S: Default + Send>(
     bytes: &'a [u8],
     format: Format,
     threads: usize,
-    prepare: &(dyn Fn(&mut S, &Usual<'_, 'a>) + Sync),
+    prepare: &(dyn Fn(&mut S, &FastPathLine<'_, 'a>) + Sync),
     each: &mut EachAhead<'_, 'a, S>,
     consumed: &mut dyn FnMut(usize),
 ) -> Result<Vec<String>, FormatError> {
@@ -99,8 +100,8 @@ pub fn each_event_ahead<'a, S: Default + Send>(
         Syntax::Edn => 0..bytes.len(),
     };
     let mut assembler = Assembler::default();
-    let mut names = Names::default();
-    let mut progress = Progress::new(consumed);
+    let mut names = NameCache::default();
+    let mut progress = ReadProgress::new(consumed);
     let make = |number| {
         make(
             bytes,
@@ -109,9 +110,9 @@ pub fn each_event_ahead<'a, S: Default + Send>(
             prepare,
         )
     };
-    let take = |made: Made<'a, S>| {
+    let take = |made: ParsedPiece<'a, S>| {
         let Some(mut prepared) = made.prepared else {
-            return Err(Stop::Unusual(made.range.start));
+            return Err(ReadAheadStop::Unusual(made.range.start));
         };
         for (fields, text) in &made.lines {
             let head = match syntax {
@@ -120,16 +121,16 @@ pub fn each_event_ahead<'a, S: Default + Send>(
             };
             // The fast path has already rejected lines with missing fields.
             let Some(head) = head else { continue };
-            each(head, Payload::Text(*text), Some(&mut prepared)).map_err(Stop::Failed)?;
+            each(head, Payload::Text(*text), Some(&mut prepared)).map_err(ReadAheadStop::Failed)?;
         }
         progress.at(made.range.end);
         Ok(())
     };
     let pieces = pieces::count(&range, PIECE_BYTES);
-    let from = match pieces::in_turn(pieces, threads, make, take) {
+    let from = match pieces::map_ordered(pieces, threads, make, take) {
         Ok(()) => bytes.len(),
-        Err(Stop::Unusual(start)) => start,
-        Err(Stop::Failed(error)) => return Err(error),
+        Err(ReadAheadStop::Unusual(start)) => start,
+        Err(ReadAheadStop::Failed(error)) => return Err(error),
     };
     let each = &mut |head, payload| each(head, payload, None);
     match syntax {
@@ -148,14 +149,14 @@ fn make<'a, S: Default>(
     bytes: &'a [u8],
     range: Range<usize>,
     syntax: Syntax,
-    prepare: &(dyn Fn(&mut S, &Usual<'_, 'a>) + Sync),
-) -> Made<'a, S> {
+    prepare: &(dyn Fn(&mut S, &FastPathLine<'_, 'a>) + Sync),
+) -> ParsedPiece<'a, S> {
     let mut lines = Vec::with_capacity(range.len() / EVENT_BYTES);
     let mut prepared = S::default();
     let mut at = range.start;
     while at < range.end {
         let Some((fields, end)) = line(bytes, at, syntax) else {
-            return Made {
+            return ParsedPiece {
                 range,
                 lines: Vec::new(),
                 prepared: None,
@@ -163,13 +164,13 @@ fn make<'a, S: Default>(
         };
         let (Some(text), Some(event_type)) = (text(bytes, &fields, syntax), fields.event_type)
         else {
-            return Made {
+            return ParsedPiece {
                 range,
                 lines: Vec::new(),
                 prepared: None,
             };
         };
-        let usual = Usual {
+        let usual = FastPathLine {
             fields: &fields,
             event_type,
             text,
@@ -178,7 +179,7 @@ fn make<'a, S: Default>(
         lines.push((fields, text));
         at = end;
     }
-    Made {
+    ParsedPiece {
         range,
         lines,
         prepared: Some(prepared),
@@ -186,13 +187,13 @@ fn make<'a, S: Default>(
 }
 
 /// Parses a line with exactly one event on the fast path. Also returns the offset of the next line.
-fn line<'a>(bytes: &'a [u8], start: usize, syntax: Syntax) -> Option<(Fields<'a>, usize)> {
+fn line<'a>(bytes: &'a [u8], start: usize, syntax: Syntax) -> Option<(BorrowedFields<'a>, usize)> {
     let mut cursor = Cursor::new(bytes, start, syntax);
     let words = match syntax {
-        Syntax::Json => Words::Ours,
-        Syntax::Edn => Words::Jepsens,
+        Syntax::Json => FieldNames::Ours,
+        Syntax::Edn => FieldNames::Jepsens,
     };
-    let fields = usual(&mut cursor, words)?;
+    let fields = parse_fast(&mut cursor, words)?;
     let end = cursor.at();
     let stamps = syntax == Syntax::Edn || fields.index.is_some() && fields.time_ns.is_some();
     let full = fields.process.is_some()
@@ -225,10 +226,10 @@ mod tests {
         "{\"index\":0,\"time_ns\":1,\"process\":3,\"type\":\"inv",
     ];
 
-    type Told = (Vec<(Head, String)>, Result<Vec<String>, String>);
+    type CollectedEvents = (Vec<(Head, String)>, Result<Vec<String>, String>);
 
     /// Collects events and remarks, and asserts that each prepared state belongs to its event.
-    fn told(bytes: &[u8], format: Format, threads: usize) -> (Told, usize) {
+    fn collect_events(bytes: &[u8], format: Format, threads: usize) -> (CollectedEvents, usize) {
         let mut events = Vec::new();
         let mut ahead = 0;
         let remarks = each_event_ahead(
@@ -251,22 +252,22 @@ mod tests {
     }
 
     #[test]
-    fn threads_tell_what_one_reader_tells() {
+    fn parallel_read_equals_sequential_read() {
         let header = history::encode_header();
         for (format, head, line) in [(Format::Edn, "", EDN), (Format::Ours, &*header, OURS)] {
             let half = line.repeat(PARALLEL_FROM_BYTES / line.len() + 1);
             let whole = format!("{head}{half}{half}");
             let count = whole.lines().count() - head.lines().count();
-            assert_eq!(told(whole.as_bytes(), format, 2).1, count);
+            assert_eq!(collect_events(whole.as_bytes(), format, 2).1, count);
             let mut texts = vec![whole.clone(), whole.trim_end().to_owned()];
             texts.extend(OTHERS.map(|other| format!("{head}{half}{other}{half}")));
             texts.extend(OTHERS.map(|other| format!("{head}{half}{half}{other}")));
             texts.push(format!("{half}{half}"));
             texts.push(format!("[{half}{half}]"));
             for text in texts {
-                let alone = told(text.as_bytes(), format, 0).0;
+                let alone = collect_events(text.as_bytes(), format, 0).0;
                 for threads in [1, 2, 5] {
-                    let together = told(text.as_bytes(), format, threads).0;
+                    let together = collect_events(text.as_bytes(), format, threads).0;
                     let end = &text[text.len() - 200..];
                     assert!(together == alone, "{threads} threads: …{end}");
                 }

@@ -12,8 +12,8 @@ use crate::{
     format::{
         FormatError,
         cursor::{Cursor, Syntax},
-        edn::Reader,
-        place,
+        edn::EdnReader,
+        line_and_column,
     },
     huge,
 };
@@ -22,21 +22,21 @@ use crate::{
 #[derive(Clone, Debug, PartialEq)]
 pub enum Payload<'a> {
     /// Still as text.
-    Text(Text<'a>),
+    Text(ValueText<'a>),
     /// Already parsed, with the start of its event if known.
-    Value(Value, Option<Text<'a>>),
+    Value(Value, Option<ValueText<'a>>),
 }
 
 /// The input range of one value, not validated yet.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Text<'a> {
+pub struct ValueText<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) start: usize,
     pub(super) end: usize,
     pub(super) syntax: Syntax,
 }
 
-impl<'a> Text<'a> {
+impl<'a> ValueText<'a> {
     /// The input from `start` to its end.
     pub(super) fn at(bytes: &'a [u8], start: usize, syntax: Syntax) -> Self {
         let end = bytes.len();
@@ -68,8 +68,8 @@ impl<'a> Text<'a> {
 
     /// Line and column of the first byte, from 1. Scans all preceding input.
     #[must_use]
-    pub fn place(&self) -> (usize, usize) {
-        place(self.bytes, self.start)
+    pub fn line_and_column(&self) -> (usize, usize) {
+        line_and_column(self.bytes, self.start)
     }
 
     /// Parses the value with the general reader.
@@ -82,11 +82,11 @@ impl<'a> Text<'a> {
             Syntax::Json => {
                 let text = &self.bytes[self.start..self.end];
                 serde_json::from_slice(text)
-                    .map(|value| huge::kept(text, value))
+                    .map(|value| huge::preserve_integers(text, value))
                     .map_err(|error| located(self.start, format!("not a value: {error}")))
             }
             Syntax::Edn => {
-                let mut reader = Reader::starting_at(&self.bytes[..self.end], self.start);
+                let mut reader = EdnReader::starting_at(&self.bytes[..self.end], self.start);
                 let value = reader
                     .next_value()
                     .map_err(|error| error.located(self.bytes))?;
@@ -110,22 +110,22 @@ impl<'a> Text<'a> {
     pub fn check(&self) -> Result<(), FormatError> {
         let text = &self.bytes[self.start..self.end];
         match self.syntax {
-            Syntax::Json if serde_json::from_slice::<Checked>(text).is_ok() => Ok(()),
+            Syntax::Json if serde_json::from_slice::<ValidJson>(text).is_ok() => Ok(()),
             _ => self.value().map(drop),
         }
     }
 }
 
 /// Accepts the same JSON as [`Value`]. `IgnoredAny` also accepts out-of-range numbers and invalid UTF-8.
-struct Checked;
+struct ValidJson;
 
-impl<'de> Deserialize<'de> for Checked {
+impl<'de> Deserialize<'de> for ValidJson {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(Self)
     }
 }
 
-impl<'de> Visitor<'de> for Checked {
+impl<'de> Visitor<'de> for ValidJson {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -11,13 +11,13 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Words {
+pub(super) enum FieldNames {
     Ours,
     Jepsens,
 }
 
 #[derive(Default)]
-pub(super) struct Fields<'a> {
+pub(super) struct BorrowedFields<'a> {
     pub index: Option<u64>,
     pub time_ns: Option<u64>,
     pub process: Option<Process>,
@@ -39,9 +39,12 @@ fn event_type(name: &[u8]) -> Option<EventType> {
 }
 
 /// Parses a map with our field names or Jepsen's. Returns `None` if it needs the general reader.
-pub(super) fn usual<'a>(cursor: &mut Cursor<'a>, words: Words) -> Option<Fields<'a>> {
+pub(super) fn parse_fast<'a>(
+    cursor: &mut Cursor<'a>,
+    words: FieldNames,
+) -> Option<BorrowedFields<'a>> {
     let json = cursor.syntax() == Syntax::Json;
-    let mut fields = Fields::default();
+    let mut fields = BorrowedFields::default();
     let whole = |number: i64| u64::try_from(number).ok();
     cursor.eat(b'{')?;
     let (mut error, mut exception) = (None, None);
@@ -56,7 +59,7 @@ pub(super) fn usual<'a>(cursor: &mut Cursor<'a>, words: Words) -> Option<Fields<
         }
         match (name, words) {
             (b"index", _) => fields.index = Some(whole(cursor.integer()?)?),
-            (b"time_ns", Words::Ours) | (b"time", Words::Jepsens) => {
+            (b"time_ns", FieldNames::Ours) | (b"time", FieldNames::Jepsens) => {
                 fields.time_ns = Some(whole(cursor.integer()?)?);
             }
             (b"process", _) => {
@@ -76,10 +79,10 @@ pub(super) fn usual<'a>(cursor: &mut Cursor<'a>, words: Words) -> Option<Fields<
                 let end = value_end(cursor)?;
                 fields.value = Some((start, end));
             }
-            (b"error", Words::Ours) if fields.error.is_some() => return None,
-            (b"error", Words::Ours) => fields.error = Some(cursor.json::<OpError>()?.into()),
-            (b"error", Words::Jepsens) => error = Some(cursor.value()?),
-            (b"exception", Words::Jepsens) => exception = Some(cursor.value()?),
+            (b"error", FieldNames::Ours) if fields.error.is_some() => return None,
+            (b"error", FieldNames::Ours) => fields.error = Some(cursor.json::<OpError>()?.into()),
+            (b"error", FieldNames::Jepsens) => error = Some(cursor.value()?),
+            (b"exception", FieldNames::Jepsens) => exception = Some(cursor.value()?),
             _ => return None,
         }
     }

@@ -9,7 +9,7 @@
 
 use std::{collections::HashSet, hash::BuildHasherDefault, ops::Range};
 
-use super::{Access, FormatError, Lines, Transaction};
+use super::{Access, FormatError, SessionParser, Transaction};
 use crate::{
     digits,
     fast::FastHasher,
@@ -25,7 +25,7 @@ const LINE_BYTES: usize = 24;
 const LISTED_NUMBERS: u64 = 1 << 28;
 
 /// Consecutive lines of one transaction.
-struct Run {
+struct TransactionLines {
     session: u64,
     /// `None` for aborted lines, each of which counts as a transaction.
     number: Option<u64>,
@@ -34,8 +34,8 @@ struct Run {
     end: usize,
 }
 
-struct Piece {
-    runs: Vec<Run>,
+struct PlumePiece {
+    runs: Vec<TransactionLines>,
     accesses: Vec<Access>,
     /// The error in the line at which parsing stopped.
     error: Option<FormatError>,
@@ -52,21 +52,21 @@ pub(super) fn each_transaction(
 ) -> Result<bool, FormatError> {
     let all = 0..bytes.len();
     let pieces = pieces::count(&all, PIECE_BYTES);
-    let take_apart = |number| {
+    let parse_piece = |number| {
         let range = pieces::piece(bytes, &all, number, PIECE_BYTES);
         let end = range.end;
         (piece(bytes, range), end)
     };
-    let mut joined = Joined {
+    let mut joined = PieceMerger {
         bytes,
         each,
         current: None,
         accesses: Vec::new(),
-        known: Numbers::default(),
+        known: NumberSet::default(),
         torn: false,
     };
     let mut next = CONSUMED_EVERY_BYTES;
-    let take = |(piece, until): (Piece, usize)| -> Result<(), FormatError> {
+    let take = |(piece, until): (PlumePiece, usize)| -> Result<(), FormatError> {
         joined.take(piece)?;
         if until >= next {
             consumed(until);
@@ -75,23 +75,23 @@ pub(super) fn each_transaction(
         Ok(())
     };
     if threads < 2 || bytes.len() < PARALLEL_FROM_BYTES {
-        (0..pieces).map(take_apart).try_for_each(take)?;
+        (0..pieces).map(parse_piece).try_for_each(take)?;
     } else {
-        pieces::in_turn(pieces, threads - 1, take_apart, take)?;
+        pieces::map_ordered(pieces, threads - 1, parse_piece, take)?;
     }
     joined.finish();
     Ok(joined.torn)
 }
 
-fn piece(bytes: &[u8], range: Range<usize>) -> Piece {
+fn piece(bytes: &[u8], range: Range<usize>) -> PlumePiece {
     let lines = range.len() / LINE_BYTES;
-    let mut piece = Piece {
+    let mut piece = PlumePiece {
         runs: Vec::with_capacity(lines / 4),
         accesses: Vec::with_capacity(lines),
         error: None,
         torn: false,
     };
-    let mut lines = Lines::new(&bytes[..range.end], range.start);
+    let mut lines = SessionParser::new(&bytes[..range.end], range.start);
     loop {
         // Try the fast path first; the slow path handles other lines and reports errors.
         while let Some((session, number, access, end)) = usual(lines.bytes, lines.at) {
@@ -141,7 +141,10 @@ fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
 }
 
 /// Returns session, transaction and access.
-fn line(lines: &mut Lines<'_>, first: u8) -> Result<(u64, Option<u64>, Access), FormatError> {
+fn line(
+    lines: &mut SessionParser<'_>,
+    first: u8,
+) -> Result<(u64, Option<u64>, Access), FormatError> {
     let write = match first {
         b'w' => true,
         b'r' => false,
@@ -174,14 +177,14 @@ fn line(lines: &mut Lines<'_>, first: u8) -> Result<(u64, Option<u64>, Access), 
     Ok((session, (!failed).then_some(number), access))
 }
 
-impl Piece {
+impl PlumePiece {
     fn push(&mut self, session: u64, number: Option<u64>, access: Access, end: usize) {
         self.accesses.push(access);
         match self.runs.last_mut() {
             Some(last) if number.is_some() && (last.session, last.number) == (session, number) => {
                 last.accesses += 1;
             }
-            _ => self.runs.push(Run {
+            _ => self.runs.push(TransactionLines {
                 session,
                 number,
                 accesses: 1,
@@ -192,24 +195,24 @@ impl Piece {
 }
 
 /// Merges parsed pieces into transactions.
-struct Joined<'a, 'e> {
+struct PieceMerger<'a, 'e> {
     bytes: &'a [u8],
     each: &'e mut dyn FnMut(Transaction<'_>),
     /// Session and number of the unfinished transaction.
     current: Option<(u64, u64)>,
     accesses: Vec<Access>,
-    known: Numbers,
+    known: NumberSet,
     torn: bool,
 }
 
 /// A set of numbers, most of them small.
 #[derive(Default)]
-struct Numbers {
+struct NumberSet {
     listed: Vec<u64>,
     others: HashSet<u64, BuildHasherDefault<FastHasher>>,
 }
 
-impl Numbers {
+impl NumberSet {
     /// Whether it was not there before.
     fn insert(&mut self, number: u64) -> bool {
         if number >= LISTED_NUMBERS {
@@ -225,11 +228,11 @@ impl Numbers {
     }
 }
 
-impl Joined<'_, '_> {
-    fn take(&mut self, piece: Piece) -> Result<(), FormatError> {
+impl PieceMerger<'_, '_> {
+    fn take(&mut self, piece: PlumePiece) -> Result<(), FormatError> {
         let mut rest = &piece.accesses[..];
         let last = piece.runs.len().saturating_sub(1);
-        for (place, run) in piece.runs.iter().enumerate() {
+        for (index, run) in piece.runs.iter().enumerate() {
             let (own, behind) = rest.split_at(run.accesses);
             rest = behind;
             let this = run.number.map(|number| (run.session, number));
@@ -245,7 +248,7 @@ impl Joined<'_, '_> {
                     ));
                 }
                 // Only the last transaction can continue in the next piece.
-                self.current = this.filter(|_| place == last);
+                self.current = this.filter(|_| index == last);
             }
             if self.current.is_some() {
                 self.accesses.extend_from_slice(own);

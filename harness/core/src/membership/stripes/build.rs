@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Presence, RoleSaid, Stretch, Stripe, Stripes};
+use super::{CombinedRole, Presence, Stripe, Stripes, ValueInterval};
 use crate::{
     membership::{
-        places::{Observations, Said, spares},
+        observations::{CopyContents, Observations, spares},
         roster::{Id, Roster},
         standing::Changes,
     },
@@ -16,7 +16,7 @@ use crate::{
 const NAMED_LIMIT: usize = 6;
 
 /// An event that can change the stripes.
-enum Turn {
+enum StripeEvent {
     /// Index of a reading.
     Reading(usize),
     /// A node starts or stops being a certain member.
@@ -25,7 +25,7 @@ enum Turn {
 
 /// The parts to recompute after the events of one instant.
 #[derive(Default)]
-struct Changed {
+struct DirtyStripes {
     sources: BTreeSet<Source>,
     /// The set of live nodes changed, which affects every source.
     nodes: bool,
@@ -34,12 +34,12 @@ struct Changed {
 }
 
 /// State of the pass over all events.
-struct Sweep<'s, 'a> {
-    seen: &'s Observations<'a>,
+struct StripePass<'s, 'a> {
+    observations: &'s Observations<'a>,
     roster: &'s Roster,
     sources: Vec<Source>,
     /// Indices of copies, in the order of `sources`.
-    places: Vec<Vec<usize>>,
+    copies: Vec<Vec<usize>>,
     /// Whether a source has more than one label.
     labelled: Vec<bool>,
     /// The current reading of each copy.
@@ -53,101 +53,105 @@ struct Sweep<'s, 'a> {
 /// Stripes of these members, up to `until_ns`.
 #[must_use]
 pub fn stripes(
-    seen: &Observations<'_>,
+    observations: &Observations<'_>,
     roster: &Roster,
     changes: &Changes<'_>,
     members: &[Id],
     until_ns: u64,
 ) -> BTreeMap<Id, Stripes> {
-    let sources = seen.sources();
+    let sources = observations.sources();
     let of = |source: Source| {
-        let places = seen.places.iter().enumerate();
-        places
-            .filter(move |(_, place)| place.source == source)
+        let copies = observations.copies.iter().enumerate();
+        copies
+            .filter(move |(_, copy)| copy.source == source)
             .map(|(number, _)| number)
             .collect::<Vec<_>>()
     };
-    let places: Vec<Vec<usize>> = sources.iter().map(|source| of(*source)).collect();
-    let labelled = places
+    let copies: Vec<Vec<usize>> = sources.iter().map(|source| of(*source)).collect();
+    let labelled = copies
         .iter()
-        .map(|places| {
-            let first = places.first().map(|place| seen.places[*place].label);
-            places
+        .map(|copies| {
+            let first = copies.first().map(|copy| observations.copies[*copy].label);
+            copies
                 .iter()
-                .any(|place| Some(seen.places[*place].label) != first)
+                .any(|copy| Some(observations.copies[*copy].label) != first)
         })
         .collect();
-    let mut turns: Vec<(u64, Turn)> = roster
+    let mut events: Vec<(u64, StripeEvent)> = roster
         .ids()
         .flat_map(|id| {
             changes
-                .certain(id)
+                .certain_transitions(id)
                 .into_iter()
-                .map(move |(at_ns, member)| (at_ns, Turn::Counts(id, member)))
+                .map(move |(at_ns, member)| (at_ns, StripeEvent::Counts(id, member)))
         })
         .collect();
-    let readings = seen.readings.iter().enumerate();
-    turns.extend(readings.map(|(number, reading)| (reading.start_ns, Turn::Reading(number))));
-    turns.sort_by_key(|(at_ns, _)| *at_ns);
-    let mut sweep = Sweep {
-        seen,
+    let readings = observations.readings.iter().enumerate();
+    events
+        .extend(readings.map(|(number, reading)| (reading.start_ns, StripeEvent::Reading(number))));
+    events.sort_by_key(|(at_ns, _)| *at_ns);
+    let mut pass = StripePass {
+        observations,
         roster,
-        places,
+        copies,
         labelled,
-        now: vec![None; seen.places.len()],
+        now: vec![None; observations.copies.len()],
         counts: vec![None; roster.ids().end],
         spares: BTreeSet::new(),
         sources,
     };
-    let mut pens: Vec<Pen> = members
+    let mut builders: Vec<StripeBuilder> = members
         .iter()
-        .map(|member| Pen {
+        .map(|member| StripeBuilder {
             invoked_ns: changes
                 .of(*member)
                 .map(|change| change.operation.invoked_ns)
                 .collect(),
-            stripes: vec![Vec::new(); sweep.sources.len()],
+            stripes: vec![Vec::new(); pass.sources.len()],
             roles: Vec::new(),
         })
         .collect();
-    let first_ns = seen.readings.first().map_or(0, |reading| reading.start_ns);
-    let mut turns = turns
+    let first_ns = observations
+        .readings
+        .first()
+        .map_or(0, |reading| reading.start_ns);
+    let mut events = events
         .into_iter()
         .take_while(|(at_ns, _)| *at_ns < until_ns)
         .peekable();
-    while let Some((at_ns, turn)) = turns.next() {
+    while let Some((at_ns, event)) = events.next() {
         // Apply all events of one instant before updating the stripes.
-        let mut changed = Changed::default();
-        sweep.apply(at_ns, turn, &mut changed);
-        while let Some((_, turn)) = turns.next_if(|(next_ns, _)| *next_ns == at_ns) {
-            sweep.apply(at_ns, turn, &mut changed);
+        let mut changed = DirtyStripes::default();
+        pass.apply(at_ns, event, &mut changed);
+        while let Some((_, event)) = events.next_if(|(next_ns, _)| *next_ns == at_ns) {
+            pass.apply(at_ns, event, &mut changed);
         }
         if changed.nodes || changed.sources.contains(&Source::Raft) {
-            sweep.spares = sweep.spares_now();
+            pass.spares = pass.spares_now();
         }
         if at_ns < first_ns {
             continue;
         }
-        for (member, pen) in members.iter().zip(&mut pens) {
-            sweep.draw(*member, pen, at_ns, &changed);
+        for (member, builder) in members.iter().zip(&mut builders) {
+            pass.draw(*member, builder, at_ns, &changed);
         }
     }
     members
         .iter()
-        .zip(pens)
-        .map(|(member, pen)| (*member, sweep.done(pen, until_ns)))
+        .zip(builders)
+        .map(|(member, builder)| (*member, pass.finish(builder, until_ns)))
         .collect()
 }
 
 /// The unfinished stripes of one member.
-struct Pen {
+struct StripeBuilder {
     /// When joins and removes of it were invoked.
     invoked_ns: Vec<u64>,
-    stripes: Vec<Vec<Stretch<Presence>>>,
-    roles: Vec<Stretch<RoleSaid>>,
+    stripes: Vec<Vec<ValueInterval<Presence>>>,
+    roles: Vec<ValueInterval<CombinedRole>>,
 }
 
-impl Pen {
+impl StripeBuilder {
     /// The start time for a change that a sample shows. If an operation on the member started during the
     /// sample, it may be the cause, so the change is not dated before it.
     fn start_ns(&self, at_ns: u64, read_ns: u64) -> u64 {
@@ -160,20 +164,20 @@ impl Pen {
     }
 }
 
-impl<'a> Sweep<'_, 'a> {
-    fn apply(&mut self, at_ns: u64, turn: Turn, changed: &mut Changed) {
-        match turn {
-            Turn::Reading(number) => {
-                let reading = &self.seen.readings[number];
-                self.now[reading.place] = Some(number);
+impl<'a> StripePass<'_, 'a> {
+    fn apply(&mut self, at_ns: u64, event: StripeEvent, changed: &mut DirtyStripes) {
+        match event {
+            StripeEvent::Reading(number) => {
+                let reading = &self.observations.readings[number];
+                self.now[reading.copy] = Some(number);
                 changed
                     .sources
-                    .insert(self.seen.places[reading.place].source);
-                if reading.said.members().is_some() {
+                    .insert(self.observations.copies[reading.copy].source);
+                if reading.contents.members().is_some() {
                     changed.read_ns = changed.read_ns.max(reading.read_ns);
                 }
             }
-            Turn::Counts(node, counts) => {
+            StripeEvent::Counts(node, counts) => {
                 self.counts[node] = counts.then_some(at_ns);
                 changed.nodes = true;
             }
@@ -185,59 +189,59 @@ impl<'a> Sweep<'_, 'a> {
             .sources
             .iter()
             .position(|source| *source == Source::Raft);
-        let places = raft.map_or(&[] as &[usize], |raft| &self.places[raft]);
-        spares(places.iter().filter_map(|place| self.live(*place)))
+        let copies = raft.map_or(&[] as &[usize], |raft| &self.copies[raft]);
+        spares(copies.iter().filter_map(|copy| self.live(*copy)))
     }
 
     /// The node and current contents of a copy, if the node is live.
-    fn live(&self, place: usize) -> Option<(Id, &Said<'a>)> {
-        let node = self.seen.places[place].node?;
+    fn live(&self, copy: usize) -> Option<(Id, &CopyContents<'a>)> {
+        let node = self.observations.copies[copy].node?;
         let since_ns = self.counts[node]?;
-        let reading = &self.seen.readings[self.now[place]?];
-        let counts = reading.start_ns >= since_ns && reading.said != Said::Stopped;
-        counts.then_some((node, &reading.said))
+        let reading = &self.observations.readings[self.now[copy]?];
+        let counts = reading.start_ns >= since_ns && reading.contents != CopyContents::Stopped;
+        counts.then_some((node, &reading.contents))
     }
 
-    fn draw(&self, member: Id, pen: &mut Pen, at_ns: u64, changed: &Changed) {
-        let at_ns = pen.start_ns(at_ns, changed.read_ns);
+    fn draw(&self, member: Id, builder: &mut StripeBuilder, at_ns: u64, changed: &DirtyStripes) {
+        let at_ns = builder.start_ns(at_ns, changed.read_ns);
         let mut roles = changed.nodes;
         for (number, source) in self.sources.iter().enumerate() {
             if changed.nodes || changed.sources.contains(source) {
-                let (held, words) = self.held(number, member);
-                put(&mut pen.stripes[number], at_ns, held, words);
+                let (presence, words) = self.presence(number, member);
+                set_from(&mut builder.stripes[number], at_ns, presence, words);
                 roles |= *source != Source::Cache;
             }
         }
         if roles {
-            put(&mut pen.roles, at_ns, self.role(member), None);
+            set_from(&mut builder.roles, at_ns, self.role(member), None);
         }
     }
 
-    fn held(&self, source: usize, member: Id) -> (Presence, Option<String>) {
-        let (mut said_of, mut unread) = (Vec::new(), Vec::new());
-        for place in &self.places[source] {
-            let Some((node, said)) = self.live(*place) else {
+    fn presence(&self, source: usize, member: Id) -> (Presence, Option<String>) {
+        let (mut listings, mut unread) = (Vec::new(), Vec::new());
+        for copy in &self.copies[source] {
+            let Some((node, contents)) = self.live(*copy) else {
                 continue;
             };
             if self.sources[source] == Source::Raft && self.spares.contains(&node) {
                 continue;
             }
-            match said.lists(member) {
-                Some(lists) => said_of.push((node, *place, lists)),
-                None => unread.push((node, *place)),
+            match contents.lists(member) {
+                Some(lists) => listings.push((node, *copy, lists)),
+                None => unread.push((node, *copy)),
             }
         }
-        self.drop_outdated(&mut said_of);
+        self.drop_outdated(&mut listings);
         let listing = |wanted: bool| -> Vec<(Id, usize)> {
-            let such = said_of.iter().filter(|(.., lists)| *lists == wanted);
-            such.map(|(node, place, _)| (*node, *place)).collect()
+            let such = listings.iter().filter(|(.., lists)| *lists == wanted);
+            such.map(|(node, copy, _)| (*node, *copy)).collect()
         };
         let (inside, outside) = (listing(true), listing(false));
-        let pending = inside.iter().any(|(_, place)| {
-            let said = self.live(*place);
-            said.is_some_and(|(_, said)| is_pending(said, member))
+        let pending = inside.iter().any(|(_, copy)| {
+            let contents = self.live(*copy);
+            contents.is_some_and(|(_, contents)| is_pending(contents, member))
         });
-        let names = |places: &[(Id, usize)]| self.names(source, places);
+        let names = |copies: &[(Id, usize)]| self.names(source, copies);
         match (inside.is_empty(), outside.is_empty(), unread.is_empty()) {
             (false, false, _) => {
                 let words = format!(
@@ -265,14 +269,14 @@ impl<'a> Sweep<'_, 'a> {
     }
 
     /// Drops readings that a newer reading of another copy on the same node contradicts.
-    fn drop_outdated<T: PartialEq + Copy>(&self, said: &mut Vec<(Id, usize, T)>) {
-        if said.iter().all(|(.., what)| *what == said[0].2) {
+    fn drop_outdated<T: PartialEq + Copy>(&self, contents: &mut Vec<(Id, usize, T)>) {
+        if contents.iter().all(|(.., what)| *what == contents[0].2) {
             return;
         }
-        let reading = |place: usize| Some(&self.seen.readings[self.now[place]?]);
-        let all = said.clone();
-        said.retain(|(node, place, what)| {
-            let until_ns = reading(*place).map_or(0, |reading| reading.until_ns);
+        let reading = |copy: usize| Some(&self.observations.readings[self.now[copy]?]);
+        let all = contents.clone();
+        contents.retain(|(node, copy, what)| {
+            let until_ns = reading(*copy).map_or(0, |reading| reading.until_ns);
             !all.iter().any(|(other, newer, otherwise)| {
                 other == node
                     && otherwise != what
@@ -282,105 +286,115 @@ impl<'a> Sweep<'_, 'a> {
     }
 
     /// `n1, n3 (list)`.
-    fn names(&self, source: usize, places: &[(Id, usize)]) -> String {
-        let name = |(node, place): &(Id, usize)| {
+    fn names(&self, source: usize, copies: &[(Id, usize)]) -> String {
+        let name = |(node, copy): &(Id, usize)| {
             let name = self.roster.name(*node);
-            match self.seen.places[*place].label {
+            match self.observations.copies[*copy].label {
                 Some(label) if self.labelled[source] => format!("{name} ({label})"),
                 _ => name.to_owned(),
             }
         };
-        let mut names: Vec<String> = places.iter().take(NAMED_LIMIT).map(name).collect();
-        if places.len() > NAMED_LIMIT {
-            names.push(format!("{} more", places.len() - NAMED_LIMIT));
+        let mut names: Vec<String> = copies.iter().take(NAMED_LIMIT).map(name).collect();
+        if copies.len() > NAMED_LIMIT {
+            names.push(format!("{} more", copies.len() - NAMED_LIMIT));
         }
         names.join(", ")
     }
 
-    fn role(&self, member: Id) -> RoleSaid {
+    fn role(&self, member: Id) -> CombinedRole {
         let mut is_let_in = false;
         let mut roles: Vec<(Id, usize, Role)> = Vec::new();
         for (number, source) in self.sources.iter().enumerate() {
             if *source == Source::Cache {
                 continue;
             }
-            for place in &self.places[number] {
-                let Some((node, said)) = self.live(*place) else {
+            for copy in &self.copies[number] {
+                let Some((node, contents)) = self.live(*copy) else {
                     continue;
                 };
                 if *source == Source::Raft && self.spares.contains(&node) {
                     continue;
                 }
-                is_let_in |= is_pending(said, member);
-                let given = said.entries(member).filter_map(|entry| entry.role);
-                roles.extend(given.map(|role| (node, *place, role)));
+                is_let_in |= is_pending(contents, member);
+                let given = contents.entries(member).filter_map(|entry| entry.role);
+                roles.extend(given.map(|role| (node, *copy, role)));
             }
         }
         self.drop_outdated(&mut roles);
         match roles.first() {
-            Some((.., first)) if roles.iter().any(|(.., role)| role != first) => RoleSaid::Differ,
-            _ if is_let_in => RoleSaid::Pending,
-            Some((.., first)) => RoleSaid::Role(*first),
-            None => RoleSaid::None,
+            Some((.., first)) if roles.iter().any(|(.., role)| role != first) => {
+                CombinedRole::Differ
+            }
+            _ if is_let_in => CombinedRole::Pending,
+            Some((.., first)) => CombinedRole::Role(*first),
+            None => CombinedRole::None,
         }
     }
 
-    fn done(&self, mut pen: Pen, until_ns: u64) -> Stripes {
+    fn finish(&self, mut builder: StripeBuilder, until_ns: u64) -> Stripes {
         let sources = self
             .sources
             .iter()
-            .zip(&mut pen.stripes)
-            .map(|(source, stretches)| {
-                close(stretches, until_ns);
+            .zip(&mut builder.stripes)
+            .map(|(source, intervals)| {
+                close(intervals, until_ns);
                 Stripe {
                     source: *source,
-                    stretches: std::mem::take(stretches),
+                    intervals: std::mem::take(intervals),
                 }
             })
             .collect();
-        close(&mut pen.roles, until_ns);
-        pen.roles.retain(|stretch| stretch.what != RoleSaid::None);
+        close(&mut builder.roles, until_ns);
+        builder
+            .roles
+            .retain(|stretch| stretch.value != CombinedRole::None);
         Stripes {
             sources,
-            roles: pen.roles,
+            roles: builder.roles,
         }
     }
 }
 
-fn is_pending(said: &Said<'_>, member: Id) -> bool {
-    said.entries(member)
+fn is_pending(contents: &CopyContents<'_>, member: Id) -> bool {
+    contents
+        .entries(member)
         .any(|entry| entry.state == Some(MemberState::Pending))
 }
 
 /// Sets the value from `at_ns` on. Equal neighbours merge; the last value for an instant wins.
-fn put<T: PartialEq>(stretches: &mut Vec<Stretch<T>>, at_ns: u64, what: T, words: Option<String>) {
+fn set_from<T: PartialEq>(
+    intervals: &mut Vec<ValueInterval<T>>,
+    at_ns: u64,
+    what: T,
+    words: Option<String>,
+) {
     let mut at_ns = at_ns;
-    if let Some(last) = stretches.last() {
-        if last.what == what && last.words == words {
+    if let Some(last) = intervals.last() {
+        if last.value == what && last.detail == words {
             return;
         }
         if last.from_ns >= at_ns {
             at_ns = last.from_ns;
-            stretches.pop();
-            return put(stretches, at_ns, what, words);
+            intervals.pop();
+            return set_from(intervals, at_ns, what, words);
         }
     }
-    if let Some(last) = stretches.last_mut() {
+    if let Some(last) = intervals.last_mut() {
         last.to_ns = at_ns;
     }
-    stretches.push(Stretch {
+    intervals.push(ValueInterval {
         from_ns: at_ns,
         to_ns: at_ns,
-        what,
-        words,
+        value: what,
+        detail: words,
     });
 }
 
-fn close<T>(stretches: &mut [Stretch<T>], until_ns: u64) {
-    for number in 1..stretches.len() {
-        stretches[number - 1].to_ns = stretches[number].from_ns;
+fn close<T>(intervals: &mut [ValueInterval<T>], until_ns: u64) {
+    for number in 1..intervals.len() {
+        intervals[number - 1].to_ns = intervals[number].from_ns;
     }
-    if let Some(last) = stretches.last_mut() {
+    if let Some(last) = intervals.last_mut() {
         last.to_ns = until_ns.max(last.from_ns);
     }
 }
@@ -394,15 +408,15 @@ mod tests {
     };
 
     #[test]
-    fn equal_neighbours_are_one_stretch_and_the_last_word_at_a_moment_counts() {
-        let mut stretches = Vec::new();
-        put(&mut stretches, 5, Presence::Nowhere, None);
-        put(&mut stretches, 7, Presence::Nowhere, None);
-        put(&mut stretches, 9, Presence::Differ, None);
-        put(&mut stretches, 9, Presence::Everywhere, None);
-        close(&mut stretches, 20);
+    fn equal_neighbours_merge_and_the_last_value_wins() {
+        let mut intervals = Vec::new();
+        set_from(&mut intervals, 5, Presence::Nowhere, None);
+        set_from(&mut intervals, 7, Presence::Nowhere, None);
+        set_from(&mut intervals, 9, Presence::Differ, None);
+        set_from(&mut intervals, 9, Presence::Everywhere, None);
+        close(&mut intervals, 20);
         assert_eq!(
-            stretches,
+            intervals,
             [
                 stretch(5, 9, Presence::Nowhere),
                 stretch(9, 20, Presence::Everywhere)
@@ -412,7 +426,7 @@ mod tests {
 
     /// The data folder is read every few samples only.
     #[test]
-    fn a_place_that_was_not_read_again_yet_contradicts_nobody() {
+    fn a_stale_copy_is_not_a_disagreement() {
         let member = |raft_id| Member {
             name: Some(format!("n{raft_id}")),
             role: Some(Role::Voter),
@@ -432,12 +446,12 @@ mod tests {
             let mut roster = Roster::new([("n1", ""), ("n2", "")], [], &[]);
             let first = ["n1".to_owned()];
             let changes = Changes::new(&[], Some(&first), &roster, views);
-            let seen = Observations::new(views, u64::MAX, &mut roster, &changes);
-            let drawn = stripes(&seen, &roster, &changes, &[1], 100);
-            let stretches = &drawn[&1].sources[0].stretches;
-            stretches
+            let observations = Observations::new(views, u64::MAX, &mut roster, &changes);
+            let drawn = stripes(&observations, &roster, &changes, &[1], 100);
+            let intervals = &drawn[&1].sources[0].intervals;
+            intervals
                 .iter()
-                .map(|stretch| (stretch.from_ns, stretch.what))
+                .map(|stretch| (stretch.from_ns, stretch.value))
                 .collect()
         };
         let (both, one): (&[u64], &[u64]) = (&[1, 2], &[1]);
@@ -462,13 +476,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sample_shows_does_not_begin_before_the_operation_that_began_during_it() {
-        let pen = Pen {
+    fn a_change_is_not_dated_before_its_operation() {
+        let builder = StripeBuilder {
             invoked_ns: vec![3, 14, 40],
             stripes: Vec::new(),
             roles: Vec::new(),
         };
-        assert_eq!(pen.start_ns(10, 20), 14);
-        assert_eq!(pen.start_ns(20, 30), 20);
+        assert_eq!(builder.start_ns(10, 20), 14);
+        assert_eq!(builder.start_ns(20, 30), 20);
     }
 }

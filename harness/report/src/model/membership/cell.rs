@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
-    membership::places::{Place, Said, SaidFrom},
+    membership::observations::{CopyContents, ReadingRun, SourceCopy},
     view::{Member, MemberState, Source},
 };
 
-use super::roster::{Id, Roster};
+use super::roster::{Id, MemberNames};
 use crate::{number, text};
 
 /// Characters of a fingerprint that are shown.
-const PRINT_CHARS: usize = 8;
+const FINGERPRINT_CHARS: usize = 8;
 /// Characters of an address that are shown.
 const ADDRESS_CHARS: usize = 60;
 /// Characters of a source's label that are shown.
@@ -21,7 +21,7 @@ pub(super) const MESSAGE_CHARS: usize = 200;
 
 /// The state of a column's node. Only live nodes are compared; the others are only shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NodeState {
+pub enum ColumnState {
     /// A running member.
     Live,
     /// A member that is not running.
@@ -35,24 +35,24 @@ pub enum NodeState {
 }
 
 /// A displayed copy and its last reading.
-pub(super) struct Last<'s, 'a> {
-    pub place: &'s Place<'a>,
+pub(super) struct LastReading<'s, 'a> {
+    pub copy: &'s SourceCopy<'a>,
     pub node: Id,
     /// When it was last read.
     pub read_ns: u64,
-    pub reading: &'s SaidFrom<'a>,
-    pub state: NodeState,
+    pub reading: &'s ReadingRun<'a>,
+    pub state: ColumnState,
 }
 
-pub(super) fn place_name(place: &Place<'_>) -> String {
-    match place.label {
-        Some(label) => format!("{} ({})", place.source, text::clip(label, LABEL_CHARS)),
-        None => place.source.to_string(),
+pub(super) fn copy_name(copy: &SourceCopy<'_>) -> String {
+    match copy.label {
+        Some(label) => format!("{} ({})", copy.source, text::clip(label, LABEL_CHARS)),
+        None => copy.source.to_string(),
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum CellKind {
     /// The copy lists the member.
     In,
     /// It does not.
@@ -65,8 +65,8 @@ pub enum Kind {
 
 /// One member in one copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cell {
-    pub kind: Kind,
+pub struct MatrixCell {
+    pub kind: CellKind,
     /// The deviation in a word or two; empty if there is none.
     pub differs: String,
     /// Tooltip: `raft of n2 at 119.20 s: voter, raft id 2`.
@@ -81,18 +81,18 @@ pub struct Cell {
     pub why: &'static str,
 }
 
-impl Cell {
+impl MatrixCell {
     /// Whether both cells look the same, apart from the tooltip.
-    pub(super) fn says(&self, other: &Self) -> bool {
-        let said = |cell: &Self| (cell.kind, cell.differs.clone(), cell.counts, cell.why);
-        said(self) == said(other)
+    pub(super) fn looks_like(&self, other: &Self) -> bool {
+        let values = |cell: &Self| (cell.kind, cell.differs.clone(), cell.counts, cell.why);
+        values(self) == values(other)
     }
 }
 
 /// The most frequent value; the smallest in a tie.
-pub(super) fn most<T: Ord + Clone>(said: impl Iterator<Item = T>) -> Option<T> {
+pub(super) fn most_frequent<T: Ord + Clone>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut counts: BTreeMap<T, usize> = BTreeMap::new();
-    for one in said {
+    for one in values {
         *counts.entry(one).or_default() += 1;
     }
     let best = counts.values().copied().max()?;
@@ -103,61 +103,68 @@ pub(super) fn most<T: Ord + Clone>(said: impl Iterator<Item = T>) -> Option<T> {
 }
 
 /// The state that a row's cells are compared with.
-pub(super) struct Expected {
+pub(super) struct ExpectedEntry {
     pub inside: bool,
     pub member: Member,
 }
 
-pub(super) fn short_print(print: &str) -> String {
-    text::one_line(print).chars().take(PRINT_CHARS).collect()
+pub(super) fn short_fingerprint(print: &str) -> String {
+    text::one_line(print)
+        .chars()
+        .take(FINGERPRINT_CHARS)
+        .collect()
 }
 
 pub(super) fn cell(
     id: Id,
-    last: &Last<'_, '_>,
-    roster: &Roster,
-    expected: &Expected,
+    last: &LastReading<'_, '_>,
+    roster: &MemberNames,
+    expected: &ExpectedEntry,
     first: bool,
-) -> Cell {
-    let counts = last.state == NodeState::Live;
-    let entries: Vec<&Member> = last.reading.said.entries(id).collect();
-    let (kind, why, what) = match (&last.reading.said, entries.is_empty()) {
-        (Said::Stopped, _) => (Kind::Stopped, "", "the node is not running".to_owned()),
-        (Said::Unread { kind, message }, _) => {
+) -> MatrixCell {
+    let counts = last.state == ColumnState::Live;
+    let entries: Vec<&Member> = last.reading.contents.entries(id).collect();
+    let (kind, why, what) = match (&last.reading.contents, entries.is_empty()) {
+        (CopyContents::Stopped, _) => (CellKind::Stopped, "", "the node is not running".to_owned()),
+        (CopyContents::Unread { kind, message }, _) => {
             let message = text::clip(message, MESSAGE_CHARS);
-            (Kind::Unread, *kind, format!("unread, {kind}: {message}"))
+            (
+                CellKind::Unread,
+                *kind,
+                format!("unread, {kind}: {message}"),
+            )
         }
-        (Said::Members(_), true) => (Kind::Out, "", "not listed".to_owned()),
-        (Said::Members(_), false) => {
-            let told: Vec<String> = entries.iter().map(|entry| tell(entry)).collect();
-            (Kind::In, "", told.join("; and again "))
+        (CopyContents::Members(_), true) => (CellKind::Out, "", "not listed".to_owned()),
+        (CopyContents::Members(_), false) => {
+            let parts: Vec<String> = entries.iter().map(|entry| describe_entry(entry)).collect();
+            (CellKind::In, "", parts.join("; and again "))
         }
     };
     let differs = match kind {
         _ if !counts => String::new(),
-        Kind::In => odd(&entries, last.place.source, expected),
-        Kind::Out if expected.inside => "absent".to_owned(),
+        CellKind::In => deviations(&entries, last.copy.source, expected),
+        CellKind::Out if expected.inside => "absent".to_owned(),
         _ => String::new(),
     };
-    Cell {
+    MatrixCell {
         kind,
         differs,
         help: format!(
             "{}, {} of {}: {what}, since {}",
-            roster.people[id].name,
-            place_name(last.place),
-            roster.people[last.node].name,
+            roster.members[id].name,
+            copy_name(last.copy),
+            roster.members[last.node].name,
             number::instant(last.reading.start_ns)
         ),
         first,
         counts,
-        outside: matches!(last.state, NodeState::Outside | NodeState::Doubtful),
+        outside: matches!(last.state, ColumnState::Outside | ColumnState::Doubtful),
         why,
     }
 }
 
 /// How the entries deviate from the expected state; empty if they do not.
-fn odd(entries: &[&Member], source: Source, expected: &Expected) -> String {
+fn deviations(entries: &[&Member], source: Source, expected: &ExpectedEntry) -> String {
     let mut odd: Vec<String> = Vec::new();
     if !expected.inside {
         odd.push("listed".to_owned());
@@ -178,34 +185,34 @@ fn odd(entries: &[&Member], source: Source, expected: &Expected) -> String {
             odd.extend(entry.raft_id.map(|id| format!("id {id}")));
         }
         if entry.fingerprint.is_some() && entry.fingerprint != usual.fingerprint {
-            odd.extend(entry.fingerprint.as_deref().map(short_print));
+            odd.extend(entry.fingerprint.as_deref().map(short_fingerprint));
         }
     }
     odd.dedup();
     odd.join(", ")
 }
 
-fn tell(entry: &Member) -> String {
-    let mut told = Vec::new();
+fn describe_entry(entry: &Member) -> String {
+    let mut parts = Vec::new();
     match entry.state {
-        Some(MemberState::Pending) => told.push("pending".to_owned()),
-        Some(MemberState::Evacuated) => told.push("evacuated".to_owned()),
+        Some(MemberState::Pending) => parts.push("pending".to_owned()),
+        Some(MemberState::Evacuated) => parts.push("evacuated".to_owned()),
         Some(MemberState::Active) | None => {}
     }
-    told.extend(entry.role.map(|role| role.as_str().to_owned()));
-    told.extend(entry.raft_id.map(|id| format!("raft id {id}")));
+    parts.extend(entry.role.map(|role| role.as_str().to_owned()));
+    parts.extend(entry.raft_id.map(|id| format!("raft id {id}")));
     let address = entry.address.as_deref();
-    told.extend(address.map(|address| text::clip(address, ADDRESS_CHARS)));
-    told.extend(
+    parts.extend(address.map(|address| text::clip(address, ADDRESS_CHARS)));
+    parts.extend(
         entry
             .fingerprint
             .as_deref()
-            .map(|print| format!("certificate {}", short_print(print))),
+            .map(|print| format!("certificate {}", short_fingerprint(print))),
     );
-    if told.is_empty() {
+    if parts.is_empty() {
         "listed".to_owned()
     } else {
-        told.join(", ")
+        parts.join(", ")
     }
 }
 
@@ -216,28 +223,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_most_say_is_the_first_of_equals() {
-        assert_eq!(most([3, 1, 3, 1].into_iter()), Some(1));
-        assert_eq!(most([3, 1, 3].into_iter()), Some(3));
-        assert_eq!(most(std::iter::empty::<u8>()), None);
+    fn a_tie_gives_the_smallest_value() {
+        assert_eq!(most_frequent([3, 1, 3, 1].into_iter()), Some(1));
+        assert_eq!(most_frequent([3, 1, 3].into_iter()), Some(3));
+        assert_eq!(most_frequent(std::iter::empty::<u8>()), None);
     }
 
     #[test]
-    fn an_entry_is_odd_where_it_is_not_as_expected() {
+    fn deviations_are_named() {
         let usual = Member {
             role: Some(Role::Voter),
             raft_id: Some(2),
             fingerprint: Some("9f2c11223344".to_owned()),
             ..Member::default()
         };
-        let expected = |inside| Expected {
+        let expected = |inside| ExpectedEntry {
             inside,
             member: usual.clone(),
         };
         let odd_with = |change: &dyn Fn(&mut Member)| {
             let mut entry = usual.clone();
             change(&mut entry);
-            odd(&[&entry], Source::Raft, &expected(true))
+            deviations(&[&entry], Source::Raft, &expected(true))
         };
         assert_eq!(odd_with(&|_| {}), "");
         assert_eq!(odd_with(&|entry| entry.role = Some(Role::Spare)), "spare");
@@ -250,9 +257,12 @@ mod tests {
             odd_with(&|entry| entry.fingerprint = Some("aa00bb11cc22".to_owned())),
             "aa00bb11"
         );
-        assert_eq!(odd(&[&usual], Source::Raft, &expected(false)), "listed");
         assert_eq!(
-            odd(&[&usual, &usual], Source::Raft, &expected(true)),
+            deviations(&[&usual], Source::Raft, &expected(false)),
+            "listed"
+        );
+        assert_eq!(
+            deviations(&[&usual, &usual], Source::Raft, &expected(true)),
             "2 times"
         );
     }

@@ -4,10 +4,10 @@
 
 use harness_core::{membership::stripes, view::Source};
 
-use super::{roster::Id, standing::Change};
+use super::{roster::Id, standing::ChangeView};
 use crate::text;
 
-pub use stripes::{Presence, RoleSaid, Stretch};
+pub use stripes::{CombinedRole, Presence, ValueInterval};
 
 /// Rows of brackets in a lane; later ones share the last.
 pub const LEVEL_LIMIT: usize = 3;
@@ -18,17 +18,17 @@ const WORDS_CHARS: usize = 200;
 
 /// One source in a lane.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stripe {
+pub struct LaneStripe {
     pub source: Source,
     /// From the first reading to the last.
-    pub stretches: Vec<Stretch<Presence>>,
+    pub stretches: Vec<ValueInterval<Presence>>,
     /// Whether intervals were merged.
     pub merged: bool,
 }
 
-impl Stripe {
+impl LaneStripe {
     pub(super) fn new(stripe: stripes::Stripe) -> Self {
-        let (stretches, merged) = shortened(stripe.stretches);
+        let (stretches, merged) = shortened(stripe.intervals);
         Self {
             source: stripe.source,
             stretches,
@@ -38,11 +38,13 @@ impl Stripe {
 }
 
 /// Limits the number of intervals and clips their texts. Also returns whether any were merged.
-pub(super) fn shortened<T: PartialOrd>(mut stretches: Vec<Stretch<T>>) -> (Vec<Stretch<T>>, bool) {
+pub(super) fn shortened<T: PartialOrd>(
+    mut stretches: Vec<ValueInterval<T>>,
+) -> (Vec<ValueInterval<T>>, bool) {
     let merged = coarsen(&mut stretches, STRETCH_LIMIT);
     for stretch in &mut stretches {
-        stretch.words = stretch
-            .words
+        stretch.detail = stretch
+            .detail
             .take()
             .map(|words| text::clip(&words, WORDS_CHARS));
     }
@@ -50,7 +52,7 @@ pub(super) fn shortened<T: PartialOrd>(mut stretches: Vec<Stretch<T>>) -> (Vec<S
 }
 
 /// Merges intervals into at most `limit` windows, each with its worst value. Returns whether it merged any.
-fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool {
+fn coarsen<T: PartialOrd>(stretches: &mut Vec<ValueInterval<T>>, limit: usize) -> bool {
     let (Some(first), Some(last)) = (stretches.first(), stretches.last()) else {
         return false;
     };
@@ -58,13 +60,13 @@ fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool
         return false;
     }
     let window_ns = (last.to_ns - first.from_ns) / limit as u64 + 1;
-    let mut merged: Vec<Stretch<T>> = Vec::with_capacity(limit + 1);
+    let mut merged: Vec<ValueInterval<T>> = Vec::with_capacity(limit + 1);
     for stretch in stretches.drain(..) {
         match merged.last_mut() {
             Some(open) if stretch.from_ns - open.from_ns < window_ns => {
                 open.to_ns = stretch.to_ns;
-                if stretch.what > open.what {
-                    (open.what, open.words) = (stretch.what, stretch.words);
+                if stretch.value > open.value {
+                    (open.value, open.detail) = (stretch.value, stretch.detail);
                 }
             }
             _ => merged.push(stretch),
@@ -75,24 +77,24 @@ fn coarsen<T: PartialOrd>(stretches: &mut Vec<Stretch<T>>, limit: usize) -> bool
 }
 
 #[derive(Clone, Debug)]
-pub struct Lane {
+pub struct MemberLane {
     pub anchor: String,
     pub member: Id,
     pub name: String,
-    pub stripes: Vec<Stripe>,
+    pub stripes: Vec<LaneStripe>,
     /// Its roles; stretches without one are left out.
-    pub roles: Vec<Stretch<RoleSaid>>,
+    pub roles: Vec<ValueInterval<CombinedRole>>,
     /// Intervals in which the node was found stopped.
     pub stopped: Vec<(u64, u64)>,
     /// Its joins and removes, each with its row.
-    pub changes: Vec<(usize, Change)>,
+    pub changes: Vec<(usize, ChangeView)>,
     /// Indices in `Faults::rows` of faults on this node.
     pub faults: Vec<usize>,
     /// Numbers of the witnesses about it, from 1.
     pub witnesses: Vec<usize>,
 }
 
-impl Lane {
+impl MemberLane {
     /// Rows of brackets that it needs.
     #[must_use]
     pub fn levels(&self) -> usize {
@@ -102,7 +104,7 @@ impl Lane {
 }
 
 /// Assigns each operation the first free row. An indeterminate operation occupies its row to the end.
-pub(super) fn levels(changes: Vec<Change>) -> Vec<(usize, Change)> {
+pub(super) fn levels(changes: Vec<ChangeView>) -> Vec<(usize, ChangeView)> {
     let mut free_ns = [0_u64; LEVEL_LIMIT];
     changes
         .into_iter()
@@ -123,11 +125,11 @@ mod tests {
 
     #[test]
     fn merged_stretches_cover_the_same_time_and_keep_the_worst() {
-        let stretch = |from_ns, what| Stretch {
+        let stretch = |from_ns, what| ValueInterval {
             from_ns,
             to_ns: from_ns + 1,
-            what,
-            words: None,
+            value: what,
+            detail: None,
         };
         let mut stretches: Vec<_> = (0..1_000)
             .map(|at| {
@@ -140,7 +142,7 @@ mod tests {
         assert!(
             stretches
                 .iter()
-                .any(|stretch| stretch.what == Presence::Differ)
+                .any(|stretch| stretch.value == Presence::Differ)
         );
         assert_eq!(
             (stretches[0].from_ns, stretches[stretches.len() - 1].to_ns),

@@ -5,25 +5,25 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::membership::places::Observations;
+use harness_core::membership::observations::Observations;
 
 use super::{
-    lanes::Stretch,
-    roster::{Id, Roster},
+    lanes::ValueInterval,
+    roster::{Id, MemberNames},
 };
 
 /// Maximum number of intervals. Later ones are dropped, and the last is extended to the end.
 pub const LIMIT: usize = 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Led {
+pub struct TermLeaders {
     /// The highest reported term.
     pub term: Option<u64>,
     /// Leaders named in it: none, one, or a contradiction.
     pub leaders: Vec<String>,
 }
 
-impl Led {
+impl TermLeaders {
     /// `n1 · term 4`.
     #[must_use]
     pub fn words(&self) -> String {
@@ -39,40 +39,48 @@ impl Led {
     }
 }
 
-pub(super) fn led(seen: &Observations<'_>, roster: &Roster, until_ns: u64) -> Vec<Stretch<Led>> {
-    let mut stretches: Vec<Stretch<Led>> = Vec::new();
-    let mut said: BTreeMap<Id, (Option<u64>, Option<u64>)> = BTreeMap::new();
-    for lead in seen.leads.iter().filter(|lead| lead.at_ns < until_ns) {
-        let entry = said.entry(lead.node).or_default();
+pub(super) fn leaders_over_time(
+    observations: &Observations<'_>,
+    roster: &MemberNames,
+    until_ns: u64,
+) -> Vec<ValueInterval<TermLeaders>> {
+    let mut stretches: Vec<ValueInterval<TermLeaders>> = Vec::new();
+    let mut reported: BTreeMap<Id, (Option<u64>, Option<u64>)> = BTreeMap::new();
+    for lead in observations
+        .leads
+        .iter()
+        .filter(|lead| lead.at_ns < until_ns)
+    {
+        let entry = reported.entry(lead.node).or_default();
         if lead.term.is_some() && lead.term != entry.0 {
             // A new term invalidates the previous leader.
             *entry = (lead.term, lead.leader);
         }
         entry.1 = lead.leader.or(entry.1);
-        let term = said.values().filter_map(|(term, _)| *term).max();
-        let mut leaders: Vec<String> = said
+        let term = reported.values().filter_map(|(term, _)| *term).max();
+        let mut leaders: Vec<String> = reported
             .values()
             .filter(|(of, _)| of.is_none() || *of == term)
             .filter_map(|(_, leader)| leader.filter(|leader| *leader != 0))
-            .map(|leader| match seen.raft_ids.get(&leader) {
-                Some(id) => roster.people[*id].name.clone(),
+            .map(|leader| match observations.raft_ids.get(&leader) {
+                Some(id) => roster.members[*id].name.clone(),
                 None => format!("raft id {leader}"),
             })
             .collect();
         leaders.sort_unstable();
         leaders.dedup();
-        let what = Led { term, leaders };
-        if stretches.last().is_some_and(|last| last.what == what) || stretches.len() >= LIMIT {
+        let what = TermLeaders { term, leaders };
+        if stretches.last().is_some_and(|last| last.value == what) || stretches.len() >= LIMIT {
             continue;
         }
         if let Some(last) = stretches.last_mut() {
             last.to_ns = lead.at_ns;
         }
-        stretches.push(Stretch {
+        stretches.push(ValueInterval {
             from_ns: lead.at_ns,
             to_ns: lead.at_ns,
-            what,
-            words: None,
+            value: what,
+            detail: None,
         });
     }
     if let Some(last) = stretches.last_mut() {

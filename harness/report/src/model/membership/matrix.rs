@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Outcome,
     membership::{
-        places::{Observations, Said, spares},
+        observations::{CopyContents, Observations, spares},
         roster::Roster as Who,
         standing::Changes,
     },
@@ -22,9 +22,12 @@ use harness_core::{
 };
 
 use super::{
-    cell::{Cell, Expected, Last, MESSAGE_CHARS, NodeState, cell, most, place_name, short_print},
-    roster::{Id, Roster},
-    standing::{Change, Standing},
+    cell::{
+        ColumnState, ExpectedEntry, LastReading, MESSAGE_CHARS, MatrixCell, cell, copy_name,
+        most_frequent, short_fingerprint,
+    },
+    roster::{Id, MemberNames},
+    standing::{ChangeView, StatusView},
 };
 use crate::{number, text};
 
@@ -43,25 +46,25 @@ pub const COLUMN_LIMIT: usize = 144;
 
 /// One copy, or several identical copies of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Column {
+pub struct MatrixColumn {
     /// The heading: the node's name, or the first few names and a count.
     pub node: String,
     /// The names of all of them.
     pub nodes: Vec<String>,
-    pub state: NodeState,
+    pub state: ColumnState,
 }
 
 /// Columns of one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct ColumnGroup {
     /// `truststore (local)`.
     pub name: String,
-    pub columns: Vec<Column>,
+    pub columns: Vec<MatrixColumn>,
 }
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct MatrixRow {
     pub name: String,
     /// Its lane's anchor, if it has one.
     pub lane: Option<String>,
@@ -72,10 +75,10 @@ pub struct Row {
     /// How long before the last reading its last join or remove ended, if it may still be settling.
     pub fresh: Option<String>,
     /// By column.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<MatrixCell>,
 }
 
-impl Row {
+impl MatrixRow {
     /// Whether some cell differs.
     #[must_use]
     pub fn differs(&self) -> bool {
@@ -85,8 +88,8 @@ impl Row {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matrix {
-    pub groups: Vec<Group>,
-    pub rows: Vec<Row>,
+    pub groups: Vec<ColumnGroup>,
+    pub rows: Vec<MatrixRow>,
     /// Copies that could not be read, and why.
     pub unread: Vec<String>,
     /// Members that are stopped.
@@ -133,80 +136,80 @@ impl Matrix {
 }
 
 /// The table's input besides the readings.
-pub(super) struct Context<'a> {
+pub(super) struct MatrixInput<'a> {
     /// Operations that started later do not count.
     pub at_ns: u64,
-    pub roster: &'a Roster,
-    pub who: &'a Who,
+    pub roster: &'a MemberNames,
+    pub identities: &'a Who,
     pub proven: &'a Changes<'a>,
-    pub changes: &'a [Change],
+    pub changes: &'a [ChangeView],
     pub lanes: &'a BTreeMap<Id, String>,
     /// How long sources may differ after a join or a remove.
     pub settle_ns: u64,
 }
 
-pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
-    let Context {
+pub(super) fn matrix(observations: &Observations<'_>, context: &MatrixInput<'_>) -> Matrix {
+    let MatrixInput {
         at_ns,
         roster,
-        who,
+        identities: who,
         proven,
         lanes,
         ..
     } = *context;
-    let standings: Vec<Standing> = who
+    let standings: Vec<StatusView> = who
         .ids()
-        .map(|id| Standing::of(id, who, proven, at_ns))
+        .map(|id| StatusView::of(id, who, proven, at_ns))
         .collect();
     // The last transition of each node: its time, and whether the node is certainly a member.
-    let turns: Vec<(u64, bool)> = who
+    let transitions: Vec<(u64, bool)> = who
         .ids()
         .map(|id| {
-            let past = proven.certain(id).into_iter();
+            let past = proven.certain_transitions(id).into_iter();
             let last = past.take_while(|(turn_ns, _)| *turn_ns <= at_ns).last();
             last.unwrap_or((0, false))
         })
         .collect();
-    let counts = |node: Id| turns[node].1;
-    let said = seen.last();
-    let rafts = seen
-        .places
+    let counts = |node: Id| transitions[node].1;
+    let listings = observations.last();
+    let rafts = observations
+        .copies
         .iter()
-        .zip(&said)
-        .filter_map(|(place, reading)| {
-            let node = place.node.filter(|node| counts(*node))?;
-            (place.source == Source::Raft).then_some((node, &(*reading)?.said))
+        .zip(&listings)
+        .filter_map(|(copy, reading)| {
+            let node = copy.node.filter(|node| counts(*node))?;
+            (copy.source == Source::Raft).then_some((node, &(*reading)?.contents))
         });
     let spares = spares(rafts);
-    let last: Vec<Last<'_, '_>> = seen
-        .places
+    let last: Vec<LastReading<'_, '_>> = observations
+        .copies
         .iter()
-        .zip(said)
-        .zip(&seen.read_ns)
-        .filter_map(|((place, reading), read_ns)| {
-            let (node, reading) = (place.node?, reading?);
-            let state = match (counts(node), &reading.said) {
-                (true, Said::Stopped) => NodeState::Stopped,
-                (true, _) if place.source == Source::Raft && spares.contains(&node) => {
-                    NodeState::Spare
+        .zip(listings)
+        .zip(&observations.read_ns)
+        .filter_map(|((copy, reading), read_ns)| {
+            let (node, reading) = (copy.node?, reading?);
+            let state = match (counts(node), &reading.contents) {
+                (true, CopyContents::Stopped) => ColumnState::Stopped,
+                (true, _) if copy.source == Source::Raft && spares.contains(&node) => {
+                    ColumnState::Spare
                 }
-                (true, _) => NodeState::Live,
+                (true, _) => ColumnState::Live,
                 (false, _)
-                    if matches!(standings[node], Standing::Doubt(..) | Standing::Unknown) =>
+                    if matches!(standings[node], StatusView::Doubt(..) | StatusView::Unknown) =>
                 {
-                    NodeState::Doubtful
+                    ColumnState::Doubtful
                 }
-                (false, _) => NodeState::Outside,
+                (false, _) => ColumnState::Outside,
             };
             // Hide a node that is not certainly a member and lists only itself.
-            let speaks = reading
-                .said
+            let lists_others = reading
+                .contents
                 .members()
                 .is_some_and(|members| members.iter().any(|entry| entry.id != node));
-            let since_ns = turns[node].0;
-            let outside = speaks && *read_ns > since_ns;
-            (counts(node) || outside).then_some(Last {
-                place,
+            let since_ns = transitions[node].0;
+            let outside = lists_others && *read_ns > since_ns;
+            (counts(node) || outside).then_some(LastReading {
+                copy,
                 node,
                 read_ns: *read_ns,
                 reading,
@@ -216,28 +219,31 @@ pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
         .collect();
     let columns_left_out = last.len().saturating_sub(COLUMN_LIMIT);
     let last = &last[..last.len().min(COLUMN_LIMIT)];
-    let shown: Vec<Id> = (0..roster.people.len())
+    let shown: Vec<Id> = (0..roster.members.len())
         .filter(|id| {
             counts(*id)
                 || last
                     .iter()
-                    .any(|last| last.reading.said.lists(*id) == Some(true))
-                || matches!(standings[*id], Standing::Removed(_) | Standing::Doubt(..))
+                    .any(|last| last.reading.contents.lists(*id) == Some(true))
+                || matches!(
+                    standings[*id],
+                    StatusView::Removed(_) | StatusView::Doubt(..)
+                )
         })
         .collect();
-    let rows: Vec<Row> = shown
+    let rows: Vec<MatrixRow> = shown
         .iter()
         .take(ROW_LIMIT)
         .map(|id| {
             let mut row = row(*id, last, roster, &standings[*id], lanes.get(id).cloned());
-            row.fresh = fresh(*id, seen, context);
+            row.fresh = fresh(*id, observations, context);
             row
         })
         .collect();
     let mut stopped: Vec<String> = last
         .iter()
-        .filter(|last| last.state == NodeState::Stopped)
-        .map(|last| roster.people[last.node].name.clone())
+        .filter(|last| last.state == ColumnState::Stopped)
+        .map(|last| roster.members[last.node].name.clone())
         .collect();
     stopped.dedup();
     stopped.sort_unstable();
@@ -249,27 +255,27 @@ pub(super) fn matrix(seen: &Observations<'_>, context: &Context<'_>) -> Matrix {
     };
     Matrix {
         groups,
-        unread: unread(last, roster, seen.until_ns),
+        unread: unread(last, roster, observations.until_ns),
         stopped,
         left_out: (shown.len() - rows.len(), columns_left_out),
         rows,
-        until: number::instant(seen.until_ns),
+        until: number::instant(observations.until_ns),
     }
 }
 
-fn groups(last: &[Last<'_, '_>], roster: &Roster) -> Vec<Group> {
-    let mut groups: Vec<Group> = Vec::new();
+fn groups(last: &[LastReading<'_, '_>], roster: &MemberNames) -> Vec<ColumnGroup> {
+    let mut groups: Vec<ColumnGroup> = Vec::new();
     for last in last {
-        let name = place_name(last.place);
+        let name = copy_name(last.copy);
         if groups.last().is_none_or(|group| group.name != name) {
-            groups.push(Group {
+            groups.push(ColumnGroup {
                 name,
                 columns: Vec::new(),
             });
         }
         if let Some(group) = groups.last_mut() {
-            let name = &roster.people[last.node].name;
-            group.columns.push(Column {
+            let name = &roster.members[last.node].name;
+            group.columns.push(MatrixColumn {
                 node: name.clone(),
                 nodes: vec![name.clone()],
                 state: last.state,
@@ -280,10 +286,10 @@ fn groups(last: &[Last<'_, '_>], roster: &Roster) -> Vec<Group> {
 }
 
 /// Merges identical columns within each source.
-fn fold(groups: Vec<Group>, rows: Vec<Row>) -> (Vec<Group>, Vec<Row>) {
-    let mut folded: Vec<Row> = rows
+fn fold(groups: Vec<ColumnGroup>, rows: Vec<MatrixRow>) -> (Vec<ColumnGroup>, Vec<MatrixRow>) {
+    let mut folded: Vec<MatrixRow> = rows
         .iter()
-        .map(|row| Row {
+        .map(|row| MatrixRow {
             cells: Vec::new(),
             ..row.clone()
         })
@@ -291,11 +297,13 @@ fn fold(groups: Vec<Group>, rows: Vec<Row>) -> (Vec<Group>, Vec<Row>) {
     let mut shorter = Vec::new();
     let mut at = 0;
     for group in groups {
-        let mut columns: Vec<(usize, Column)> = Vec::new();
+        let mut columns: Vec<(usize, MatrixColumn)> = Vec::new();
         for column in group.columns {
-            let same = |other: usize, state: NodeState| {
+            let same = |other: usize, state: ColumnState| {
                 state == column.state
-                    && rows.iter().all(|row| row.cells[at].says(&row.cells[other]))
+                    && rows
+                        .iter()
+                        .all(|row| row.cells[at].looks_like(&row.cells[other]))
             };
             match columns
                 .iter_mut()
@@ -322,7 +330,7 @@ fn fold(groups: Vec<Group>, rows: Vec<Row>) -> (Vec<Group>, Vec<Row>) {
                 short.cells.push(cell);
             }
         }
-        shorter.push(Group {
+        shorter.push(ColumnGroup {
             name: group.name,
             columns: columns.into_iter().map(|(_, column)| column).collect(),
         });
@@ -330,21 +338,21 @@ fn fold(groups: Vec<Group>, rows: Vec<Row>) -> (Vec<Group>, Vec<Row>) {
     (shorter, folded)
 }
 
-fn unread(last: &[Last<'_, '_>], roster: &Roster, until_ns: u64) -> Vec<String> {
+fn unread(last: &[LastReading<'_, '_>], roster: &MemberNames, until_ns: u64) -> Vec<String> {
     last.iter()
-        .filter(|last| last.state == NodeState::Live)
-        .filter_map(|last| match &last.reading.said {
-            Said::Unread { kind, message } => Some(format!(
+        .filter(|last| last.state == ColumnState::Live)
+        .filter_map(|last| match &last.reading.contents {
+            CopyContents::Unread { kind, message } => Some(format!(
                 "{} of {}, since {}: {kind}: {}",
-                place_name(last.place),
-                roster.people[last.node].name,
+                copy_name(last.copy),
+                roster.members[last.node].name,
                 number::instant(last.reading.start_ns),
                 text::clip(message, MESSAGE_CHARS)
             )),
             _ if until_ns.saturating_sub(last.read_ns) > STALE_NS => Some(format!(
                 "{} of {}: last read at {}",
-                place_name(last.place),
-                roster.people[last.node].name,
+                copy_name(last.copy),
+                roster.members[last.node].name,
                 number::instant(last.read_ns)
             )),
             _ => None,
@@ -354,50 +362,50 @@ fn unread(last: &[Last<'_, '_>], roster: &Roster, until_ns: u64) -> Vec<String> 
 
 /// How long before the last reading the last join or remove of a member ended, if sources may still be
 /// settling.
-fn fresh(id: Id, seen: &Observations<'_>, context: &Context<'_>) -> Option<String> {
-    let own = |change: &&Change| change.member == id && change.outcome == Outcome::Ok;
+fn fresh(id: Id, observations: &Observations<'_>, context: &MatrixInput<'_>) -> Option<String> {
+    let own = |change: &&ChangeView| change.member == id && change.outcome == Outcome::Ok;
     let ends = context.changes.iter().filter(own);
     let last_ns = ends
         .filter_map(|change| change.end_ns)
         .filter(|end_ns| *end_ns <= context.at_ns)
         .max()?;
-    let since_ns = seen.until_ns.saturating_sub(last_ns);
+    let since_ns = observations.until_ns.saturating_sub(last_ns);
     (since_ns < context.settle_ns).then(|| number::duration(since_ns))
 }
 
 fn row(
     id: Id,
-    last: &[Last<'_, '_>],
-    roster: &Roster,
-    standing: &Standing,
+    last: &[LastReading<'_, '_>],
+    roster: &MemberNames,
+    standing: &StatusView,
     lane: Option<String>,
-) -> Row {
-    let live = || last.iter().filter(|last| last.state == NodeState::Live);
+) -> MatrixRow {
+    let live = || last.iter().filter(|last| last.state == ColumnState::Live);
     let inside = match standing {
-        Standing::Member => true,
-        Standing::Removed(_) | Standing::Never | Standing::Foreign => false,
-        Standing::Doubt(..) | Standing::Unknown => {
-            let said: Vec<bool> = live()
-                .filter_map(|last| last.reading.said.lists(id))
+        StatusView::Member => true,
+        StatusView::Removed(_) | StatusView::Never | StatusView::Foreign => false,
+        StatusView::Doubt(..) | StatusView::Unknown => {
+            let listings: Vec<bool> = live()
+                .filter_map(|last| last.reading.contents.lists(id))
                 .collect();
-            said.iter().filter(|said| **said).count() * 2 >= said.len()
+            listings.iter().filter(|listings| **listings).count() * 2 >= listings.len()
         }
     };
-    let entries = || live().flat_map(|last| last.reading.said.entries(id));
+    let entries = || live().flat_map(|last| last.reading.contents.entries(id));
     let member = Member {
         name: None,
         address: None,
-        fingerprint: most(entries().filter_map(|entry| entry.fingerprint.clone())),
-        raft_id: most(entries().filter_map(|entry| entry.raft_id)),
-        role: most(entries().filter_map(|entry| entry.role)),
+        fingerprint: most_frequent(entries().filter_map(|entry| entry.fingerprint.clone())),
+        raft_id: most_frequent(entries().filter_map(|entry| entry.raft_id)),
+        role: most_frequent(entries().filter_map(|entry| entry.role)),
         state: None,
     };
-    let expected = Expected { inside, member };
+    let expected = ExpectedEntry { inside, member };
     let mut before: Option<String> = None;
     let cells = last
         .iter()
         .map(|last| {
-            let name = place_name(last.place);
+            let name = copy_name(last.copy);
             let first = before.as_ref() != Some(&name);
             before = Some(name);
             cell(id, last, roster, &expected, first)
@@ -407,13 +415,13 @@ fn row(
     let known = [
         member.role.map(|role| role.as_str().to_owned()),
         member.raft_id.map(|id| format!("raft id {id}")),
-        member.fingerprint.as_deref().map(short_print),
+        member.fingerprint.as_deref().map(short_fingerprint),
     ]
     .into_iter()
     .flatten()
     .collect();
-    Row {
-        name: roster.people[id].name.clone(),
+    MatrixRow {
+        name: roster.members[id].name.clone(),
         lane,
         standing: standing.words(),
         known,

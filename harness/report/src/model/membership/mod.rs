@@ -14,14 +14,14 @@ pub mod matrix;
 pub mod repairs;
 pub mod roster;
 pub mod standing;
-pub mod told;
+pub mod statements;
 pub mod words;
 
 use std::collections::BTreeMap;
 
 use harness_core::{
     membership::{
-        places::Observations,
+        observations::Observations,
         roster::Roster as Who,
         standing::Changes,
         stripes::{Stripes, stripes},
@@ -29,17 +29,17 @@ use harness_core::{
     meta::Meta,
 };
 
-use super::{ReportInput, axis::Axis, check::Check, fault::Faults, witness::WitnessView};
+use super::{ReportInput, axis::Axis, check::CheckView, fault::FaultTable, witness::WitnessView};
 use crate::{
     number,
     text::{self, Anchors},
 };
-use lanes::{Lane, Stretch, Stripe};
-use leader::Led;
+use lanes::{LaneStripe, MemberLane, ValueInterval};
+use leader::TermLeaders;
 use matrix::Matrix;
-use repairs::Repairs;
-use roster::{Id, Roster};
-use standing::{Change, Standing};
+use repairs::FinalRepairs;
+use roster::{Id, MemberNames};
+use standing::{ChangeView, StatusView};
 
 /// Default settle time; must equal the checker's default.
 pub const SETTLE_MS: u64 = 30_000;
@@ -48,32 +48,32 @@ pub const LANE_LIMIT: usize = 40;
 
 /// The membership part of a report. Only runs with views have one.
 #[derive(Clone, Debug)]
-pub struct Membership {
-    pub roster: Roster,
+pub struct MembershipView {
+    pub roster: MemberNames,
     /// One lane per member, nodes of the lab first.
-    pub lanes: Vec<Lane>,
+    pub lanes: Vec<MemberLane>,
     /// Members without a lane, because there are too many.
     pub lanes_left_out: usize,
     /// Leader and term over time.
-    pub led: Vec<Stretch<Led>>,
+    pub leaders: Vec<ValueInterval<TermLeaders>>,
     /// Joins and removes.
-    pub changes: Vec<Change>,
+    pub changes: Vec<ChangeView>,
     /// The final state; where the harness repaired something, the state before that.
     pub matrix: Matrix,
     /// The harness's repairs and the state after them.
-    pub repairs: Option<Repairs>,
+    pub repairs: Option<FinalRepairs>,
     /// Number of readings.
     pub readings: u64,
     /// By id.
-    standings: Vec<Standing>,
+    standings: Vec<StatusView>,
 }
 
-impl Membership {
+impl MembershipView {
     pub(super) fn new(
         input: &ReportInput<'_>,
         axis: &Axis,
-        faults: &Faults,
-        checks: &[Check],
+        faults: &FaultTable,
+        checks: &[CheckView],
         anchors: &mut Anchors,
     ) -> Option<Self> {
         if input.views.is_empty() {
@@ -81,62 +81,65 @@ impl Membership {
         }
         let operations = &input.history.operations;
         let first = first_members(input.meta);
-        let mut who = Who::of_run(
+        let mut identities = Who::of_run(
             input.meta,
             first.as_deref().unwrap_or_default(),
             operations,
             input.views,
         );
-        let proven = Changes::new(operations, first.as_deref(), &who, input.views);
-        let seen = Observations::new(input.views, u64::MAX, &mut who, &proven);
-        let roster = Roster::new(&who);
-        let changes = standing::changes(input, &who);
-        let standings: Vec<_> = who
+        let proven = Changes::new(operations, first.as_deref(), &identities, input.views);
+        let observations = Observations::new(input.views, u64::MAX, &mut identities, &proven);
+        let roster = MemberNames::new(&identities);
+        let changes = standing::changes(input, &identities);
+        let standings: Vec<_> = identities
             .ids()
-            .map(|id| Standing::of(id, &who, &proven, u64::MAX))
+            .map(|id| StatusView::of(id, &identities, &proven, u64::MAX))
             .collect();
-        let mut members: Vec<Id> = who
+        let mut members: Vec<Id> = identities
             .ids()
             .filter(|id| {
                 changes.iter().any(|change| change.member == *id)
-                    || standings[*id] == Standing::Member
-                    || seen.readings.iter().any(|reading| {
+                    || standings[*id] == StatusView::Member
+                    || observations.readings.iter().any(|reading| {
                         // Every node knows itself.
-                        seen.places[reading.place].node != Some(*id)
-                            && reading.said.lists(*id) == Some(true)
+                        observations.copies[reading.copy].node != Some(*id)
+                            && reading.contents.lists(*id) == Some(true)
                     })
             })
             .collect();
         let lanes_left_out = members.len().saturating_sub(LANE_LIMIT);
         members.truncate(LANE_LIMIT);
-        let until_ns = seen.until_ns.min(axis.end_ns);
-        let mut drawn = stripes(&seen, &who, &proven, &members, until_ns);
-        let about = about(checks, &roster, &changes);
-        let lanes: Vec<Lane> = members
+        let until_ns = observations.until_ns.min(axis.end_ns);
+        let mut drawn = stripes(&observations, &identities, &proven, &members, until_ns);
+        let about = witness_subjects(checks, &roster, &changes);
+        let lanes: Vec<MemberLane> = members
             .iter()
             .map(|id| {
                 let Stripes { sources, roles } = drawn.remove(id).unwrap_or_default();
-                let person = &roster.people[*id];
+                let person = &roster.members[*id];
                 let own = changes.iter().filter(|change| change.member == *id);
-                let struck = |place: &usize| {
-                    let nodes = &faults.rows[*place].nodes;
+                let targets_node = |index: &usize| {
+                    let nodes = &faults.rows[*index].nodes;
                     nodes.contains(&person.name)
                 };
-                let first = proven.certain(*id).first().is_some_and(|(_, first)| *first);
-                let (from_ns, to_ns) = concerned(*id, first, &standings[*id], &changes);
-                let stopped = seen.stopped(*id, until_ns).into_iter();
-                Lane {
+                let first = proven
+                    .certain_transitions(*id)
+                    .first()
+                    .is_some_and(|(_, first)| *first);
+                let (from_ns, to_ns) = expected_running(*id, first, &standings[*id], &changes);
+                let stopped = observations.stopped(*id, until_ns).into_iter();
+                MemberLane {
                     anchor: anchors.claim(&format!("lane-{}", text::slug(&person.name))),
                     member: *id,
                     name: person.name.clone(),
-                    stripes: sources.into_iter().map(Stripe::new).collect(),
+                    stripes: sources.into_iter().map(LaneStripe::new).collect(),
                     roles: lanes::shortened(roles).0,
                     stopped: stopped
                         .map(|(from, to)| (from.max(from_ns), to.min(to_ns)))
                         .filter(|(from, to)| from < to)
                         .collect(),
                     changes: lanes::levels(own.cloned().collect()),
-                    faults: (0..faults.rows.len()).filter(struck).collect(),
+                    faults: (0..faults.rows.len()).filter(targets_node).collect(),
                     witnesses: about
                         .iter()
                         .filter(|(_, subject)| **subject == *id)
@@ -149,13 +152,13 @@ impl Membership {
             .iter()
             .map(|lane| (lane.member, lane.anchor.clone()))
             .collect();
-        let matrix_at = |at_ns: u64, seen: &Observations<'_>| {
+        let matrix_at = |at_ns: u64, observations: &Observations<'_>| {
             matrix::matrix(
-                seen,
-                &matrix::Context {
+                observations,
+                &matrix::MatrixInput {
                     at_ns,
                     roster: &roster,
-                    who: &who,
+                    identities: &identities,
                     proven: &proven,
                     changes: &changes,
                     lanes: &anchors_of,
@@ -163,20 +166,20 @@ impl Membership {
                 },
             )
         };
-        let at_end = matrix_at(u64::MAX, &seen);
-        let (matrix, repairs) = match repairs::began_ns(&changes) {
+        let at_end = matrix_at(u64::MAX, &observations);
+        let (matrix, repairs) = match repairs::repairs_start_ns(&changes) {
             None => (at_end, None),
             Some(began_ns) => {
                 let before_ns = began_ns.saturating_sub(1);
-                let mut who = who.clone();
-                let before = Observations::new(input.views, before_ns, &mut who, &proven);
+                let mut identities = identities.clone();
+                let before = Observations::new(input.views, before_ns, &mut identities, &proven);
                 let before = matrix_at(before_ns, &before);
-                let repairs = Repairs::new(&roster, &changes, &before, at_end);
+                let repairs = FinalRepairs::new(&roster, &changes, &before, at_end);
                 (before, Some(repairs))
             }
         };
         Some(Self {
-            led: leader::led(&seen, &roster, until_ns),
+            leaders: leader::leaders_over_time(&observations, &roster, until_ns),
             matrix,
             repairs,
             readings: input.views.len() as u64,
@@ -196,15 +199,15 @@ impl Membership {
 
     /// The lane of a member.
     #[must_use]
-    pub fn lane(&self, member: Id) -> Option<&Lane> {
+    pub fn lane(&self, member: Id) -> Option<&MemberLane> {
         self.lanes.iter().find(|lane| lane.member == member)
     }
 
     /// The members at the end, according to the operations.
     pub fn members(&self) -> impl Iterator<Item = &str> {
-        let people = self.roster.people.iter().zip(&self.standings);
+        let people = self.roster.members.iter().zip(&self.standings);
         people
-            .filter(|(_, standing)| **standing == Standing::Member)
+            .filter(|(_, standing)| **standing == StatusView::Member)
             .map(|(person, _)| person.name.as_str())
     }
 }
@@ -217,7 +220,12 @@ fn first_members(meta: &Meta) -> Option<Vec<String>> {
 }
 
 /// The interval in which a node should be running: not before its first join or after its removal.
-fn concerned(id: Id, was_first: bool, standing: &Standing, changes: &[Change]) -> (u64, u64) {
+fn expected_running(
+    id: Id,
+    was_first: bool,
+    standing: &StatusView,
+    changes: &[ChangeView],
+) -> (u64, u64) {
     let own = || changes.iter().filter(|change| change.member == id);
     let from_ns = match was_first {
         true => 0,
@@ -227,7 +235,7 @@ fn concerned(id: Id, was_first: bool, standing: &Standing, changes: &[Change]) -
             .unwrap_or(u64::MAX),
     };
     let to_ns = match standing {
-        Standing::Removed(index) => own()
+        StatusView::Removed(index) => own()
             .find(|change| change.index == *index)
             .and_then(|change| change.end_ns)
             .unwrap_or(u64::MAX),
@@ -238,15 +246,19 @@ fn concerned(id: Id, was_first: bool, standing: &Standing, changes: &[Change]) -
 
 /// The settle time that the checker used.
 fn settle_ns(input: &ReportInput<'_>) -> u64 {
-    let told = input.meta.workload_options.get("settle_ms");
-    let settle_ms = told.and_then(serde_json::Value::as_u64);
+    let configured = input.meta.workload_options.get("settle_ms");
+    let settle_ms = configured.and_then(serde_json::Value::as_u64);
     settle_ms
         .unwrap_or(SETTLE_MS)
         .saturating_mul(number::NS_PER_MS)
 }
 
 /// Maps the number of each membership witness to its member.
-fn about(checks: &[Check], roster: &Roster, changes: &[Change]) -> BTreeMap<usize, Id> {
+fn witness_subjects(
+    checks: &[CheckView],
+    roster: &MemberNames,
+    changes: &[ChangeView],
+) -> BTreeMap<usize, Id> {
     checks
         .iter()
         .filter(|check| check.invariant.is_some())
@@ -256,7 +268,7 @@ fn about(checks: &[Check], roster: &Roster, changes: &[Change]) -> BTreeMap<usiz
 }
 
 /// The member named in the title, or else the one that all joins and removes of the witness share.
-fn subject(witness: &WitnessView, roster: &Roster, changes: &[Change]) -> Option<Id> {
+fn subject(witness: &WitnessView, roster: &MemberNames, changes: &[ChangeView]) -> Option<Id> {
     roster.named_in(&witness.title).or_else(|| {
         let mut members = witness.operations.iter().filter_map(|shown| {
             let change = changes.iter().find(|change| change.index == shown.index);

@@ -9,8 +9,8 @@ use harness_core::{
 
 use super::{
     matrix::Matrix,
-    roster::{Id, Roster},
-    standing::Change,
+    roster::{Id, MemberNames},
+    standing::ChangeView,
 };
 
 /// Members that are named, at most.
@@ -18,7 +18,7 @@ const NAMED_LIMIT: usize = 6;
 
 /// The repairs, and the state after them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Repairs {
+pub struct FinalRepairs {
     /// Time of the last reading before the repairs.
     until: String,
     /// The successful steps per member: `n4 (wiped and joined, removed)`.
@@ -27,12 +27,12 @@ pub struct Repairs {
     pub after: Matrix,
 }
 
-fn is_repair(change: &Change) -> bool {
+fn is_repair(change: &ChangeView) -> bool {
     change.purpose == Purpose::Retry && change.outcome != Outcome::Fail
 }
 
 /// When the final phase started to change members, if it repaired something.
-pub(super) fn began_ns(changes: &[Change]) -> Option<u64> {
+pub(super) fn repairs_start_ns(changes: &[ChangeView]) -> Option<u64> {
     changes.iter().find(|change| is_repair(change))?;
     let by_harness = changes
         .iter()
@@ -40,8 +40,13 @@ pub(super) fn began_ns(changes: &[Change]) -> Option<u64> {
     by_harness.map(|change| change.start_ns).min()
 }
 
-impl Repairs {
-    pub(super) fn new(roster: &Roster, changes: &[Change], before: &Matrix, after: Matrix) -> Self {
+impl FinalRepairs {
+    pub(super) fn new(
+        roster: &MemberNames,
+        changes: &[ChangeView],
+        before: &Matrix,
+        after: Matrix,
+    ) -> Self {
         let repairs = || changes.iter().filter(|change| is_repair(change));
         let mut members: Vec<Id> = repairs().map(|change| change.member).collect();
         members.sort_unstable();
@@ -59,7 +64,7 @@ impl Repairs {
                 [] => "nothing worked".to_owned(),
                 worked => worked.join(", "),
             };
-            format!("{} ({worked})", roster.people[*id].name)
+            format!("{} ({worked})", roster.members[*id].name)
         };
         Self {
             until: before.until.clone(),

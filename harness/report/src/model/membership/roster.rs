@@ -7,12 +7,12 @@ use crate::text;
 /// Longest name that is shown, in characters.
 const NAME_CHARS: usize = 40;
 
-/// A member: an index in [`Roster::people`].
+/// A member: an index in [`Roster::members`].
 pub type Id = roster::Id;
 
 /// A node of the lab, or a member that a view or an operation names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Person {
+pub struct MemberName {
     /// As shown: clipped, and on one line.
     pub name: String,
     /// As recorded in the run.
@@ -21,19 +21,19 @@ pub struct Person {
 
 /// All members, by id.
 #[derive(Clone, Debug, Default)]
-pub struct Roster {
+pub struct MemberNames {
     /// Nodes of the lab first, in their order.
-    pub people: Vec<Person>,
+    pub members: Vec<MemberName>,
 }
 
-impl Roster {
+impl MemberNames {
     pub(super) fn new(roster: &roster::Roster) -> Self {
-        let person = |id| Person {
+        let person = |id| MemberName {
             name: text::clip(roster.name(id), NAME_CHARS),
             exact: roster.name(id).to_owned(),
         };
         Self {
-            people: roster.ids().map(person).collect(),
+            members: roster.ids().map(person).collect(),
         }
     }
 
@@ -53,12 +53,12 @@ impl Roster {
                 edge(text[..at].chars().next_back()) && edge(after.chars().next()) && !dotted
             })
         };
-        (0..self.people.len())
+        (0..self.members.len())
             .filter(|id| {
-                let person = &self.people[*id];
+                let person = &self.members[*id];
                 !person.exact.is_empty() && (stands(&person.exact) || stands(&person.name))
             })
-            .max_by_key(|id| self.people[*id].exact.len())
+            .max_by_key(|id| self.members[*id].exact.len())
     }
 }
 
@@ -73,10 +73,10 @@ mod tests {
     #[test]
     fn a_name_in_a_text_is_a_word_of_its_own() {
         let nodes = ["n1", "n11", "n1-b", "n4"].map(|name| (name, ""));
-        let roster = Roster::new(&roster::Roster::new(nodes, [], &[]));
+        let roster = MemberNames::new(&roster::Roster::new(nodes, [], &[]));
         let exact = |text| {
             let id = roster.named_in(text)?;
-            Some(roster.people[id].exact.as_str())
+            Some(roster.members[id].exact.as_str())
         };
         for (text, name) in [
             ("n11 is stuck half joined.", Some("n11")),

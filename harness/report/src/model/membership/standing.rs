@@ -5,7 +5,7 @@ use harness_core::{
     membership::{
         ChangeKind, Purpose, change, member_of,
         roster::Roster,
-        standing::{Changes, Status},
+        standing::{Changes, MemberStatus},
     },
 };
 
@@ -14,12 +14,12 @@ use crate::{model::ReportInput, number, text};
 
 /// A join or a remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct ChangeView {
     pub member: Id,
     pub kind: ChangeKind,
     pub purpose: Purpose,
     /// Its position in the history.
-    pub place: usize,
+    pub position: usize,
     /// Its identity; its anchor is `op-<index>`.
     pub index: u64,
     /// Example: `join`, `retry-remove`.
@@ -36,35 +36,35 @@ pub struct Change {
 }
 
 /// Joins and removes, by when they were invoked.
-pub(super) fn changes(input: &ReportInput<'_>, roster: &Roster) -> Vec<Change> {
+pub(super) fn changes(input: &ReportInput<'_>, roster: &Roster) -> Vec<ChangeView> {
     let operations = input.history.operations.iter().enumerate();
     operations
-        .filter_map(|(place, operation)| {
+        .filter_map(|(position, operation)| {
             let (kind, purpose) = change(&operation.f)?;
             let member = roster.named(member_of(operation)?)?;
-            Some(one(operation, place, (kind, purpose, member)))
+            Some(one(operation, position, (kind, purpose, member)))
         })
         .collect()
 }
 
 fn one(
     operation: &Operation,
-    place: usize,
+    position: usize,
     (kind, purpose, member): (ChangeKind, Purpose, Id),
-) -> Change {
-    let open = operation.outcome == Outcome::Info;
+) -> ChangeView {
+    let indeterminate = operation.outcome == Outcome::Info;
     let error = operation.error.as_ref();
-    Change {
+    ChangeView {
         member,
         kind,
         purpose,
-        place,
+        position,
         index: operation.index,
         f: text::clip(&operation.f, 24),
         force: operation.input.get("force") == Some(&serde_json::Value::Bool(true)),
         start_ns: operation.invoked_ns,
-        end_ns: operation.completed_ns.filter(|_| !open),
-        given_up_ns: operation.completed_ns.filter(|_| open),
+        end_ns: operation.completed_ns.filter(|_| !indeterminate),
+        given_up_ns: operation.completed_ns.filter(|_| indeterminate),
         outcome: operation.outcome,
         error: error.map(|error| (text::clip(&error.kind, 40), text::clip(&error.message, 240))),
     }
@@ -72,7 +72,7 @@ fn one(
 
 /// A member's status according to the operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum StatusView {
     /// An initial or joined member that was not removed.
     Member,
     /// Holds the index of the remove.
@@ -87,21 +87,23 @@ pub enum Standing {
     Foreign,
 }
 
-impl Standing {
+impl StatusView {
     pub(super) fn of(id: Id, roster: &Roster, changes: &Changes<'_>, at_ns: u64) -> Self {
         if roster.is_foreign(id) {
             return Self::Foreign;
         }
-        let standing = changes.standing(id, at_ns);
+        let standing = changes.status_at(id, at_ns);
         match (standing.status, standing.last_ok, standing.cause) {
-            (Status::In, ..) => Self::Member,
-            (Status::Out, Some(last), _) => Self::Removed(last.operation.index),
-            (Status::Out, None, _) => Self::Never,
-            (Status::Open, _, Some(doubt)) if doubt.operation.outcome != Outcome::Ok => {
+            (MemberStatus::In, ..) => Self::Member,
+            (MemberStatus::Out, Some(last), _) => Self::Removed(last.operation.index),
+            (MemberStatus::Out, None, _) => Self::Never,
+            (MemberStatus::Indeterminate, _, Some(doubt))
+                if doubt.operation.outcome != Outcome::Ok =>
+            {
                 let name = text::clip(&doubt.operation.f, 24);
                 Self::Doubt(doubt.operation.index, name)
             }
-            (Status::Open, ..) => Self::Unknown,
+            (MemberStatus::Indeterminate, ..) => Self::Unknown,
         }
     }
 
@@ -120,7 +122,7 @@ impl Standing {
     }
 }
 
-impl Change {
+impl ChangeView {
     /// `join, info, 41.00 s to 71.00 s`.
     #[must_use]
     pub fn words(&self) -> String {
@@ -167,7 +169,7 @@ mod tests {
         let history = pair((0..).zip(events).map(event)).unwrap();
         let roster = Roster::new([("n4", "")], [], &[]);
         let changes = Changes::new(&history.operations, Some(&[]), &roster, &[]);
-        Standing::of(0, &roster, &changes, u64::MAX).words()
+        StatusView::of(0, &roster, &changes, u64::MAX).words()
     }
 
     #[test]

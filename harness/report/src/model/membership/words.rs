@@ -1,21 +1,21 @@
 //! A lane as text, for screen readers and print.
 
-use super::lanes::{Lane, Stretch};
+use super::lanes::{MemberLane, ValueInterval};
 use crate::{number, text};
 
 /// Describes a lane, with at most `limit` items per list.
 #[must_use]
-pub fn of(lane: &Lane, limit: usize) -> String {
+pub fn of(lane: &MemberLane, limit: usize) -> String {
     let mut words = format!("{}.", lane.name);
     for stripe in &lane.stripes {
         words.push_str(&format!(
             " {}: {}.",
             text::capital(stripe.source.as_str()),
-            told(&stripe.stretches, limit, |held| held.words())
+            describe_intervals(&stripe.stretches, limit, |held| held.words())
         ));
     }
     if !lane.roles.is_empty() {
-        let roles = told(&lane.roles, limit, |role| role.words());
+        let roles = describe_intervals(&lane.roles, limit, |role| role.words());
         words.push_str(&format!(" Role: {roles}."));
     }
     for (from_ns, to_ns) in lane.stopped.iter().take(limit) {
@@ -35,30 +35,30 @@ pub fn of(lane: &Lane, limit: usize) -> String {
     words
 }
 
-fn told<T: Copy>(
-    stretches: &[Stretch<T>],
+fn describe_intervals<T: Copy>(
+    stretches: &[ValueInterval<T>],
     limit: usize,
     word: impl Fn(T) -> &'static str,
 ) -> String {
-    let mut told: Vec<String> = stretches
+    let mut parts: Vec<String> = stretches
         .iter()
         .take(limit)
         .map(|stretch| {
-            let who = stretch.words.as_ref();
+            let who = stretch.detail.as_ref();
             let who = who.map_or_else(String::new, |who| format!(" ({who})"));
             format!(
                 "{}{who} from {}",
-                word(stretch.what),
+                word(stretch.value),
                 number::instant(stretch.from_ns)
             )
         })
         .collect();
-    if told.is_empty() {
-        told.push("never read".to_owned());
+    if parts.is_empty() {
+        parts.push("never read".to_owned());
     }
     if stretches.len() > limit {
         let more = number::counted((stretches.len() - limit) as u64, "more change");
-        told.push(more);
+        parts.push(more);
     }
-    told.join("; ")
+    parts.join("; ")
 }

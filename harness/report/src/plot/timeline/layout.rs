@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    model::witness::{Reason, Shown, WitnessView},
+    model::witness::{DrawnEdge, DrawnOperation, WitnessView},
     number, text,
 };
 
@@ -42,16 +42,16 @@ const TIME_PX: f64 = 66.0;
 /// The time of a start or end, and its rank among equal times. Starts (0) precede ends (1), because intervals
 /// are closed. A process is sequential, so a start at the time of its own previous end ranks after it (2, 3,
 /// …).
-pub(super) type Moment = (u64, u32);
+pub(super) type RankedTime = (u64, u32);
 
 /// When an operation starts and ends.
-type Span = (Moment, Option<Moment>);
+type RankedSpan = (RankedTime, Option<RankedTime>);
 
 /// Pixel positions of a timeline's parts.
-pub(super) struct Layout<'a> {
+pub(super) struct TimelineLayout<'a> {
     pub witness: &'a WitnessView,
-    pub spans: BTreeMap<u64, Span>,
-    pub x: BTreeMap<Moment, f64>,
+    pub spans: BTreeMap<u64, RankedSpan>,
+    pub x: BTreeMap<RankedTime, f64>,
     pub lane_y: Vec<f64>,
     /// The y of each edge's label, indexed by its number minus 1.
     pub words_y: Vec<f64>,
@@ -59,7 +59,7 @@ pub(super) struct Layout<'a> {
     pub height: f64,
 }
 
-impl<'a> Layout<'a> {
+impl<'a> TimelineLayout<'a> {
     pub(super) fn new(witness: &'a WitnessView) -> Self {
         let spans = spans(witness);
         let (x, mut width) = columns(witness, &spans);
@@ -104,24 +104,24 @@ impl<'a> Layout<'a> {
         layout
     }
 
-    fn find(&self, index: u64) -> Option<&'a Shown> {
+    fn find(&self, index: u64) -> Option<&'a DrawnOperation> {
         self.witness
             .operations
             .iter()
             .find(|shown| shown.index == index)
     }
 
-    fn x_at(&self, moment: Moment) -> Option<f64> {
+    fn x_at(&self, moment: RankedTime) -> Option<f64> {
         self.x.get(&moment).copied()
     }
 
-    pub(super) fn start_x(&self, shown: &Shown) -> f64 {
+    pub(super) fn start_x(&self, shown: &DrawnOperation) -> f64 {
         let span = self.spans.get(&shown.index);
         span.and_then(|(start, _)| self.x_at(*start))
             .unwrap_or(LEFT_PX)
     }
 
-    pub(super) fn end_x(&self, shown: &Shown) -> f64 {
+    pub(super) fn end_x(&self, shown: &DrawnOperation) -> f64 {
         match self.spans.get(&shown.index) {
             Some((_, Some(end))) => self.x_at(*end).unwrap_or(self.width),
             _ => self.width - 6.0,
@@ -129,7 +129,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Where an arrow leaves or meets a box.
-    fn anchor_x(&self, shown: &Shown, towards_end: bool) -> f64 {
+    fn anchor_x(&self, shown: &DrawnOperation, towards_end: bool) -> f64 {
         let (start, end) = (self.start_x(shown), self.end_x(shown));
         let inset = ((end - start) / 3.0).min(24.0);
         if towards_end && shown.end_ns.is_some() {
@@ -154,10 +154,10 @@ impl<'a> Layout<'a> {
     }
 
     /// Where an arrow leaves a box, and where it meets one.
-    pub(super) fn ends(&self, reason: &Reason) -> Option<[(f64, f64); 2]> {
+    pub(super) fn ends(&self, reason: &DrawnEdge) -> Option<[(f64, f64); 2]> {
         let (from, to) = (self.find(reason.from)?, self.find(reason.to)?);
         let row = self.words_y[reason.number - 1];
-        let side = |shown: &Shown| {
+        let side = |shown: &DrawnOperation| {
             let top = self.lane_y[shown.lane];
             if row > top { top + BOX_PX } else { top }
         };
@@ -168,14 +168,14 @@ impl<'a> Layout<'a> {
     }
 
     /// The vertical strokes of an arrow, as `(x, top, bottom)`.
-    fn strokes(&self, reason: &Reason) -> Option<[(f64, f64, f64); 2]> {
+    fn strokes(&self, reason: &DrawnEdge) -> Option<[(f64, f64, f64); 2]> {
         let row = self.words_y[reason.number - 1];
         let ends = self.ends(reason)?;
         Some(ends.map(|(x, side)| (x, side.min(row), side.max(row))))
     }
 
     /// The position of an arrow's label: right of its upper stroke and of any stroke that would cross it.
-    pub(super) fn words_at(&self, reason: &Reason) -> (f64, f64) {
+    pub(super) fn words_at(&self, reason: &DrawnEdge) -> (f64, f64) {
         let x = match (self.find(reason.from), self.find(reason.to)) {
             (Some(from), Some(to)) => {
                 let (x1, x2) = (self.anchor_x(from, true), self.anchor_x(to, false));
@@ -213,7 +213,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Selects the moments whose time labels do not overlap. Earlier entries take priority.
-    pub(super) fn with_room(&self, moments: &[Moment], decimals: usize) -> Vec<(u64, f64)> {
+    pub(super) fn with_room(&self, moments: &[RankedTime], decimals: usize) -> Vec<(u64, f64)> {
         let mut taken: Vec<(u64, f64)> = Vec::new();
         for moment in moments {
             let Some(x) = self.x_at(*moment) else {
@@ -232,7 +232,7 @@ pub(super) fn words_width(words: &str) -> f64 {
     words.chars().count() as f64 * CHARACTER_PX
 }
 
-pub(super) fn arrow_words(reason: &Reason) -> String {
+pub(super) fn arrow_words(reason: &DrawnEdge) -> String {
     format!(
         "{}. {}",
         reason.number,
@@ -241,15 +241,15 @@ pub(super) fn arrow_words(reason: &Reason) -> String {
 }
 
 /// When each operation starts and ends, by index.
-fn spans(witness: &WitnessView) -> BTreeMap<u64, Span> {
-    let mut shown: Vec<&Shown> = witness.operations.iter().collect();
+fn spans(witness: &WitnessView) -> BTreeMap<u64, RankedSpan> {
+    let mut shown: Vec<&DrawnOperation> = witness.operations.iter().collect();
     shown.sort_by_key(|shown| shown.index);
-    let mut last: Vec<Option<Moment>> = vec![None; witness.lanes.len().max(1)];
+    let mut last: Vec<Option<RankedTime>> = vec![None; witness.lanes.len().max(1)];
     shown
         .into_iter()
         .map(|shown| {
             let behind = last[shown.lane].filter(|(time, _)| *time == shown.start_ns);
-            let start = (shown.start_ns, behind.map_or(0, |(_, turn)| turn + 1));
+            let start = (shown.start_ns, behind.map_or(0, |(_, rank)| rank + 1));
             let end = shown.end_ns.map(|end| match end == shown.start_ns {
                 true => (end, start.1 + 1),
                 false => (end, 1),
@@ -261,8 +261,11 @@ fn spans(witness: &WitnessView) -> BTreeMap<u64, Span> {
 }
 
 /// The x of each start and end, and the total width.
-fn columns(witness: &WitnessView, spans: &BTreeMap<u64, Span>) -> (BTreeMap<Moment, f64>, f64) {
-    let mut moments: BTreeMap<Moment, Vec<(&Shown, Span)>> = BTreeMap::new();
+fn columns(
+    witness: &WitnessView,
+    spans: &BTreeMap<u64, RankedSpan>,
+) -> (BTreeMap<RankedTime, f64>, f64) {
+    let mut moments: BTreeMap<RankedTime, Vec<(&DrawnOperation, RankedSpan)>> = BTreeMap::new();
     for shown in &witness.operations {
         let Some(span) = spans.get(&shown.index) else {
             continue;
@@ -278,7 +281,7 @@ fn columns(witness: &WitnessView, spans: &BTreeMap<u64, Span>) -> (BTreeMap<Mome
         .filter(|step| *step > 0)
         .min()
         .unwrap_or(1);
-    let mut places: BTreeMap<Moment, f64> = BTreeMap::new();
+    let mut positions: BTreeMap<RankedTime, f64> = BTreeMap::new();
     let mut lane_free = vec![LEFT_PX; witness.lanes.len().max(1)];
     let mut width = LEFT_PX + TIME_PX;
     let mut previous: Option<(u64, f64)> = None;
@@ -293,7 +296,7 @@ fn columns(witness: &WitnessView, spans: &BTreeMap<u64, Span>) -> (BTreeMap<Mome
         for (shown, (start, _)) in concerned {
             let words = words_width(&shown.label) + if shown.culprit { 26.0 } else { 12.0 };
             if moment != start {
-                let start = places.get(start).copied().unwrap_or(x);
+                let start = positions.get(start).copied().unwrap_or(x);
                 x = x.max(start + words);
             } else {
                 x = x.max(lane_free[shown.lane] + BETWEEN_PX);
@@ -305,7 +308,7 @@ fn columns(witness: &WitnessView, spans: &BTreeMap<u64, Span>) -> (BTreeMap<Mome
         for (shown, _) in concerned {
             lane_free[shown.lane] = lane_free[shown.lane].max(x);
         }
-        places.insert(*moment, x);
+        positions.insert(*moment, x);
         previous = Some((moment.0, x));
         width = width.max(x + TIME_PX / 2.0);
     }
@@ -317,9 +320,9 @@ fn columns(witness: &WitnessView, spans: &BTreeMap<u64, Span>) -> (BTreeMap<Mome
     {
         let span = spans.get(&shown.index);
         let start = span
-            .and_then(|(start, _)| places.get(start).copied())
+            .and_then(|(start, _)| positions.get(start).copied())
             .unwrap_or(LEFT_PX);
         width = width.max(start + words_width(&shown.label) + OPEN_PX);
     }
-    (places, width + 8.0)
+    (positions, width + 8.0)
 }

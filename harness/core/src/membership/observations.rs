@@ -21,7 +21,7 @@ use crate::{
 
 /// One node's copy of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct SourceCopy<'a> {
     pub source: Source,
     /// Distinguishes several copies of a source on one node.
     pub label: Option<&'a str>,
@@ -31,16 +31,16 @@ pub struct Place<'a> {
 
 /// A member's entry in a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry<'a> {
+pub struct MemberEntry<'a> {
     pub id: Id,
     pub member: &'a Member,
 }
 
 /// The result of reading a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Said<'a> {
+pub enum CopyContents<'a> {
     /// Sorted by id.
-    Members(Vec<Entry<'a>>),
+    Members(Vec<MemberEntry<'a>>),
     /// It could not be read, though the node runs.
     Unread {
         /// Stable error kind.
@@ -51,10 +51,10 @@ pub enum Said<'a> {
     Stopped,
 }
 
-impl<'a> Said<'a> {
+impl<'a> CopyContents<'a> {
     /// The members that it holds, if it was read.
     #[must_use]
-    pub fn members(&self) -> Option<&[Entry<'a>]> {
+    pub fn members(&self) -> Option<&[MemberEntry<'a>]> {
         match self {
             Self::Members(members) => Some(members),
             _ => None,
@@ -80,8 +80,8 @@ impl<'a> Said<'a> {
 
 /// A run of equal readings of one copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SaidFrom<'a> {
-    pub place: usize,
+pub struct ReadingRun<'a> {
+    pub copy: usize,
     /// Start of the first reading's sample.
     pub start_ns: u64,
     /// End of the first reading.
@@ -89,12 +89,12 @@ pub struct SaidFrom<'a> {
     /// Start of the last reading's sample. A copy that is read less often lags behind the node's other
     /// copies.
     pub until_ns: u64,
-    pub said: Said<'a>,
+    pub contents: CopyContents<'a>,
 }
 
 /// Raft's term and leader according to one node. Leader 0 means no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lead {
+pub struct LeaderSample {
     /// Start of the sample.
     pub at_ns: u64,
     pub node: Id,
@@ -107,15 +107,15 @@ pub struct Lead {
 #[derive(Clone, Debug, Default)]
 pub struct Observations<'a> {
     /// Every copy, in display order: by source, label and node.
-    pub places: Vec<Place<'a>>,
+    pub copies: Vec<SourceCopy<'a>>,
     /// Sorted by time.
-    pub readings: Vec<SaidFrom<'a>>,
+    pub readings: Vec<ReadingRun<'a>>,
     /// When each copy was last read.
     pub read_ns: Vec<u64>,
     /// When the last reading ended.
     pub until_ns: u64,
     /// Sorted by time.
-    pub leads: Vec<Lead>,
+    pub leads: Vec<LeaderSample>,
     /// Members by raft id; the latest reading wins.
     pub raft_ids: HashMap<u64, Id>,
 }
@@ -130,94 +130,104 @@ impl<'a> Observations<'a> {
         roster: &mut Roster,
         changes: &Changes<'_>,
     ) -> Self {
-        let mut seen = Self::default();
+        let mut observations = Self::default();
         let views = || views.iter().filter(|view| view.end_ns <= until_ns);
         let stopped: HashSet<(u64, &str)> = views()
             .filter(|view| is_stopped(&view.reading))
             .map(|view| (view.sample, &*view.node))
             .collect();
-        let mut of_now: Vec<&'a View> = views().filter(|view| !view.is_history()).collect();
-        let mut began: HashMap<u64, u64> = HashMap::new();
-        for view in &of_now {
-            let began_ns = began.entry(view.sample).or_insert(view.start_ns);
+        let mut current: Vec<&'a View> = views().filter(|view| !view.is_history()).collect();
+        let mut sample_starts: HashMap<u64, u64> = HashMap::new();
+        for view in &current {
+            let began_ns = sample_starts.entry(view.sample).or_insert(view.start_ns);
             *began_ns = view.start_ns.min(*began_ns);
         }
-        let start_of = |view: &View| began.get(&view.sample).copied().unwrap_or(view.start_ns);
-        of_now.sort_by_key(|view| (start_of(view), view.start_ns, view.end_ns));
+        let start_of = |view: &View| {
+            sample_starts
+                .get(&view.sample)
+                .copied()
+                .unwrap_or(view.start_ns)
+        };
+        current.sort_by_key(|view| (start_of(view), view.start_ns, view.end_ns));
         let joined = joined(changes);
         let mut numbers: HashMap<(Source, Option<&str>, &str), usize> = HashMap::new();
         // Per copy: the index of its last run, and the start of the last reading in that run.
         let mut last: Vec<Option<(usize, u64)>> = Vec::new();
         // When any copy of a source on a node last changed.
         let mut changed: HashMap<(Source, &str), u64> = HashMap::new();
-        for view in of_now {
+        for view in current {
             let start_ns = start_of(view);
             let key = (view.source, view.label.as_deref(), &*view.node);
-            let place = *numbers.entry(key).or_insert_with(|| {
-                seen.places.push(Place {
+            let copy = *numbers.entry(key).or_insert_with(|| {
+                observations.copies.push(SourceCopy {
                     source: view.source,
                     label: view.label.as_deref(),
                     node: roster.named(&view.node),
                 });
                 last.push(None);
-                seen.read_ns.push(0);
-                seen.places.len() - 1
+                observations.read_ns.push(0);
+                observations.copies.len() - 1
             });
-            seen.until_ns = seen.until_ns.max(view.end_ns);
-            seen.read_ns[place] = view.end_ns;
-            let said = if stopped.contains(&(view.sample, &*view.node)) {
-                Said::Stopped
+            observations.until_ns = observations.until_ns.max(view.end_ns);
+            observations.read_ns[copy] = view.end_ns;
+            let contents = if stopped.contains(&(view.sample, &*view.node)) {
+                CopyContents::Stopped
             } else {
-                said(&view.reading, roster)
+                contents_of(&view.reading, roster)
             };
-            if let (Said::Members(members), Some(node)) = (&said, seen.places[place].node) {
+            if let (CopyContents::Members(members), Some(node)) =
+                (&contents, observations.copies[copy].node)
+            {
                 if let Some(raft) = &view.raft {
-                    seen.lead(start_ns, node, raft);
+                    observations.lead(start_ns, node, raft);
                 }
                 if view.source == Source::Raft {
                     for entry in members {
                         if let Some(number) = entry.member.raft_id {
-                            seen.raft_ids.insert(number, entry.id);
+                            observations.raft_ids.insert(number, entry.id);
                         }
                     }
                 }
             }
-            let joins = seen.places[place].node.and_then(|node| joined.get(&node));
+            let joins = observations.copies[copy]
+                .node
+                .and_then(|node| joined.get(&node));
             let joined_since = |before_ns: u64| {
                 let since = |at_ns: &u64| before_ns < *at_ns && *at_ns <= start_ns;
                 joins.is_some_and(|joins| joins.iter().any(since))
             };
             let of_node = changed.entry((view.source, &view.node)).or_default();
-            let same = last[place].filter(|(number, _)| seen.readings[*number].said == said);
+            let same = last[copy]
+                .filter(|(number, _)| observations.readings[*number].contents == contents);
             let number = match same {
                 // If a sibling copy has changed meanwhile, start a new run to confirm or contradict it.
                 Some((number, before_ns)) if !joined_since(before_ns) && *of_node <= before_ns => {
-                    seen.readings[number].until_ns = start_ns;
+                    observations.readings[number].until_ns = start_ns;
                     number
                 }
                 _ => {
                     if same.is_none() {
                         *of_node = start_ns;
                     }
-                    seen.readings.push(SaidFrom {
-                        place,
+                    observations.readings.push(ReadingRun {
+                        copy,
                         start_ns,
                         read_ns: view.end_ns,
                         until_ns: start_ns,
-                        said,
+                        contents,
                     });
-                    seen.readings.len() - 1
+                    observations.readings.len() - 1
                 }
             };
-            last[place] = Some((number, start_ns));
+            last[copy] = Some((number, start_ns));
         }
-        seen.arrange();
-        seen
+        observations.arrange();
+        observations
     }
 
     fn lead(&mut self, at_ns: u64, node: Id, raft: &RaftPosition) {
         if raft.term.is_some() || raft.leader.is_some() {
-            self.leads.push(Lead {
+            self.leads.push(LeaderSample {
                 at_ns,
                 node,
                 term: raft.term,
@@ -228,19 +238,19 @@ impl<'a> Observations<'a> {
 
     /// Sorts the copies into display order.
     fn arrange(&mut self) {
-        let mut order: Vec<usize> = (0..self.places.len()).collect();
+        let mut order: Vec<usize> = (0..self.copies.len()).collect();
         order.sort_by_key(|number| {
-            let place = &self.places[*number];
-            (place.source, place.label, place.node.unwrap_or(usize::MAX))
+            let copy = &self.copies[*number];
+            (copy.source, copy.label, copy.node.unwrap_or(usize::MAX))
         });
         let mut new = vec![0; order.len()];
         for (to, from) in order.iter().enumerate() {
             new[*from] = to;
         }
-        self.places = order.iter().map(|from| self.places[*from]).collect();
+        self.copies = order.iter().map(|from| self.copies[*from]).collect();
         self.read_ns = order.iter().map(|from| self.read_ns[*from]).collect();
         for reading in &mut self.readings {
-            reading.place = new[reading.place];
+            reading.copy = new[reading.copy];
         }
     }
 
@@ -248,23 +258,16 @@ impl<'a> Observations<'a> {
     #[must_use]
     pub fn stopped(&self, node: Id, until_ns: u64) -> Vec<(u64, u64)> {
         // All copies of a stopped node are marked as stopped, so one is enough.
-        let Some(place) = self
-            .places
-            .iter()
-            .position(|place| place.node == Some(node))
-        else {
+        let Some(copy) = self.copies.iter().position(|copy| copy.node == Some(node)) else {
             return Vec::new();
         };
         let mut spans: Vec<(u64, u64)> = Vec::new();
         let mut since_ns = None;
-        let own = self
-            .readings
-            .iter()
-            .filter(|reading| reading.place == place);
+        let own = self.readings.iter().filter(|reading| reading.copy == copy);
         for reading in own.take_while(|reading| reading.start_ns < until_ns) {
-            match (&reading.said, since_ns) {
-                (Said::Stopped, None) => since_ns = Some(reading.start_ns),
-                (Said::Stopped, Some(_)) | (_, None) => {}
+            match (&reading.contents, since_ns) {
+                (CopyContents::Stopped, None) => since_ns = Some(reading.start_ns),
+                (CopyContents::Stopped, Some(_)) | (_, None) => {}
                 (_, Some(from_ns)) => {
                     spans.push((from_ns, reading.start_ns));
                     since_ns = None;
@@ -277,10 +280,10 @@ impl<'a> Observations<'a> {
 
     /// The last reading of each copy.
     #[must_use]
-    pub fn last(&self) -> Vec<Option<&SaidFrom<'a>>> {
-        let mut last = vec![None; self.places.len()];
+    pub fn last(&self) -> Vec<Option<&ReadingRun<'a>>> {
+        let mut last = vec![None; self.copies.len()];
         for reading in &self.readings {
-            last[reading.place] = Some(reading);
+            last[reading.copy] = Some(reading);
         }
         last
     }
@@ -288,7 +291,7 @@ impl<'a> Observations<'a> {
     /// The sources that were read anywhere, in the order in which they are shown.
     #[must_use]
     pub fn sources(&self) -> Vec<Source> {
-        let has = |source: &Source| self.places.iter().any(|place| place.source == *source);
+        let has = |source: &Source| self.copies.iter().any(|copy| copy.source == *source);
         Source::ALL.into_iter().filter(has).collect()
     }
 }
@@ -312,24 +315,24 @@ fn joined(changes: &Changes<'_>) -> HashMap<Id, Vec<u64>> {
     joined
 }
 
-fn said<'a>(reading: &'a Reading, roster: &mut Roster) -> Said<'a> {
+fn contents_of<'a>(reading: &'a Reading, roster: &mut Roster) -> CopyContents<'a> {
     match reading {
         Reading::Members(members) => {
-            let mut entries: Vec<Entry<'a>> = members
+            let mut entries: Vec<MemberEntry<'a>> = members
                 .iter()
-                .map(|member| Entry {
-                    id: roster.who(member),
+                .map(|member| MemberEntry {
+                    id: roster.resolve(member),
                     member,
                 })
                 .collect();
             entries.sort_by_key(|entry| (entry.id, entry.member));
-            Said::Members(entries)
+            CopyContents::Members(entries)
         }
-        Reading::Unread { kind, message } if *kind != UnreadKind::Stopped => Said::Unread {
+        Reading::Unread { kind, message } if *kind != UnreadKind::Stopped => CopyContents::Unread {
             kind: kind.as_str(),
             message,
         },
-        Reading::Unread { .. } => Said::Stopped,
+        Reading::Unread { .. } => CopyContents::Stopped,
     }
 }
 
@@ -338,21 +341,22 @@ fn said<'a>(reading: &'a Reading, roster: &mut Roster) -> Said<'a> {
 /// A spare receives no log, so its own view of raft is legitimately stale. A node counts as a voter if its
 /// own view says so.
 pub fn spares<'s, 'a: 's>(
-    rafts: impl Iterator<Item = (Id, &'s Said<'a>)>,
+    rafts: impl Iterator<Item = (Id, &'s CopyContents<'a>)>,
 ) -> std::collections::BTreeSet<Id> {
     use crate::view::Role;
-    let role = |said: &Said<'a>, id: Id| said.entries(id).find_map(|member| member.role);
-    let voters: Vec<&Said<'a>> = rafts
-        .filter(|(node, said)| role(said, *node) == Some(Role::Voter))
-        .map(|(_, said)| said)
+    let role =
+        |contents: &CopyContents<'a>, id: Id| contents.entries(id).find_map(|member| member.role);
+    let voters: Vec<&CopyContents<'a>> = rafts
+        .filter(|(node, contents)| role(contents, *node) == Some(Role::Voter))
+        .map(|(_, contents)| contents)
         .collect();
-    let Some(first) = voters.first().and_then(|said| said.members()) else {
+    let Some(first) = voters.first().and_then(|contents| contents.members()) else {
         return std::collections::BTreeSet::new();
     };
     let is_spare = |id: &Id| {
         voters
             .iter()
-            .all(|said| role(said, *id) == Some(Role::Spare))
+            .all(|contents| role(contents, *id) == Some(Role::Spare))
     };
     first
         .iter()
@@ -376,31 +380,31 @@ mod tests {
         roles.iter().map(member).collect()
     }
 
-    fn says<'a>(ids: &[Id], members: &'a [Member]) -> Said<'a> {
+    fn listing<'a>(ids: &[Id], members: &'a [Member]) -> CopyContents<'a> {
         let entries = ids.iter().zip(members);
-        Said::Members(
+        CopyContents::Members(
             entries
-                .map(|(id, member)| Entry { id: *id, member })
+                .map(|(id, member)| MemberEntry { id: *id, member })
                 .collect(),
         )
     }
 
     #[test]
-    fn a_spare_is_who_all_voters_call_so_and_its_own_word_does_not_count() {
+    fn a_member_is_a_spare_only_if_all_voters_agree() {
         let (voter, spare) = (Role::Voter, Role::Spare);
         let (now, before, old) = (
             members(&[voter, voter, spare, spare]),
             members(&[voter, voter, spare, voter]),
             members(&[voter, voter]),
         );
-        let now = says(&[0, 1, 2, 3], &now);
-        let before = says(&[0, 1, 2, 3], &before);
-        let old = says(&[0, 2], &old);
-        let told = |rafts: &[(Id, &Said<'_>)]| spares(rafts.iter().copied());
-        assert_eq!(told(&[(0, &now), (1, &now)]), BTreeSet::from([2, 3]));
-        assert_eq!(told(&[(0, &now), (1, &before)]), BTreeSet::from([2]));
+        let now = listing(&[0, 1, 2, 3], &now);
+        let before = listing(&[0, 1, 2, 3], &before);
+        let old = listing(&[0, 2], &old);
+        let spares_of = |rafts: &[(Id, &CopyContents<'_>)]| spares(rafts.iter().copied());
+        assert_eq!(spares_of(&[(0, &now), (1, &now)]), BTreeSet::from([2, 3]));
+        assert_eq!(spares_of(&[(0, &now), (1, &before)]), BTreeSet::from([2]));
         // Node 2 missed its demotion and still counts as a voter, so the voters agree on no spare.
-        assert_eq!(told(&[(0, &now), (2, &old)]), BTreeSet::new());
-        assert_eq!(told(&[(2, &now)]), BTreeSet::new());
+        assert_eq!(spares_of(&[(0, &now), (2, &old)]), BTreeSet::new());
+        assert_eq!(spares_of(&[(2, &now)]), BTreeSet::new());
     }
 }

@@ -1,10 +1,10 @@
 //! The checks of a machine: one shell command each, all run by one shell.
 
 use super::{
-    super::kernel_checks::{HTB, NETEM, NFTABLES, NUMGEN, Trial},
-    Finding, Status, SystemNeeds,
+    super::kernel_checks::{HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck},
+    CheckStatus, MachineFinding, SystemNeeds,
 };
-use crate::{host::shell_word, provider::ssh::NEEDS};
+use crate::{host::shell_quote, provider::ssh::NEEDS};
 
 /// Prefix of result lines. Other output, such as a login banner, is ignored.
 const LINE: &str = "harness-look";
@@ -13,72 +13,72 @@ const SPACE_FAIL_KIB: u64 = 100 << 10;
 /// Space below which it may run out, in KiB.
 const SPACE_WARN_KIB: u64 = 1 << 20;
 
-pub(super) struct Look {
+pub(super) struct ShellCheck {
     pub name: String,
     /// Succeeds if the check passes. Its last output line is the detail.
     pub script: String,
     pub needs_root: bool,
     /// Replaces the last output line if the check passes.
-    pub well: Option<&'static str>,
+    pub pass_detail: Option<&'static str>,
     /// The feature that is unavailable if the check fails.
     pub lacks: Option<&'static str>,
-    pub without: Status,
+    pub failure_status: CheckStatus,
     pub remedy: String,
 }
 
-pub(super) fn all(needs: &SystemNeeds) -> Vec<Look> {
-    let mut looks: Vec<Look> = NEEDS
+pub(super) fn all(needs: &SystemNeeds) -> Vec<ShellCheck> {
+    let mut checks: Vec<ShellCheck> = NEEDS
         .iter()
-        .map(|need| Look {
+        .map(|need| ShellCheck {
             name: need.what.to_owned(),
             script: need.check.to_owned(),
             needs_root: !need.check.starts_with("command -v") && !need.check.starts_with("uname"),
-            well: None,
+            pass_detail: None,
             lacks: None,
-            without: Status::Fail,
+            failure_status: CheckStatus::Fail,
             remedy: need.remedy.to_owned(),
         })
         .collect();
-    looks.push(programs(needs));
-    looks.extend(space(needs));
-    looks.push(clock_service());
-    looks.extend([
-        trial(&NFTABLES, NFTABLES.mend),
+    checks.push(programs(needs));
+    checks.extend(space(needs));
+    checks.push(clock_service());
+    checks.extend([
+        trial(&NFTABLES, NFTABLES.remedy),
         trial(&NETEM, "harness faults shows, once the lab is up, whether the agent's relay replaces it; otherwise use a kernel with sch_netem"),
-        trial(&HTB, HTB.mend),
-        trial(&NUMGEN, NUMGEN.mend),
+        trial(&HTB, HTB.remedy),
+        trial(&NUMGEN, NUMGEN.remedy),
         feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "run --data-layer", "use a kernel with FUSE"),
         feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "run --data-size", "use a kernel with loop devices"),
         feature("uprobes", "test -r /sys/bus/event_source/devices/uprobe/type", None, "crash points", "use a kernel with CONFIG_UPROBE_EVENTS, and mount /sys"),
         feature("bpf", "test -e /proc/sys/kernel/unprivileged_bpf_disabled", None, "crash points", "use a kernel with CONFIG_BPF_SYSCALL"),
     ]);
-    looks
+    checks
 }
 
-fn programs(needs: &SystemNeeds) -> Look {
+fn programs(needs: &SystemNeeds) -> ShellCheck {
     let words: Vec<String> = needs
         .programs
         .iter()
-        .map(|program| shell_word(program))
+        .map(|program| shell_quote(program))
         .collect();
-    Look {
+    ShellCheck {
         name: needs.name.clone(),
         script: format!(
             "for program in {}; do command -v \"$program\" || {{ echo \"there is no $program\"; exit 1; }}; done",
             words.join(" ")
         ),
         needs_root: false,
-        well: Some("is installed"),
+        pass_detail: Some("is installed"),
         lacks: None,
-        without: Status::Fail,
+        failure_status: CheckStatus::Fail,
         remedy: needs.install.clone(),
     }
 }
 
 /// Space where the system's folder is, or will be made.
-fn space(needs: &SystemNeeds) -> [Look; 2] {
-    let folder = shell_word(&needs.folder.to_string_lossy());
-    let look = |least_kib: u64, without| Look {
+fn space(needs: &SystemNeeds) -> [ShellCheck; 2] {
+    let folder = shell_quote(&needs.folder.to_string_lossy());
+    let check = |least_kib: u64, without| ShellCheck {
         name: "disk".to_owned(),
         script: format!(
             "at={folder}; until [ -d \"$at\" ]; do at=$(dirname \"$at\"); done\n\
@@ -86,22 +86,22 @@ fn space(needs: &SystemNeeds) -> [Look; 2] {
              echo \"$((free / 1024)) MiB are free at $at\"; [ \"$free\" -ge {least_kib} ]"
         ),
         needs_root: false,
-        well: Some("has room"),
+        pass_detail: Some("has room"),
         lacks: None,
-        without,
+        failure_status: without,
         remedy: "free some space there".to_owned(),
     };
     [
-        look(SPACE_FAIL_KIB, Status::Fail),
-        look(SPACE_WARN_KIB, Status::Warn),
+        check(SPACE_FAIL_KIB, CheckStatus::Fail),
+        check(SPACE_WARN_KIB, CheckStatus::Warn),
     ]
 }
 
 /// Units of systemd that keep the clock right, as Debian, Ubuntu, Fedora and SUSE call them.
 pub const CLOCK_SERVICES: &str = "systemd-timesyncd chrony chronyd ntpsec ntp ntpd openntpd";
 
-fn clock_service() -> Look {
-    Look {
+fn clock_service() -> ShellCheck {
+    ShellCheck {
         name: "clock service".to_owned(),
         script: format!(
             "if tr '\\0' '\\n' </proc/1/environ 2>/dev/null | grep -q '^container=' || [ -e /run/systemd/container ] || [ -e /.dockerenv ] \\\n\
@@ -113,26 +113,26 @@ fn clock_service() -> Look {
              echo 'none runs, so clocks drift apart'; exit 1"
         ),
         needs_root: false,
-        well: None,
+        pass_detail: None,
         lacks: None,
-        without: Status::Warn,
+        failure_status: CheckStatus::Warn,
         remedy: "apt-get install systemd-timesyncd, then timedatectl set-ntp true".to_owned(),
     }
 }
 
 /// Runs a kernel check on the machine, in a new network namespace, unless that would load a module.
-fn trial(trial: &Trial, remedy: &str) -> Look {
+fn trial(trial: &NamespaceCheck, remedy: &str) -> ShellCheck {
     let loadable = trial.module.map(loadable).unwrap_or_default();
-    Look {
+    ShellCheck {
         name: trial.name.to_owned(),
         script: format!(
             "{loadable}unshare --net -- /bin/sh -c {}",
-            shell_word(trial.script)
+            shell_quote(trial.script)
         ),
         needs_root: true,
-        well: Some(trial.detail),
-        lacks: (trial.without == Status::Warn).then_some(trial.detail),
-        without: trial.without,
+        pass_detail: Some(trial.detail),
+        lacks: (trial.failure_status == CheckStatus::Warn).then_some(trial.detail),
+        failure_status: trial.failure_status,
         remedy: remedy.to_owned(),
     }
 }
@@ -143,15 +143,15 @@ fn feature(
     module: Option<&str>,
     offers: &'static str,
     remedy: &str,
-) -> Look {
+) -> ShellCheck {
     let loadable = module.map(loadable).unwrap_or_default();
-    Look {
+    ShellCheck {
         name: name.to_owned(),
         script: format!("{there} && exit 0\n{loadable}echo 'the kernel has none'; exit 1"),
         needs_root: false,
-        well: Some(offers),
+        pass_detail: Some(offers),
         lacks: Some(offers),
-        without: Status::Warn,
+        failure_status: CheckStatus::Warn,
         remedy: remedy.to_owned(),
     }
 }
@@ -165,45 +165,51 @@ fn loadable(module: &str) -> String {
 }
 
 /// A script that runs these checks and prints a numbered line for each.
-pub(super) fn script(looks: &[(usize, &Look)]) -> String {
+pub(super) fn script(checks: &[(usize, &ShellCheck)]) -> String {
     let mut script = format!(
         "LC_ALL=C PATH=\"$PATH:/usr/local/sbin:/usr/sbin:/sbin\"; export LC_ALL PATH\n\
          look() {{ said=$( (eval \"$2\") 2>&1 </dev/null); code=$?; \
          printf '%s\\n' \"{LINE} $1 $code $(printf '%s\\n' \"$said\" | tail -n 1)\"; }}\n"
     );
-    for (number, look) in looks {
-        script.push_str(&format!("look {number} {}\n", shell_word(&look.script)));
+    for (number, check) in checks {
+        script.push_str(&format!("look {number} {}\n", shell_quote(&check.script)));
     }
     // The shell reads the script as it goes: nothing may end it early.
     format!("{{\n{script}exit 0\n}}\n")
 }
 
 /// Parses the script's output.
-pub(super) fn read(looks: &[(usize, &Look)], text: &str) -> Vec<Finding> {
+pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFinding> {
     let lines: Vec<(usize, i32, &str)> = text.lines().filter_map(line).collect();
-    let mut findings: Vec<Finding> = Vec::new();
-    for (number, look) in looks {
-        let said = lines.iter().find(|(of, ..)| of == number);
-        let finding = match said {
-            Some((_, 0, said)) => Finding::pass(&look.name, look.well.unwrap_or(said)),
-            Some((_, _, said)) => {
-                let said = if said.is_empty() { "not there" } else { said };
-                let detail = match look.lacks {
-                    Some(lacks) => format!("not offered: {lacks}; {said}"),
-                    None => (*said).to_owned(),
-                };
-                Finding::not_well(&look.name, look.without, detail, &look.remedy)
+    let mut findings: Vec<MachineFinding> = Vec::new();
+    for (number, check) in checks {
+        let output = lines.iter().find(|(of, ..)| of == number);
+        let finding = match output {
+            Some((_, 0, output)) => {
+                MachineFinding::pass(&check.name, check.pass_detail.unwrap_or(output))
             }
-            None => Finding::not_well(
-                &look.name,
-                Status::Warn,
+            Some((_, _, output)) => {
+                let output = if output.is_empty() {
+                    "not there"
+                } else {
+                    output
+                };
+                let detail = match check.lacks {
+                    Some(lacks) => format!("not offered: {lacks}; {output}"),
+                    None => (*output).to_owned(),
+                };
+                MachineFinding::problem(&check.name, check.failure_status, detail, &check.remedy)
+            }
+            None => MachineFinding::problem(
+                &check.name,
+                CheckStatus::Warn,
                 "was not checked: the shell exited early",
                 "check that /bin/sh works there for this user",
             ),
         };
         // Among checks with the same name, the first that does not pass counts.
         match findings.iter_mut().find(|known| known.name == finding.name) {
-            Some(known) if known.status == Status::Pass => *known = finding,
+            Some(known) if known.status == CheckStatus::Pass => *known = finding,
             Some(_) => {}
             None => findings.push(finding),
         }
@@ -242,43 +248,49 @@ mod tests {
         String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap()
     }
 
-    fn look(name: &str, script: &str, without: Status) -> Look {
-        Look {
+    fn shell_check(name: &str, script: &str, without: CheckStatus) -> ShellCheck {
+        ShellCheck {
             name: name.to_owned(),
             script: script.to_owned(),
             needs_root: false,
-            well: None,
+            pass_detail: None,
             lacks: None,
-            without,
+            failure_status: without,
             remedy: "fix it".to_owned(),
         }
     }
 
     /// A check that exits, reads stdin or uses quotes does not affect the others.
     #[test]
-    fn every_look_is_run_whatever_the_others_do() {
-        let looks = [
-            look("a", "cat; exit 3", Status::Fail),
-            look(
+    fn checks_are_independent() {
+        let checks = [
+            shell_check("a", "cat; exit 3", CheckStatus::Fail),
+            shell_check(
                 "b",
                 "echo \"it's $((1+1))\"; echo 'last \"line\"'",
-                Status::Fail,
+                CheckStatus::Fail,
             ),
-            look("c", "no-such-program-at-all", Status::Warn),
-            look("d", "true", Status::Fail),
-            look("d", "echo little; false", Status::Warn),
+            shell_check("c", "no-such-program-at-all", CheckStatus::Warn),
+            shell_check("d", "true", CheckStatus::Fail),
+            shell_check("d", "echo little; false", CheckStatus::Warn),
         ];
-        let numbered: Vec<(usize, &Look)> = looks.iter().enumerate().collect();
+        let numbered: Vec<(usize, &ShellCheck)> = checks.iter().enumerate().collect();
         let text = format!("Welcome!\n{}", run(&script(&numbered)));
-        let seen: Vec<(String, Status, String)> = read(&numbered, &text)
+        let seen: Vec<(String, CheckStatus, String)> = read(&numbered, &text)
             .into_iter()
             .map(|finding| (finding.name, finding.status, finding.detail))
             .collect();
-        assert_eq!(seen[0], ("a".into(), Status::Fail, "not there".into()));
-        assert_eq!(seen[1], ("b".into(), Status::Pass, "last \"line\"".into()));
-        assert_eq!((&*seen[2].0, seen[2].1), ("c", Status::Warn));
+        assert_eq!(seen[0], ("a".into(), CheckStatus::Fail, "not there".into()));
+        assert_eq!(
+            seen[1],
+            ("b".into(), CheckStatus::Pass, "last \"line\"".into())
+        );
+        assert_eq!((&*seen[2].0, seen[2].1), ("c", CheckStatus::Warn));
         assert!(seen[2].2.contains("not found"), "{seen:?}");
-        assert_eq!(seen[3..], [("d".into(), Status::Warn, "little".into())]);
+        assert_eq!(
+            seen[3..],
+            [("d".into(), CheckStatus::Warn, "little".into())]
+        );
         let cut = read(&numbered, &text[..text.len() / 2]);
         assert!(
             cut.iter()
@@ -288,7 +300,7 @@ mod tests {
 
     /// Runs the real checks locally, to catch shell syntax errors.
     #[test]
-    fn the_looks_at_a_machine_run() {
+    fn machine_checks_are_valid_shell() {
         let needs = SystemNeeds {
             name: "shell".into(),
             programs: vec!["sh".into(), "no such program".into()],
@@ -296,8 +308,8 @@ mod tests {
             ports: vec![],
             folder: "/srv/nobody/made/this".into(),
         };
-        let looks = all(&needs);
-        let numbered: Vec<(usize, &Look)> = looks.iter().enumerate().collect();
+        let checks = all(&needs);
+        let numbered: Vec<(usize, &ShellCheck)> = checks.iter().enumerate().collect();
         let findings = read(&numbered, &run(&script(&numbered)));
         let of = |name: &str| findings.iter().find(|it| it.name == name).unwrap();
         assert_eq!(of("shell").detail, "there is no no such program");

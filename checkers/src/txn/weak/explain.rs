@@ -4,24 +4,24 @@ use harness_core::verdict::Witness;
 
 use super::{
     super::{
-        findings::{edge, knew_of, name, who, witness_of},
+        findings::{describe_txn, edge, explain_commit_edge, name, witness_of},
         graph::node,
     },
-    Broken, CAUSALITY_CYCLE, Edge, Level, Reason,
-    reads::{External, INITIAL, Sessions},
+    CAUSALITY_CYCLE, WeakEdge, WeakLevel, WeakReason, WeakViolation,
+    reads::{External, INITIAL, TxnSessions},
 };
 
-pub(super) fn witness(sessions: &Sessions, broken: &Broken, level: Level) -> Witness {
+pub(super) fn witness(sessions: &TxnSessions, broken: &WeakViolation, level: WeakLevel) -> Witness {
     match broken {
-        Broken::Initial { txn, step, saw } => initial(sessions, *txn, *step as usize, *saw),
-        Broken::Circle(edges) => circle(sessions, edges, broken.kind(), level),
+        WeakViolation::Initial { txn, step, saw } => initial(sessions, *txn, *step as usize, *saw),
+        WeakViolation::Cycle(edges) => cycle_witness(sessions, edges, broken.kind(), level),
     }
 }
 
-fn initial(sessions: &Sessions, txn: u32, step: usize, saw: u32) -> Witness {
+fn initial(sessions: &TxnSessions, txn: u32, step: usize, saw: u32) -> Witness {
     let read = sessions.shown(step);
     let written = sessions.wrote_last(saw, sessions.txns.step(step).key);
-    let said = format!(
+    let text = format!(
         "{} read {read}, though it depends on {}, which wrote {written}",
         name(&sessions.txns.operation(txn)),
         name(&sessions.txns.operation(saw)),
@@ -35,33 +35,38 @@ fn initial(sessions: &Sessions, txn: u32, step: usize, saw: u32) -> Witness {
             let writer = operations.get(1).copied().unwrap_or(operations[0]);
             format!(
                 "{} read {read}. Through its reads or its session it depends on {}, which wrote {written}.",
-                who(operations[0], clock),
-                who(writer, clock),
+                describe_txn(operations[0], clock),
+                describe_txn(writer, clock),
             )
         },
     );
-    witness.edges.push(edge(&sessions.txns, saw, txn, said));
+    witness.edges.push(edge(&sessions.txns, saw, txn, text));
     witness
 }
 
-fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witness {
+fn cycle_witness(
+    sessions: &TxnSessions,
+    edges: &[WeakEdge],
+    kind: &str,
+    level: WeakLevel,
+) -> Witness {
     let title = match kind {
         CAUSALITY_CYCLE => "Transactions saw each other's work in a cycle.",
         _ => "No order of commits explains what was read.",
     };
     let mut numbers: Vec<u32> = edges.iter().map(|edge| edge.from).collect();
-    let mut told = Vec::new();
+    let mut explained = Vec::new();
     for step in edges {
-        let (said, reader) = because(sessions, *step, level);
+        let (text, reader) = explain_edge(sessions, *step, level);
         numbers.extend(reader.filter(|reader| !numbers.contains(reader)));
-        told.push(edge(&sessions.txns, step.from, step.to, said));
+        explained.push(edge(&sessions.txns, step.from, step.to, text));
     }
     let names: Vec<String> = edges
         .iter()
         .chain(edges.first())
         .map(|edge| name(&sessions.txns.operation(edge.from)))
         .collect();
-    let reasons: Vec<&str> = told.iter().map(|edge| &*edge.words).collect();
+    let reasons: Vec<&str> = explained.iter().map(|edge| &*edge.words).collect();
     let mut witness = witness_of(kind, title, &sessions.txns, &numbers, |_, _| {
         if edges.is_empty() {
             return "A dependency cycle exists, but the search for a short one reached its limit."
@@ -73,15 +78,15 @@ fn circle(sessions: &Sessions, edges: &[Edge], kind: &str, level: Level) -> Witn
             names.join(" → ")
         )
     });
-    witness.edges = told;
+    witness.edges = explained;
     witness
 }
 
 /// Explains an edge. Also returns the third transaction whose read forces it, if any.
-fn because(sessions: &Sessions, step: Edge, level: Level) -> (String, Option<u32>) {
+fn explain_edge(sessions: &TxnSessions, step: WeakEdge, level: WeakLevel) -> (String, Option<u32>) {
     let name_of = |txn: u32| name(&sessions.txns.operation(txn));
     let (from, to) = (name_of(step.from), name_of(step.to));
-    if step.reason == Reason::Session
+    if step.reason == WeakReason::Session
         || sessions.session[step.from as usize] == sessions.session[step.to as usize]
             && sessions.position[step.from as usize] < sessions.position[step.to as usize]
     {
@@ -93,24 +98,24 @@ fn because(sessions: &Sessions, step: Edge, level: Level) -> (String, Option<u32
         let read = sessions.shown(read.step as usize);
         return (format!("{to} read {read}, which {from} wrote"), None);
     }
-    let knows = Knowledge {
+    let knows = VisibilityTest {
         sessions,
         level,
         of: step.from,
     };
     for reader in (0..node(sessions.txns.len())).filter(|txn| sessions.counts(*txn)) {
         let reads = sessions.external(reader);
-        let told = reads.iter().find(|read| {
+        let explained = reads.iter().find(|read| {
             read.from == step.to
                 && reader != step.from
                 && sessions.wrote(step.from, read.key)
                 && knows.before(reader, reads, read)
         });
-        if let Some(read) = told {
+        if let Some(read) = explained {
             let shown = sessions.shown(read.step as usize);
             let wrote = sessions.wrote_last(step.from, read.key);
-            let said = knew_of(&name_of(reader), (&shown, &to), (&from, &wrote));
-            return (said, Some(reader));
+            let text = explain_commit_edge(&name_of(reader), (&shown, &to), (&from, &wrote));
+            return (text, Some(reader));
         }
     }
     (
@@ -120,24 +125,24 @@ fn because(sessions: &Sessions, step: Edge, level: Level) -> (String, Option<u32
 }
 
 /// Tests the visibility of the transaction `of` under a level.
-struct Knowledge<'s> {
-    sessions: &'s Sessions,
-    level: Level,
+struct VisibilityTest<'s> {
+    sessions: &'s TxnSessions,
+    level: WeakLevel,
     of: u32,
 }
 
-impl Knowledge<'_> {
+impl VisibilityTest<'_> {
     /// Whether `of` was visible to `reader` at `read`.
     fn before(&self, reader: u32, reads: &[External], read: &External) -> bool {
         let sessions = self.sessions;
         let in_session = sessions.session[self.of as usize] == sessions.session[reader as usize]
             && sessions.position[self.of as usize] < sessions.position[reader as usize];
         match self.level {
-            Level::ReadCommitted => reads
+            WeakLevel::ReadCommitted => reads
                 .iter()
                 .any(|earlier| earlier.step < read.step && earlier.from == self.of),
-            Level::ReadAtomic => in_session || reads.iter().any(|other| other.from == self.of),
-            Level::Causal => in_session || self.leads_to(reader),
+            WeakLevel::ReadAtomic => in_session || reads.iter().any(|other| other.from == self.of),
+            WeakLevel::Causal => in_session || self.leads_to(reader),
         }
     }
 
@@ -154,7 +159,7 @@ impl Knowledge<'_> {
             let position = sessions.position[at as usize] as usize;
             let previous = position
                 .checked_sub(2)
-                .map(|place| sessions.members[sessions.session[at as usize] as usize][place]);
+                .map(|index| sessions.members[sessions.session[at as usize] as usize][index]);
             let from = reads.iter().map(|read| read.from);
             for before in from.filter(|from| *from != INITIAL).chain(previous) {
                 if !std::mem::replace(&mut seen[before as usize], true) {

@@ -1,13 +1,13 @@
 //! Extracts the proof of a violation: its cycle and the transactions it depends on.
 
-use super::{Case, Step, Why, state::State};
+use super::{OrderEdge, OrderReason, VersionSearch, state::Reachability};
 use crate::txn::anomaly::Order;
 
-impl Case<'_> {
+impl VersionSearch<'_> {
     /// A shortest path using `links[..until]`. Each edge has its index there, or `None` if it is implicit.
     fn path(
         &self,
-        state: &State,
+        state: &Reachability,
         from: u32,
         to: u32,
         until: usize,
@@ -16,8 +16,8 @@ impl Case<'_> {
             return Vec::new();
         }
         let mut out: Vec<Vec<usize>> = vec![Vec::new(); self.points()];
-        for (place, link) in state.links[..until].iter().enumerate() {
-            out[link.from as usize].push(place);
+        for (index, link) in state.links[..until].iter().enumerate() {
+            out[link.from as usize].push(index);
         }
         let mut came: Vec<Option<(u32, u32, Option<usize>)>> = vec![None; self.points()];
         let mut open = std::collections::VecDeque::from([from]);
@@ -25,7 +25,7 @@ impl Case<'_> {
             let txn = self.txn_of(at);
             let mut reach: Vec<(u32, Option<usize>)> = out[at as usize]
                 .iter()
-                .map(|place| (state.links[*place].to, Some(*place)))
+                .map(|index| (state.links[*index].to, Some(*index)))
                 .collect();
             if self.split && at == self.start(txn) {
                 reach.push((self.end(txn), None));
@@ -35,9 +35,9 @@ impl Case<'_> {
                     (0..self.txns.len() as u32).filter(|other| self.is_ordered(txn, *other));
                 reach.extend(after.map(|other| (self.start(other), None)));
             }
-            for (next, place) in reach {
+            for (next, index) in reach {
                 if came[next as usize].is_none() && next != from {
-                    came[next as usize] = Some((at, next, place));
+                    came[next as usize] = Some((at, next, index));
                     open.push_back(next);
                 }
             }
@@ -54,26 +54,28 @@ impl Case<'_> {
     }
 
     /// The cycle that `links[last]` closed, as edges between transactions.
-    pub(super) fn circle(&self, state: &State, last: usize) -> Vec<Step> {
+    pub(super) fn cycle(&self, state: &Reachability, last: usize) -> Vec<OrderEdge> {
         let link = state.links[last];
         let mut steps = vec![(link.from, link.to, Some(last))];
         steps.extend(self.path(state, link.to, link.from, last));
-        let told = steps.into_iter().map(|(from, to, place)| Step {
+        let edges = steps.into_iter().map(|(from, to, index)| OrderEdge {
             from: self.txns[self.txn_of(from) as usize],
             to: self.txns[self.txn_of(to) as usize],
-            why: match place.map_or(Why::Order, |place| state.links[place].why) {
-                Why::Missed(key, writer) => Why::Missed(key, self.txns[writer as usize]),
-                Why::Wrote(key, reader) => {
-                    Why::Wrote(key, reader.map(|reader| self.txns[reader as usize]))
+            why: match index.map_or(OrderReason::Order, |index| state.links[index].why) {
+                OrderReason::Missed(key, writer) => {
+                    OrderReason::Missed(key, self.txns[writer as usize])
+                }
+                OrderReason::Wrote(key, reader) => {
+                    OrderReason::Wrote(key, reader.map(|reader| self.txns[reader as usize]))
                 }
                 why => why,
             },
         });
-        told.filter(|step| step.from != step.to).collect()
+        edges.filter(|step| step.from != step.to).collect()
     }
 
     /// Marks the transactions of the cycle and, recursively, of the paths that forced its edges.
-    pub(super) fn support(&self, state: &State, last: usize, needed: &mut [bool]) {
+    pub(super) fn support(&self, state: &Reachability, last: usize, needed: &mut [bool]) {
         let mut seen = vec![false; state.links.len()];
         let link = state.links[last];
         let mut open: Vec<(u32, u32, usize)> = vec![(link.to, link.from, last)];
@@ -83,25 +85,25 @@ impl Case<'_> {
                 for point in [from, to] {
                     needed[self.txn_of(point) as usize] = true;
                 }
-                for (a, b, place) in self.path(state, from, to, until) {
+                for (a, b, index) in self.path(state, from, to, until) {
                     for point in [a, b] {
                         needed[self.txn_of(point) as usize] = true;
                     }
-                    links.extend(place);
+                    links.extend(index);
                 }
-            } else if let Some(place) = links.pop() {
-                if std::mem::replace(&mut seen[place], true) {
+            } else if let Some(index) = links.pop() {
+                if std::mem::replace(&mut seen[index], true) {
                     continue;
                 }
-                let link = state.links[place];
+                let link = state.links[index];
                 for point in [link.from, link.to] {
                     needed[self.txn_of(point) as usize] = true;
                 }
-                if let Why::Missed(_, writer) = link.why {
+                if let OrderReason::Missed(_, writer) = link.why {
                     needed[writer as usize] = true;
                 }
                 if let Some((from, to)) = link.because {
-                    open.push((from, to, place));
+                    open.push((from, to, index));
                 }
             } else {
                 return;

@@ -2,10 +2,10 @@
 
 use dqlite_wire::{
     Role as WireRole,
-    raft::{ConfigurationAt, Folder, Origin},
+    raft::{ConfigurationAt, ConfigurationOrigin, Folder},
 };
 use harness_core::view::{LOG, Member, RaftPosition, Reading, Role};
-use harness_lab::capability::PlaceReading;
+use harness_lab::capability::StoreReading;
 
 use super::LABEL;
 
@@ -32,29 +32,31 @@ pub fn member(id: u64, address: &str, of: Option<WireRole>) -> Member {
 }
 
 /// See [`Reader::read`] for the order and labels.
-pub(super) fn readings(folder: &Folder) -> Vec<PlaceReading> {
+pub(super) fn readings(folder: &Folder) -> Vec<StoreReading> {
     let all = folder.configurations();
     let covered = covered_index(folder);
-    let last_change = all.iter().rposition(|at| at.origin == Origin::Log);
-    let told = all.iter().enumerate().rev().take(OLDER_LIMIT + 1);
-    let mut readings: Vec<PlaceReading> = told
-        .filter(|(place, at)| place + 1 == all.len() || at.origin == Origin::Log)
-        .map(|(place, at)| PlaceReading {
-            label: Some(if place + 1 == all.len() { LABEL } else { LOG }),
+    let last_change = all
+        .iter()
+        .rposition(|at| at.origin == ConfigurationOrigin::Log);
+    let reported = all.iter().enumerate().rev().take(OLDER_LIMIT + 1);
+    let mut readings: Vec<StoreReading> = reported
+        .filter(|(index, at)| index + 1 == all.len() || at.origin == ConfigurationOrigin::Log)
+        .map(|(index, at)| StoreReading {
+            label: Some(if index + 1 == all.len() { LABEL } else { LOG }),
             reading: Reading::Members(members(at)),
             raft: Some(RaftPosition {
                 term: folder.term(),
                 ..position(
                     at,
-                    place.checked_sub(1).map(|before| &all[before]),
-                    last_change.is_some_and(|last| place < last),
+                    index.checked_sub(1).map(|before| &all[before]),
+                    last_change.is_some_and(|last| index < last),
                     covered,
                 )
             }),
         })
         .collect();
     if readings.is_empty() {
-        readings.push(PlaceReading {
+        readings.push(StoreReading {
             label: Some(LABEL),
             reading: Reading::Members(Vec::new()),
             raft: folder.term().map(|term| RaftPosition {
@@ -90,7 +92,7 @@ fn position(
     is_followed: bool,
     covered: Option<u64>,
 ) -> RaftPosition {
-    if at.origin == Origin::Snapshot {
+    if at.origin == ConfigurationOrigin::Snapshot {
         // Neither its index nor that it is committed is proven.
         return RaftPosition::default();
     }
@@ -99,7 +101,7 @@ fn position(
         index: Some(at.index),
         entry_term: at.term,
         previous_index: before
-            .filter(|before| before.origin == Origin::Log)
+            .filter(|before| before.origin == ConfigurationOrigin::Log)
             .map(|before| before.index),
         committed: (at.index == 1 || is_followed || is_covered).then_some(true),
         ..RaftPosition::default()

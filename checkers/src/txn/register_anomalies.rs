@@ -16,41 +16,41 @@ use harness_core::history::Outcome;
 
 use super::{
     anomaly::Anomaly,
-    findings::{Findings, edge, equals, name, shown, who, witness},
+    findings::{Findings, describe_txn, edge, equals, name, shown, witness},
     graph::node,
     input::NONE,
     registers::Registers,
 };
 
 pub(super) fn find(registers: &Registers, findings: &mut Findings) {
-    for (txn, places) in registers.txns.each() {
+    for (txn, positions) in registers.txns.each() {
         if registers.txns.outcome(txn) != Outcome::Ok {
             continue;
         }
         internal(registers, txn, findings);
-        for place in places {
-            if !registers.txns.step(place).write {
-                of_others(registers, txn, place, findings);
+        for position in positions {
+            if !registers.txns.step(position).write {
+                dirty_reads(registers, txn, position, findings);
             }
         }
     }
     lost_updates(registers, findings);
-    circles(registers, findings);
+    cyclic_versions(registers, findings);
     unwritten(registers, findings);
 }
 
 /// `x=1` of a step.
-fn value_of(registers: &Registers, place: usize) -> String {
-    let key = registers.txns.key(registers.txns.step(place).key);
-    equals(&key, &registers.txns.value(place))
+fn value_of(registers: &Registers, position: usize) -> String {
+    let key = registers.txns.key(registers.txns.step(position).key);
+    equals(&key, &registers.txns.value(position))
 }
 
 fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
     let txns = &registers.txns;
-    let places = txns.places(txn);
-    for place in places.clone() {
-        let step = txns.step(place);
-        let mut earlier = (places.start..place).rev();
+    let positions = txns.step_range(txn);
+    for position in positions.clone() {
+        let step = txns.step(position);
+        let mut earlier = (positions.start..position).rev();
         let Some(before) = earlier.find(|at| !step.write && txns.step(*at).key == step.key) else {
             continue;
         };
@@ -61,8 +61,8 @@ fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
             witness(Anomaly::Internal, txns, &[txn], |operations, clock| {
                 format!(
                     "{} read {}. Just before, it had itself {} {}.",
-                    who(operations[0], clock),
-                    value_of(registers, place),
+                    describe_txn(operations[0], clock),
+                    value_of(registers, position),
                     if txns.step(before).write {
                         "written"
                     } else {
@@ -77,13 +77,13 @@ fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
 }
 
 /// Finds G1a, G1b and future reads.
-fn of_others(registers: &Registers, txn: u32, place: usize, findings: &mut Findings) {
-    let Some(write) = registers.txns.writes.get(registers.saw(place) as usize) else {
+fn dirty_reads(registers: &Registers, txn: u32, position: usize, findings: &mut Findings) {
+    let Some(write) = registers.txns.writes.get(registers.saw(position) as usize) else {
         return;
     };
     let (writer, made) = (write.txn, write.step as usize);
-    let (anomaly, said) = if writer == txn {
-        if made < place {
+    let (anomaly, detail) = if writer == txn {
+        if made < position {
             return;
         }
         (
@@ -109,14 +109,14 @@ fn of_others(registers: &Registers, txn: u32, place: usize, findings: &mut Findi
             &registers.txns,
             &[txn, writer],
             |operations, clock| {
-                let reader = who(operations[0], clock);
-                let read = value_of(registers, place);
+                let reader = describe_txn(operations[0], clock);
+                let read = value_of(registers, position);
                 match operations.get(1) {
                     Some(writer) => format!(
-                        "{reader} read {read}. That was written by {}, {said}.",
-                        who(writer, clock)
+                        "{reader} read {read}. That was written by {}, {detail}.",
+                        describe_txn(writer, clock)
                     ),
-                    None => format!("{reader} read {read}; {said}."),
+                    None => format!("{reader} read {read}; {detail}."),
                 }
             },
         );
@@ -128,7 +128,7 @@ fn of_others(registers: &Registers, txn: u32, place: usize, findings: &mut Findi
                 format!(
                     "{} read {}, which {} had written",
                     name(&registers.txns.operation(txn)),
-                    value_of(registers, place),
+                    value_of(registers, position),
                     name(&registers.txns.operation(writer)),
                 ),
             ));
@@ -153,9 +153,9 @@ fn lost_updates(registers: &Registers, findings: &mut Findings) {
             witness(Anomaly::LostUpdate, &registers.txns, &numbers, |operations, clock| {
                 format!(
                     "{} read {} and wrote over it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
-                    who(operations[0], clock),
+                    describe_txn(operations[0], clock),
                     value_of(registers, first.step as usize),
-                    operations.get(1).map_or_else(String::new, |other| who(other, clock)),
+                    operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
                 )
             })
         });
@@ -163,7 +163,7 @@ fn lost_updates(registers: &Registers, findings: &mut Findings) {
 }
 
 /// Finds cyclic version orders. Each version has at most one predecessor: the version that its writer read.
-fn circles(registers: &Registers, findings: &mut Findings) {
+fn cyclic_versions(registers: &Registers, findings: &mut Findings) {
     let mut read_before = vec![NONE; registers.txns.writes.len()];
     for read in &registers.reads {
         if registers.is_version(read.wrote) && registers.is_version(read.saw) {
@@ -181,25 +181,25 @@ fn circles(registers: &Registers, findings: &mut Findings) {
         if at == NONE || walked[at as usize] != start || read_before[at as usize] == at {
             continue;
         }
-        let mut circle = vec![at];
+        let mut cycle = vec![at];
         let mut next = read_before[at as usize];
         while next != at {
-            circle.push(next);
+            cycle.push(next);
             next = read_before[next as usize];
         }
-        circle.reverse();
+        cycle.reverse();
         findings.add(Anomaly::CyclicVersions, || {
             let write = |version: u32| &registers.txns.writes[version as usize];
-            let numbers: Vec<u32> = circle.iter().map(|version| write(*version).txn).collect();
-            let values: Vec<String> = circle
+            let numbers: Vec<u32> = cycle.iter().map(|version| write(*version).txn).collect();
+            let values: Vec<String> = cycle
                 .iter()
                 .map(|version| value_of(registers, write(*version).step as usize))
                 .collect();
             witness(Anomaly::CyclicVersions, &registers.txns, &numbers, |operations, clock| {
                 format!(
                     "{} and {} read each other's values before writing their own: {} each replaced the one before, and the first replaced the last.",
-                    who(operations[0], clock),
-                    operations.get(1).map_or_else(String::new, |other| who(other, clock)),
+                    describe_txn(operations[0], clock),
+                    operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
                     values.join(", "),
                 )
             })
@@ -215,7 +215,7 @@ fn unwritten(registers: &Registers, findings: &mut Findings) {
             witness(Anomaly::UnwrittenRead, &registers.txns, &[read.txn], |operations, clock| {
                 format!(
                     "{} read {}. No transaction ever wrote that, and it is not the initial value, which was {}.",
-                    who(operations[0], clock),
+                    describe_txn(operations[0], clock),
                     value_of(registers, read.step as usize),
                     shown(&registers.txns.atoms.value(first)),
                 )

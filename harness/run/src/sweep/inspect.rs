@@ -3,13 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use harness_core::{
-    sweep::{Remains, Who, remains},
+    sweep::{Remains, SweepNode, remains},
     view::View,
 };
 use harness_lab::{Node, capability::Sources};
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{Ask, Cell, SweepError, needed, subject};
+use super::{Cell, SweepError, SweepRequest, needed, subject};
 use crate::sampler::READ_TIMEOUT;
 
 /// Pause between polls.
@@ -22,7 +22,7 @@ pub(super) async fn views(
 ) -> Result<Vec<View>, SweepError> {
     let mut reading = JoinSet::new();
     for node in nodes {
-        for place in sources.places().to_vec() {
+        for place in sources.stores().to_vec() {
             let (node, sources) = (node.clone(), Arc::clone(sources));
             reading.spawn(async move {
                 let read = sources.read(&node, &place, READ_TIMEOUT).await;
@@ -48,43 +48,43 @@ pub(super) async fn views(
 }
 
 /// Summarizes how these views list the operation's subject.
-pub(super) fn left(ask: &Ask, cell: &Cell, views: &[View]) -> Remains {
+pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remains {
     let addresses: Vec<String> = cell
         .nodes
         .iter()
         .map(|node| node.address.to_string())
         .collect();
-    let nodes: Vec<Who<'_>> = cell
+    let nodes: Vec<SweepNode<'_>> = cell
         .nodes
         .iter()
         .zip(&addresses)
         .zip(&cell.shown)
-        .map(|((node, address), shown)| Who {
+        .map(|((node, address), shown)| SweepNode {
             name: node.name.as_str(),
             address,
             shown,
         })
         .collect();
-    let others = cell.others(ask);
+    let others = cell.others(request);
     let members: Vec<&str> = others.iter().map(|node| node.name.as_str()).collect();
     remains(
         views,
         &nodes,
         &members,
-        subject(ask, &cell.nodes).name.as_str(),
+        subject(request, &cell.nodes).name.as_str(),
     )
 }
 
 /// Polls until the sources agree or `limit` has passed.
 pub(super) async fn until_agreed(
-    ask: &Ask,
+    request: &SweepRequest,
     cell: &Cell,
     limit: Duration,
 ) -> Result<Remains, SweepError> {
     let sources = needed("sources", &*cell.system, cell.system.handles().sources)?;
     let until = tokio::time::Instant::now() + limit;
     loop {
-        let now = left(ask, cell, &views(&cell.nodes, &sources).await?);
+        let now = left(request, cell, &views(&cell.nodes, &sources).await?);
         if now.agrees() || tokio::time::Instant::now() >= until {
             return Ok(now);
         }

@@ -19,9 +19,9 @@ use super::{
     super::{
         graph::{Graph, PASS, PROCESS, RW, WR, node},
         input::NONE,
-        paths::Step,
+        paths::PathEdge,
     },
-    Group,
+    ComponentOps,
 };
 
 /// Edges that the search for a shorter cycle may visit.
@@ -29,31 +29,35 @@ const EDGES_LIMIT: usize = 8_000_000;
 
 /// A read that missed a visible append.
 #[derive(Clone, Copy)]
-pub(super) struct Missed {
+pub(super) struct MissedAppend {
     pub txn: u32,
     pub key: u32,
     pub length: u32,
 }
 
-impl Missed {
+impl MissedAppend {
     /// Whether a transaction made an append that this read missed.
-    pub fn is_by(&self, group: &Group<'_>, txn: u32) -> bool {
-        let beyond = |reach: &super::Reach| reach.key == self.key && reach.end > self.length;
+    pub fn is_by(&self, group: &ComponentOps<'_>, txn: u32) -> bool {
+        let beyond = |reach: &super::AppendEnd| reach.key == self.key && reach.end > self.length;
         txn != self.txn && group.reaches(txn).iter().any(beyond)
     }
 }
 
 /// The graph with a topological order.
-pub(super) struct Ways {
+pub(super) struct VisibilityGraph {
     pub graph: Graph,
     /// Nodes in topological order; ties go to the earliest invocation.
     pub sequence: Vec<u32>,
     /// By node: its index in `sequence`, or [`NONE`] if a cycle blocks it.
-    pub place: Vec<u32>,
+    pub position: Vec<u32>,
 }
 
-impl Ways {
-    pub fn new(group: &Group<'_>, sessions: bool, budget: &dyn Budget) -> Result<Self, Exhausted> {
+impl VisibilityGraph {
+    pub fn new(
+        group: &ComponentOps<'_>,
+        sessions: bool,
+        budget: &dyn Budget,
+    ) -> Result<Self, Exhausted> {
         let nodes = group.txns.len() + group.marks.len();
         budget.spend((nodes * 8 * size_of::<u32>()) as u64)?;
         let graph = Graph::build(group.txns.len(), |edges| {
@@ -94,7 +98,7 @@ impl Ways {
             }
         });
         let mut ways = Self {
-            place: vec![NONE; graph.len()],
+            position: vec![NONE; graph.len()],
             sequence: Vec::with_capacity(graph.len()),
             graph,
         };
@@ -116,7 +120,7 @@ impl Ways {
             .map(rank)
             .collect();
         while let Some(Reverse((_, at))) = ready.pop() {
-            self.place[at as usize] = node(self.sequence.len());
+            self.position[at as usize] = node(self.sequence.len());
             self.sequence.push(at);
             for (to, _) in self.graph.edges(at) {
                 waits_for[to as usize] -= 1;
@@ -129,7 +133,7 @@ impl Ways {
 
     /// The shortest cycle from a violating read to the writer that it missed, and back along visibility
     /// edges.
-    pub fn shortest(&self, group: &Group<'_>, missed: &[Missed]) -> Vec<Step> {
+    pub fn shortest(&self, group: &ComponentOps<'_>, missed: &[MissedAppend]) -> Vec<PathEdge> {
         let back = Graph::build(self.graph.len(), |edges| {
             for from in 0..node(self.graph.len()) {
                 for (to, kind) in self.graph.edges(from) {
@@ -137,7 +141,7 @@ impl Ways {
                 }
             }
         });
-        let mut best: Option<Vec<Step>> = None;
+        let mut best: Option<Vec<PathEdge>> = None;
         let mut looked_at = 0;
         for missed in missed {
             if looked_at > EDGES_LIMIT {
@@ -154,15 +158,15 @@ impl Ways {
 
 /// Searches backwards from a read for the nearest writer that it missed, for a cycle shorter than `limit`.
 fn nearest(
-    group: &Group<'_>,
+    group: &ComponentOps<'_>,
     back: &Graph,
-    missed: &Missed,
+    missed: &MissedAppend,
     limit: usize,
     looked_at: &mut usize,
-) -> Option<Vec<Step>> {
+) -> Option<Vec<PathEdge>> {
     let transactions = node(group.txns.len());
     // By transaction: its next edge towards the reader.
-    let mut onward: Vec<Option<Step>> = vec![None; back.len()];
+    let mut onward: Vec<Option<PathEdge>> = vec![None; back.len()];
     let mut seen = vec![false; back.len()];
     seen[missed.txn as usize] = true;
     let mut nearer = vec![missed.txn];
@@ -181,9 +185,9 @@ fn nearest(
                         open.push(from);
                         continue;
                     }
-                    onward[from as usize] = Some(Step { from, to, kind });
+                    onward[from as usize] = Some(PathEdge { from, to, kind });
                     if missed.is_by(group, from) {
-                        return Some(circle(from, missed.txn, &onward));
+                        return Some(close_cycle(from, missed.txn, &onward));
                     }
                     further.push(from);
                 }
@@ -196,8 +200,8 @@ fn nearest(
 }
 
 /// Assembles the cycle: the rw edge from `missed` to `made`, then the path back.
-fn circle(made: u32, missed: u32, onward: &[Option<Step>]) -> Vec<Step> {
-    let mut steps = vec![Step {
+fn close_cycle(made: u32, missed: u32, onward: &[Option<PathEdge>]) -> Vec<PathEdge> {
+    let mut steps = vec![PathEdge {
         from: missed,
         to: made,
         kind: RW,

@@ -4,7 +4,7 @@
 //! recent writes. Otherwise reads are bucketed by key, so that each key's hash table stays in the CPU cache.
 
 use super::super::{
-    atoms::Atom,
+    atoms::ValueAtom,
     graph::node,
     initial::Initial,
     input::{NONE, Transactions, WRITE_BIT},
@@ -22,9 +22,9 @@ const STEPS_COMPARED_LIMIT: usize = 256;
 const TABLE_SLACK: u64 = 1_024;
 
 /// By step: the writer that it read from.
-pub(super) struct Saw(Vec<u32>);
+pub(super) struct ReadsFrom(Vec<u32>);
 
-impl Saw {
+impl ReadsFrom {
     /// The direct lookup. `None` if values are sparse or repeat (even across keys), or a transaction is too
     /// long.
     pub fn direct(txns: &Transactions, threads: usize) -> Option<Self> {
@@ -39,20 +39,20 @@ impl Saw {
             .filter(|span| *span < 2 * writes + TABLE_SLACK)?;
         // By value: the key, and the transaction that wrote it there.
         let mut table = vec![(NONE, NONE); usize::try_from(span).ok()? + 1];
-        for (txn, places) in txns.each() {
-            if places.len() > STEPS_COMPARED_LIMIT {
+        for (txn, positions) in txns.each() {
+            if positions.len() > STEPS_COMPARED_LIMIT {
                 return None;
             }
-            for place in places.clone() {
-                let key = txns.step_key[place];
+            for position in positions.clone() {
+                let key = txns.step_key[position];
                 if key & WRITE_BIT == 0 {
                     continue;
                 }
-                let entry = &mut table[(txns.step_what[place] - low) as usize];
+                let entry = &mut table[(txns.step_what[position] - low) as usize];
                 if entry.0 != NONE {
                     return None;
                 }
-                let again = txns.step_key[place + 1..places.end].contains(&key);
+                let again = txns.step_key[position + 1..positions.end].contains(&key);
                 *entry = (key & !WRITE_BIT, txn | if again { OVERWRITTEN } else { 0 });
             }
         }
@@ -63,7 +63,7 @@ impl Saw {
                 let entry = || table.get(usize::try_from(what.wrapping_sub(low)).ok()?);
                 *answer = if key & WRITE_BIT != 0 {
                     NONE
-                } else if *what == Atom::NULL.word() {
+                } else if *what == ValueAtom::NULL.word() {
                     INITIAL
                 } else {
                     entry().map_or(NONE, |(of, txn)| if of == key { *txn } else { NONE })
@@ -99,7 +99,7 @@ impl Saw {
                 while start[key as usize + 1] <= at {
                     key += 1;
                 }
-                found.push(writer(txns, key, Atom::of_word(shown[at as usize])));
+                found.push(writer(txns, key, ValueAtom::of_word(shown[at as usize])));
             }
             found
         });
@@ -135,29 +135,29 @@ impl Saw {
     }
 
     /// The transaction that a read saw, [`INITIAL`], or [`NONE`] if the value was never written.
-    pub fn from(&self, place: usize) -> u32 {
-        match self.0[place] {
+    pub fn from(&self, position: usize) -> u32 {
+        match self.0[position] {
             apart @ (NONE | INITIAL) => apart,
             txn => txn & !OVERWRITTEN,
         }
     }
 
     /// Whether the read observed an intermediate write.
-    pub fn was_overwritten(&self, place: usize) -> bool {
-        !matches!(self.0[place], NONE | INITIAL) && self.0[place] & OVERWRITTEN != 0
+    pub fn was_overwritten(&self, position: usize) -> bool {
+        !matches!(self.0[position], NONE | INITIAL) && self.0[position] & OVERWRITTEN != 0
     }
 
     /// All transactions that some read saw.
     pub fn seen(&self) -> impl Iterator<Item = u32> + '_ {
-        let apart = |place: &usize| !matches!(self.0[*place], NONE | INITIAL);
+        let apart = |position: &usize| !matches!(self.0[*position], NONE | INITIAL);
         (0..self.0.len())
             .filter(apart)
-            .map(|place| self.from(place))
+            .map(|position| self.from(position))
     }
 }
 
-fn writer(txns: &Transactions, key: u32, atom: Atom) -> u32 {
-    if atom == Atom::NULL {
+fn writer(txns: &Transactions, key: u32, atom: ValueAtom) -> u32 {
+    if atom == ValueAtom::NULL {
         return INITIAL;
     }
     let write = txns
@@ -177,29 +177,29 @@ mod tests {
 
     use super::{
         super::super::{
-            builder::{Begun, Builder, find_writes},
-            input::Shape,
+            builder::{TxnBuilder, TxnInvocation, find_writes},
+            input::DataType,
         },
         *,
     };
 
-    fn number(number: i64) -> Atom {
-        Atom::number(number).unwrap_or(Atom::NULL)
+    fn number(number: i64) -> ValueAtom {
+        ValueAtom::number(number).unwrap_or(ValueAtom::NULL)
     }
 
     /// Few transactions; each value is written once, or some of them twice.
     fn transactions(seed: u64, twice: bool) -> Transactions {
         let mut rng = Seed(seed).stream("saw").draw(0);
-        let mut builder = Builder::new(Shape::Registers);
+        let mut builder = TxnBuilder::new(DataType::Registers);
         let mut written = 0;
-        for place in 0..rng.random_range(1..12) {
-            let txn = builder.begin(&Begun {
-                index: 2 * place,
-                invoked_ns: place,
-                process: Process::Client(place % 3),
+        for position in 0..rng.random_range(1..12) {
+            let txn = builder.begin(&TxnInvocation {
+                index: 2 * position,
+                invoked_ns: position,
+                process: Process::Client(position % 3),
                 node: None,
             });
-            builder.end(txn, Outcome::Ok, Some(2 * place + 1), Some(place));
+            builder.end(txn, Outcome::Ok, Some(2 * position + 1), Some(position));
             builder.open_steps(txn);
             for _ in 0..rng.random_range(0..6) {
                 let key = number(rng.random_range(0..3));
@@ -208,7 +208,7 @@ mod tests {
                     builder.write(key, number(written));
                 } else {
                     match rng.random_range(0..written + 4) {
-                        0 => builder.read(key, Atom::NULL),
+                        0 => builder.read(key, ValueAtom::NULL),
                         value => builder.read(key, number(value)),
                     }
                 }
@@ -219,12 +219,12 @@ mod tests {
     }
 
     #[test]
-    fn both_ways_find_the_same() {
+    fn direct_and_keyed_lookups_agree() {
         let (mut overwritten, mut left) = (0, 0);
         for seed in 0..3_000 {
             let twice = seed % 3 == 0;
             let mut txns = transactions(seed, twice);
-            let direct = Saw::direct(&txns, 0);
+            let direct = ReadsFrom::direct(&txns, 0);
             find_writes(&mut txns);
             let Some(direct) = direct else {
                 assert!(twice || txns.write_count() == 0, "seed {seed}");
@@ -232,7 +232,7 @@ mod tests {
                 continue;
             };
             assert!(txns.repeated().is_empty(), "seed {seed}");
-            assert_eq!(direct.0, Saw::new(&txns, 0).0, "seed {seed}");
+            assert_eq!(direct.0, ReadsFrom::new(&txns, 0).0, "seed {seed}");
             overwritten += usize::from((0..direct.0.len()).any(|at| direct.was_overwritten(at)));
         }
         assert!(overwritten > 300 && left > 300, "{overwritten} {left}");

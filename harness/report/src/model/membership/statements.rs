@@ -9,13 +9,13 @@ use harness_core::{
 };
 
 use super::{
-    Membership,
-    lanes::{Lane, Presence},
+    MembershipView,
+    lanes::{MemberLane, Presence},
     roster::Id,
-    standing::Change,
+    standing::ChangeView,
 };
 use crate::{
-    model::{check::Check, fault::Faults, sentence::Sentence, witness::WitnessView},
+    model::{check::CheckView, fault::FaultTable, sentence::Sentence, witness::WitnessView},
     number, text,
 };
 
@@ -24,7 +24,7 @@ const MORE_LIMIT: usize = 7;
 /// Limit for the error message of a refusal.
 const REASON_CHARS: usize = 160;
 /// Witness kinds about which sources list a member. One sentence, derived from its lane, covers them all.
-const WHERE: [&str; 10] = [
+const PRESENCE_KINDS: [&str; 10] = [
     "half-a-member",
     "ghost",
     "lost",
@@ -41,14 +41,14 @@ const REFUSED: &str = "change-refused";
 /// The invariant whose figures are times of convergence.
 const CONVERGENCE: &str = "convergence-time";
 
-type Proofs<'a> = Vec<(&'a Check, &'a WitnessView)>;
+type MemberWitnesses<'a> = Vec<(&'a CheckView, &'a WitnessView)>;
 
 /// All witnesses of invariants about one member, in the order of the checks.
-pub(in crate::model) fn proofs<'a>(
-    membership: &Membership,
-    checks: &'a [Check],
+pub(in crate::model) fn witnesses_about<'a>(
+    membership: &MembershipView,
+    checks: &'a [CheckView],
     member: Id,
-) -> Proofs<'a> {
+) -> MemberWitnesses<'a> {
     checks
         .iter()
         .filter(|check| check.verdict == Verdict::Invalid && check.invariant.is_some())
@@ -59,33 +59,35 @@ pub(in crate::model) fn proofs<'a>(
 
 /// Combines all findings about one member.
 pub(in crate::model) fn about(
-    membership: &Membership,
-    checks: &[Check],
-    faults: &Faults,
+    membership: &MembershipView,
+    checks: &[CheckView],
+    faults: &FaultTable,
     member: Id,
 ) -> Option<Sentence> {
-    let proofs = proofs(membership, checks, member);
-    let (first_check, first) = proofs.first()?;
-    let changes = changes_of(membership, &proofs);
-    let placed = proofs
+    let witnesses = witnesses_about(membership, checks, member);
+    let (first_check, first) = witnesses.first()?;
+    let changes = changes_of(membership, &witnesses);
+    let placed = witnesses
         .iter()
-        .find(|(_, witness)| WHERE.contains(&witness.kind.as_str()));
+        .find(|(_, witness)| PRESENCE_KINDS.contains(&witness.kind.as_str()));
     let lane = membership.lane(member);
     let mut parts: Vec<String> = Vec::new();
     match (placed, lane) {
         (Some((_, witness)), Some(lane)) => {
-            parts.extend(whereabouts(lane, witness.start_ns, witness.end_ns))
+            parts.extend(describe_presence(lane, witness.start_ns, witness.end_ns))
         }
         _ => parts.push(first.story.clone()),
     }
     if placed.is_some() {
-        parts.extend(led_by(
+        parts.extend(describe_cause(
             &changes,
             faults,
-            &membership.roster.people[member].name,
+            &membership.roster.members[member].name,
         ));
     }
-    let refused = proofs.iter().filter(|(_, witness)| witness.kind == REFUSED);
+    let refused = witnesses
+        .iter()
+        .filter(|(_, witness)| witness.kind == REFUSED);
     // Without a presence witness, the first story is quoted above and already has its refusal.
     for (_, witness) in
         refused.filter(|(_, witness)| placed.is_some() || witness.number != first.number)
@@ -94,31 +96,34 @@ pub(in crate::model) fn about(
     }
     // Add the titles of witnesses that the sentences above do not cover.
     let mut also: Vec<&str> = Vec::new();
-    for (_, witness) in &proofs[1..] {
-        let told = WHERE.contains(&witness.kind.as_str()) || witness.kind == REFUSED;
-        if !told && witness.title != first.title && !also.contains(&witness.title.as_str()) {
+    for (_, witness) in &witnesses[1..] {
+        let covered = PRESENCE_KINDS.contains(&witness.kind.as_str()) || witness.kind == REFUSED;
+        if !covered && witness.title != first.title && !also.contains(&witness.title.as_str()) {
             also.push(&witness.title);
         }
     }
     parts.extend(also.iter().map(|title| (*title).to_owned()));
-    let link = |check: &Check, witness: &WitnessView| {
+    let link = |check: &CheckView, witness: &WitnessView| {
         format!("witness {}, {}", witness.number, check.name)
     };
     let mut sentence = Sentence::new(Verdict::Invalid, first.title.clone(), parts.join(" "))
         .proof(&first.anchor, link(first_check, first));
-    sentence.more = proofs[1..]
+    sentence.more = witnesses[1..]
         .iter()
         .take(MORE_LIMIT)
         .map(|(check, witness)| (witness.anchor.clone(), link(check, witness)))
         .collect();
-    sentence.explanation = proofs
+    sentence.explanation = witnesses
         .iter()
         .find_map(|(_, witness)| witness.explanation.clone());
     Some(sentence)
 }
 
 /// The joins and removes that the witnesses name, in invocation order.
-fn changes_of<'m>(membership: &'m Membership, proofs: &Proofs<'_>) -> Vec<&'m Change> {
+fn changes_of<'m>(
+    membership: &'m MembershipView,
+    witnesses: &MemberWitnesses<'_>,
+) -> Vec<&'m ChangeView> {
     membership
         .changes
         .iter()
@@ -128,7 +133,7 @@ fn changes_of<'m>(membership: &'m Membership, proofs: &Proofs<'_>) -> Vec<&'m Ch
                 own.map(|shown| shown.index)
                     .any(|index| index == change.index)
             };
-            proofs.iter().any(|(_, witness)| names(witness))
+            witnesses.iter().any(|(_, witness)| names(witness))
         })
         .collect()
 }
@@ -136,7 +141,7 @@ fn changes_of<'m>(membership: &'m Membership, proofs: &Proofs<'_>) -> Vec<&'m Ch
 /// `Since 41.20 s every live node has it in its database and truststore, but not in raft or the cache.`
 ///
 /// `since_ns` comes from the witness. A cache that changed later is reported with its own time.
-fn whereabouts(lane: &Lane, since_ns: u64, at_ns: u64) -> Option<String> {
+fn describe_presence(lane: &MemberLane, since_ns: u64, at_ns: u64) -> Option<String> {
     let (mut inside, mut outside, mut other, mut later) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for stripe in &lane.stripes {
@@ -154,7 +159,7 @@ fn whereabouts(lane: &Lane, since_ns: u64, at_ns: u64) -> Option<String> {
         };
         let is_late = stripe.source == Source::Cache && stretch.from_ns > since_ns;
         let from = number::instant(stretch.from_ns);
-        match stretch.what {
+        match stretch.value {
             Presence::Everywhere if is_late => {
                 later.push(format!("{source} has listed it since {from}"))
             }
@@ -165,8 +170,8 @@ fn whereabouts(lane: &Lane, since_ns: u64, at_ns: u64) -> Option<String> {
             Presence::Pending => inside.push(format!("{own} (as pending)")),
             Presence::Nowhere => outside.push(source),
             Presence::Unread(_) | Presence::Differ => {
-                let words = match (stretch.what, &stretch.words) {
-                    (Presence::Unread(None), _) | (_, None) => stretch.what.words(),
+                let words = match (stretch.value, &stretch.detail) {
+                    (Presence::Unread(None), _) | (_, None) => stretch.value.words(),
                     (_, Some(words)) => words,
                 };
                 other.push(format!("in {source} it is {words}"));
@@ -200,7 +205,7 @@ fn joined(names: &[String], conjunction: &str) -> Option<String> {
 /// `Fault 3 (kill n4) took effect 300 ms into its join (operation 812 at 40.90 s, outcome unknown).`
 ///
 /// The operation's error message is left to the witness.
-fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
+fn describe_cause(changes: &[&ChangeView], faults: &FaultTable, name: &str) -> Option<String> {
     let by_load = || {
         changes
             .iter()
@@ -221,7 +226,7 @@ fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
     let end_ns = change.end_ns.or(change.given_up_ns).unwrap_or(u64::MAX);
     let meanwhile = || {
         faults.rows.iter().filter(|row| {
-            row.in_force(u64::MAX)
+            row.active_interval(u64::MAX)
                 .is_some_and(|(from, to)| from <= end_ns && to >= change.start_ns)
         })
     };
@@ -246,7 +251,7 @@ fn led_by(changes: &[&Change], faults: &Faults, name: &str) -> Option<String> {
 }
 
 /// `Joining it again was refused: … (operation 901).`
-fn refusal(membership: &Membership, witness: &WitnessView) -> Option<String> {
+fn refusal(membership: &MembershipView, witness: &WitnessView) -> Option<String> {
     let tried = witness.operations.iter().filter(|shown| !shown.neighbour);
     let change = tried
         .filter_map(|shown| {
@@ -268,9 +273,12 @@ fn refusal(membership: &Membership, witness: &WitnessView) -> Option<String> {
         Outcome::Info => "failed",
         _ => "was refused",
     };
-    let because = change.error.as_ref().map_or_else(String::new, |(_, said)| {
-        format!(": {}", text::clip(said, REASON_CHARS))
-    });
+    let because = change
+        .error
+        .as_ref()
+        .map_or_else(String::new, |(_, message)| {
+            format!(": {}", text::clip(message, REASON_CHARS))
+        });
     Some(format!(
         "{doing} {how}{because} (operation {}).",
         change.index
@@ -278,12 +286,15 @@ fn refusal(membership: &Membership, witness: &WitnessView) -> Option<String> {
 }
 
 /// Summarises joins, removes and convergence times.
-pub(in crate::model) fn exercised(membership: &Membership, checks: &[Check]) -> Option<Sentence> {
+pub(in crate::model) fn exercised(
+    membership: &MembershipView,
+    checks: &[CheckView],
+) -> Option<Sentence> {
     if membership.changes.is_empty() {
         return None;
     }
     let count = |kind: ChangeKind, outcome: Outcome| {
-        let same = |change: &&Change| change.kind == kind && change.outcome == outcome;
+        let same = |change: &&ChangeView| change.kind == kind && change.outcome == outcome;
         membership.changes.iter().filter(same).count() as u64
     };
     let lead = format!(
@@ -326,7 +337,7 @@ pub struct Convergence {
 
 /// The figures of `convergence-time`, where it measured something.
 #[must_use]
-pub fn convergence(checks: &[Check]) -> Vec<Convergence> {
+pub fn convergence(checks: &[CheckView]) -> Vec<Convergence> {
     let Some(check) = checks.iter().find(|check| check.name == CONVERGENCE) else {
         return Vec::new();
     };
@@ -351,8 +362,8 @@ pub fn convergence(checks: &[Check]) -> Vec<Convergence> {
 }
 
 /// Groups the unknown invariants by reason.
-pub(in crate::model) fn unjudged(checks: &[Check]) -> Vec<(String, Vec<&Check>)> {
-    let mut reasons: Vec<(String, Vec<&Check>)> = Vec::new();
+pub(in crate::model) fn unjudged(checks: &[CheckView]) -> Vec<(String, Vec<&CheckView>)> {
+    let mut reasons: Vec<(String, Vec<&CheckView>)> = Vec::new();
     let unknown = checks
         .iter()
         .filter(|check| check.verdict == Verdict::Unknown && check.invariant.is_some());

@@ -17,36 +17,36 @@ use harness_core::{history::Outcome, verdict::Witness};
 
 use super::{
     anomaly::Anomaly,
-    atoms::Atom,
-    findings::{Findings, edge, equals, key as key_name, name, shown, who, witness},
+    atoms::ValueAtom,
+    findings::{Findings, describe_txn, edge, equals, key as key_name, name, shown, witness},
     graph::node,
-    input::{NONE, Write},
+    input::{NONE, TxnWrite},
     lists::Lists,
 };
 
 /// Positions in a key's version order whose elements are aborted or were never appended.
-struct Bad {
+struct BadPositions {
     failed: Vec<u32>,
     unwritten: Vec<u32>,
 }
 
 pub(super) fn find(lists: &Lists, findings: &mut Findings) {
     let keys = node(lists.txns.keys.len());
-    let bad: Vec<Bad> = (0..keys).map(|key| bad_places(lists, key)).collect();
-    for (txn, places) in lists.txns.each() {
+    let bad: Vec<BadPositions> = (0..keys).map(|key| bad_positions(lists, key)).collect();
+    for (txn, indices) in lists.txns.each() {
         if lists.txns.outcome(txn) != Outcome::Ok {
             continue;
         }
         internal(lists, txn, findings);
         future_read(lists, txn, findings);
-        for place in places {
-            if lists.txns.step(place).write {
+        for step_index in indices {
+            if lists.txns.step(step_index).write {
                 continue;
             }
-            foreign_elements(lists, txn, place, &bad, findings);
-            intermediate(lists, txn, place, findings);
-            if lists.odd[place] {
-                duplicates(lists, txn, place, findings);
+            foreign_elements(lists, txn, step_index, &bad, findings);
+            intermediate(lists, txn, step_index, findings);
+            if lists.irregular[step_index] {
+                duplicates(lists, txn, step_index, findings);
             }
         }
     }
@@ -61,21 +61,23 @@ pub(super) fn find(lists: &Lists, findings: &mut Findings) {
 /// By step: its transaction.
 fn readers(lists: &Lists) -> Vec<u32> {
     let mut readers = vec![NONE; lists.txns.step_count()];
-    for (txn, places) in lists.txns.each() {
-        readers[places].fill(txn);
+    for (txn, indices) in lists.txns.each() {
+        readers[indices].fill(txn);
     }
     readers
 }
 
-fn bad_places(lists: &Lists, key: u32) -> Bad {
-    let mut bad = Bad {
+fn bad_positions(lists: &Lists, key: u32) -> BadPositions {
+    let mut bad = BadPositions {
         failed: Vec::new(),
         unwritten: Vec::new(),
     };
-    for (place, write) in (0_u32..).zip(lists.order_of(key)) {
+    for (step_index, write) in (0_u32..).zip(lists.order_of(key)) {
         match lists.txns.writes.get(*write as usize) {
-            None => bad.unwritten.push(place),
-            Some(write) if lists.txns.outcome(write.txn) == Outcome::Fail => bad.failed.push(place),
+            None => bad.unwritten.push(step_index),
+            Some(write) if lists.txns.outcome(write.txn) == Outcome::Fail => {
+                bad.failed.push(step_index)
+            }
             Some(_) => {}
         }
     }
@@ -83,31 +85,31 @@ fn bad_places(lists: &Lists, key: u32) -> Bad {
 }
 
 /// `x=[1 2]` of a step.
-fn read_of(lists: &Lists, place: usize) -> String {
-    let key = lists.txns.key(lists.txns.step(place).key);
-    equals(&key, &lists.txns.value(place))
+fn read_of(lists: &Lists, step_index: usize) -> String {
+    let key = lists.txns.key(lists.txns.step(step_index).key);
+    equals(&key, &lists.txns.value(step_index))
 }
 
-fn key_of(lists: &Lists, place: usize) -> String {
-    key_name(&lists.txns.key(lists.txns.step(place).key))
+fn key_of(lists: &Lists, step_index: usize) -> String {
+    key_name(&lists.txns.key(lists.txns.step(step_index).key))
 }
 
-fn element_of(lists: &Lists, element: Atom) -> String {
+fn element_of(lists: &Lists, element: ValueAtom) -> String {
     shown(&lists.txns.atoms.value(element))
 }
 
 fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
     let txns = &lists.txns;
-    let places = txns.places(txn);
-    for place in places.clone() {
-        let step = txns.step(place);
+    let indices = txns.step_range(txn);
+    for step_index in indices.clone() {
+        let step = txns.step(step_index);
         if step.write {
             continue;
         }
         // Collect the transaction's own appends since its previous read of the key.
-        let mut own: Vec<Atom> = Vec::new();
+        let mut own: Vec<ValueAtom> = Vec::new();
         let mut base = None;
-        for earlier in (places.start..place).rev() {
+        for earlier in (indices.start..step_index).rev() {
             let did = txns.step(earlier);
             if did.key == step.key && did.write {
                 own.push(did.atom());
@@ -120,7 +122,7 @@ fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
             continue;
         }
         own.reverse();
-        let read = txns.list(place);
+        let read = txns.list(step_index);
         let fits = read.len().checked_sub(own.len()).is_some_and(|split| {
             read[split..] == own && base.is_none_or(|base| base == &read[..split])
         });
@@ -137,8 +139,8 @@ fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
             witness(Anomaly::Internal, txns, &[txn], |operations, clock| {
                 format!(
                     "{} read {}. After its own earlier steps it should have read {ending}{}.",
-                    who(operations[0], clock),
-                    read_of(lists, place),
+                    describe_txn(operations[0], clock),
+                    read_of(lists, step_index),
                     shown(&txns.values(&expected).into())
                 )
             })
@@ -148,21 +150,21 @@ fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
 }
 
 fn future_read(lists: &Lists, txn: u32, findings: &mut Findings) {
-    let places = lists.txns.places(txn);
-    for later in places.clone() {
+    let indices = lists.txns.step_range(txn);
+    for later in indices.clone() {
         let append = lists.txns.step(later);
         if !append.write {
             continue;
         }
         let position = lists.position[lists.last[later] as usize];
-        let early = (places.start..later).find(|place| {
-            let read = lists.txns.step(*place);
+        let early = (indices.start..later).find(|step_index| {
+            let read = lists.txns.step(*step_index);
             if read.write || read.key != append.key {
                 return false;
             }
-            match lists.odd[*place] {
-                true => lists.txns.list(*place).contains(&append.atom()),
-                false => position != NONE && position < lists.version[*place],
+            match lists.irregular[*step_index] {
+                true => lists.txns.list(*step_index).contains(&append.atom()),
+                false => position != NONE && position < lists.version[*step_index],
             }
         });
         if let Some(early) = early {
@@ -174,7 +176,7 @@ fn future_read(lists: &Lists, txn: u32, findings: &mut Findings) {
                     |operations, clock| {
                         format!(
                             "{} read {}. It appended that {} itself, but only after this read.",
-                            who(operations[0], clock),
+                            describe_txn(operations[0], clock),
                             read_of(lists, early),
                             element_of(lists, append.atom())
                         )
@@ -187,15 +189,21 @@ fn future_read(lists: &Lists, txn: u32, findings: &mut Findings) {
 }
 
 /// Finds G1a and unwritten reads.
-fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings: &mut Findings) {
-    let step = lists.txns.step(place);
+fn foreign_elements(
+    lists: &Lists,
+    txn: u32,
+    step_index: usize,
+    bad: &[BadPositions],
+    findings: &mut Findings,
+) {
+    let step = lists.txns.step(step_index);
     let here = &bad[step.key as usize];
-    if !lists.odd[place] && here.failed.is_empty() && here.unwritten.is_empty() {
+    if !lists.irregular[step_index] && here.failed.is_empty() && here.unwritten.is_empty() {
         return;
     }
-    let read = lists.txns.list(place);
-    let (mut failed, mut unwritten): (Vec<Atom>, Vec<Atom>) = (Vec::new(), Vec::new());
-    if lists.odd[place] {
+    let read = lists.txns.list(step_index);
+    let (mut failed, mut unwritten): (Vec<ValueAtom>, Vec<ValueAtom>) = (Vec::new(), Vec::new());
+    if lists.irregular[step_index] {
         for element in read {
             match lists.txns.writer(step.key, *element) {
                 None => unwritten.push(*element),
@@ -208,9 +216,9 @@ fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings
             }
         }
     } else {
-        let within = |places: &[u32]| -> Vec<Atom> {
-            let number = places.partition_point(|at| (*at as usize) < read.len());
-            places[..number]
+        let within = |indices: &[u32]| -> Vec<ValueAtom> {
+            let number = indices.partition_point(|at| (*at as usize) < read.len());
+            indices[..number]
                 .iter()
                 .map(|at| read[*at as usize])
                 .collect()
@@ -219,7 +227,7 @@ fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings
         unwritten = within(&here.unwritten);
     }
     findings.add_many(Anomaly::G1a, failed.len() as u64, || {
-        aborted(lists, txn, place, failed[0])
+        aborted(lists, txn, step_index, failed[0])
     });
     findings.add_many(Anomaly::UnwrittenRead, unwritten.len() as u64, || {
         witness(
@@ -229,10 +237,10 @@ fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings
             |operations, clock| {
                 format!(
                     "{} read {}. No transaction ever appended {} to {}.",
-                    who(operations[0], clock),
-                    read_of(lists, place),
+                    describe_txn(operations[0], clock),
+                    read_of(lists, step_index),
                     element_of(lists, unwritten[0]),
-                    key_of(lists, place)
+                    key_of(lists, step_index)
                 )
             },
         )
@@ -240,8 +248,8 @@ fn foreign_elements(lists: &Lists, txn: u32, place: usize, bad: &[Bad], findings
 }
 
 /// A read of an element of a failed transaction.
-fn aborted(lists: &Lists, txn: u32, place: usize, element: Atom) -> Witness {
-    let step = lists.txns.step(place);
+fn aborted(lists: &Lists, txn: u32, step_index: usize, element: ValueAtom) -> Witness {
+    let step = lists.txns.step(step_index);
     let write = lists.txns.writer(step.key, element).unwrap_or(0);
     let writer = lists.txns.writes[write as usize].txn;
     let mut shown_one = witness(
@@ -251,12 +259,12 @@ fn aborted(lists: &Lists, txn: u32, place: usize, element: Atom) -> Witness {
         |operations, clock| {
             format!(
                 "{} read {}. The {} in it was appended by {}, which had failed: none of its work may ever be seen.",
-                who(operations[0], clock),
-                read_of(lists, place),
+                describe_txn(operations[0], clock),
+                read_of(lists, step_index),
                 element_of(lists, element),
                 operations
                     .get(1)
-                    .map_or_else(String::new, |writer| who(writer, clock)),
+                    .map_or_else(String::new, |writer| describe_txn(writer, clock)),
             )
         },
     );
@@ -267,7 +275,7 @@ fn aborted(lists: &Lists, txn: u32, place: usize, element: Atom) -> Witness {
         format!(
             "{} read {}, to which {} had appended {} before it failed",
             name(&lists.txns.operation(txn)),
-            read_of(lists, place),
+            read_of(lists, step_index),
             name(&lists.txns.operation(writer)),
             element_of(lists, element)
         ),
@@ -275,8 +283,8 @@ fn aborted(lists: &Lists, txn: u32, place: usize, element: Atom) -> Witness {
     shown_one
 }
 
-fn intermediate(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) {
-    let Some(write) = lists.txns.writes.get(lists.last[place] as usize) else {
+fn intermediate(lists: &Lists, txn: u32, step_index: usize, findings: &mut Findings) {
+    let Some(write) = lists.txns.writes.get(lists.last[step_index] as usize) else {
         return;
     };
     if !write.overwritten || write.txn == txn {
@@ -288,10 +296,10 @@ fn intermediate(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) 
         let mut shown_one = witness(Anomaly::G1b, &lists.txns, &[txn, writer], |operations, clock| {
             format!(
                 "{} read {}. The last element, {}, is not the last that {} appended there: its work was half done.",
-                who(operations[0], clock),
-                read_of(lists, place),
+                describe_txn(operations[0], clock),
+                read_of(lists, step_index),
                 element_of(lists, element),
-                operations.get(1).map_or_else(String::new, |writer| who(writer, clock)),
+                operations.get(1).map_or_else(String::new, |writer| describe_txn(writer, clock)),
             )
         });
         shown_one.edges.push(edge(
@@ -301,7 +309,7 @@ fn intermediate(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) 
             format!(
                 "{} read {}, which {} went on to append to",
                 name(&lists.txns.operation(txn)),
-                read_of(lists, place),
+                read_of(lists, step_index),
                 name(&lists.txns.operation(writer)),
             ),
         ));
@@ -309,9 +317,9 @@ fn intermediate(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) 
     });
 }
 
-fn duplicates(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) {
+fn duplicates(lists: &Lists, txn: u32, step_index: usize, findings: &mut Findings) {
     let mut seen = HashSet::new();
-    let mut read = lists.txns.list(place).iter().copied();
+    let mut read = lists.txns.list(step_index).iter().copied();
     let Some(twice) = read.find(|element| !seen.insert(element.word())) else {
         return;
     };
@@ -323,8 +331,8 @@ fn duplicates(lists: &Lists, txn: u32, place: usize, findings: &mut Findings) {
             |operations, clock| {
                 format!(
                     "{} read {}. The element {} is in it more than once, and was appended once.",
-                    who(operations[0], clock),
-                    read_of(lists, place),
+                    describe_txn(operations[0], clock),
+                    read_of(lists, step_index),
                     element_of(lists, twice)
                 )
             },
@@ -345,7 +353,7 @@ fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Finding
             lists.txns.list(longest),
         );
         let at = short.iter().zip(long).take_while(|(a, b)| a == b).count();
-        let at_place = |list: &[Atom]| {
+        let at_position = |list: &[ValueAtom]| {
             let element = list.get(at).copied();
             element.map_or_else(|| "nothing".to_owned(), |atom| element_of(lists, atom))
         };
@@ -353,13 +361,13 @@ fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Finding
         witness(Anomaly::IncompatibleOrder, &lists.txns, &numbers, |operations, clock| {
             format!(
                 "{} read {}, and {} read {}. At position {} the first has {}, the second {}; a list that only grows cannot have been both.",
-                who(operations[0], clock),
+                describe_txn(operations[0], clock),
                 read_of(lists, odd),
-                operations.get(1).map_or_else(|| "later it".to_owned(), |other| who(other, clock)),
+                operations.get(1).map_or_else(|| "later it".to_owned(), |other| describe_txn(other, clock)),
                 read_of(lists, longest),
                 at + 1,
-                at_place(short),
-                at_place(long),
+                at_position(short),
+                at_position(long),
             )
         })
     });
@@ -367,7 +375,7 @@ fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Finding
 
 /// Finds committed appends that follow an aborted one.
 fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
-    let mut below: Option<&Write> = None;
+    let mut below: Option<&TxnWrite> = None;
     for write in lists.order_of(key) {
         let Some(write) = lists.txns.writes.get(*write as usize) else {
             continue;
@@ -379,7 +387,7 @@ fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
             (Outcome::Ok, Some(failed)) => {
                 below = None;
                 findings.add(Anomaly::DirtyUpdate, || {
-                    let value = |write: &Write| element_of(lists, write.element);
+                    let value = |write: &TxnWrite| element_of(lists, write.element);
                     let numbers = [write.txn, failed.txn];
                     witness(
                         Anomaly::DirtyUpdate,
@@ -388,13 +396,13 @@ fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
                         |operations, clock| {
                             format!(
                                 "{} appended {} to {}, on top of the {} of {}, which had failed.",
-                                who(operations[0], clock),
+                                describe_txn(operations[0], clock),
                                 value(write),
                                 key_name(&lists.txns.key(key)),
                                 value(failed),
                                 operations
                                     .get(1)
-                                    .map_or_else(String::new, |other| who(other, clock)),
+                                    .map_or_else(String::new, |other| describe_txn(other, clock)),
                             )
                         },
                     )
@@ -407,12 +415,12 @@ fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
 /// Groups reads that precede an own append, as `(key, version, last element, step, transaction)`.
 fn lost_updates(lists: &Lists, findings: &mut Findings) {
     let mut updates: Vec<(u32, usize, u32, usize, u32)> = Vec::new();
-    for (txn, places) in lists.txns.each() {
+    for (txn, indices) in lists.txns.each() {
         if lists.txns.outcome(txn) != Outcome::Ok {
             continue;
         }
-        for place in places.clone() {
-            let step = lists.txns.step(place);
+        for step_index in indices.clone() {
+            let step = lists.txns.step(step_index);
             if step.write {
                 continue;
             }
@@ -421,15 +429,16 @@ fn lost_updates(lists: &Lists, findings: &mut Findings) {
                 let later = lists.txns.step(later);
                 later.write && later.key == step.key
             };
-            if !(places.start..place).any(before) && (place + 1..places.end).any(writes) {
+            if !(indices.start..step_index).any(before) && (step_index + 1..indices.end).any(writes)
+            {
                 let length = step.length();
-                updates.push((step.key, length, lists.last[place], place, txn));
+                updates.push((step.key, length, lists.last[step_index], step_index, txn));
             }
         }
     }
     updates.sort_unstable();
     for group in updates.chunk_by(|a, b| (a.0, a.1, a.2) == (b.0, b.1, b.2)) {
-        let read = |place: usize| lists.txns.list(place);
+        let read = |step_index: usize| lists.txns.list(step_index);
         let same: Vec<_> = group
             .iter()
             .filter(|update| read(update.3) == read(group[0].3))
@@ -440,9 +449,9 @@ fn lost_updates(lists: &Lists, findings: &mut Findings) {
                 witness(Anomaly::LostUpdate, &lists.txns, &numbers, |operations, clock| {
                     format!(
                         "{} read {} and appended to it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
-                        who(operations[0], clock),
+                        describe_txn(operations[0], clock),
                         read_of(lists, first.3),
-                        operations.get(1).map_or_else(String::new, |other| who(other, clock)),
+                        operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
                     )
                 })
             });

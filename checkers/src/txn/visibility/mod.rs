@@ -33,15 +33,15 @@ use harness_core::verdict::{Budget, Exhausted};
 
 use super::{
     anomaly::{Anomaly, Order},
-    cycles::Found,
+    cycles::FoundCycle,
     explain,
     findings::Findings,
     input::NONE,
     lists::Lists,
     model::Model,
 };
-use pass::{Answer, Pass};
-use ways::Ways;
+use pass::{PassOutcome, VisibilityPass};
+use ways::VisibilityGraph;
 
 /// The visibility anomalies, most severe first.
 const KINDS: [Anomaly; 4] = [
@@ -53,11 +53,11 @@ const KINDS: [Anomaly; 4] = [
 
 /// The outcome of a search that follows the cycle search.
 #[derive(Default)]
-pub(super) struct Sight {
+pub(super) struct ModelDecision {
     /// The model that was fully checked.
     pub decided: Option<Model>,
     /// Why the search was inconclusive.
-    pub open: Option<String>,
+    pub undecided: Option<String>,
 }
 
 /// Searches `components`, those with a G-single, for the visibility anomalies relevant to `model`.
@@ -67,31 +67,31 @@ pub(super) fn decide(
     components: &[&[u32]],
     findings: &mut Findings,
     budget: &dyn Budget,
-) -> Result<Sight, Exhausted> {
-    let Some(decided) = model.by_sight() else {
-        return Ok(Sight::default());
+) -> Result<ModelDecision, Exhausted> {
+    let Some(decided) = model.visibility_model() else {
+        return Ok(ModelDecision::default());
     };
-    let mut work = pass::Work::default();
+    let mut work = pass::PassWork::default();
     for component in components {
-        let group = Group::new(lists, component);
+        let group = ComponentOps::new(lists, component);
         let mut known: Vec<Anomaly> = Vec::new();
         for anomaly in kinds(decided) {
             if known.iter().any(|found| found.implies(anomaly)) {
                 continue;
             }
-            let ways = Ways::new(&group, with_sessions(anomaly), budget)?;
+            let ways = VisibilityGraph::new(&group, with_sessions(anomaly), budget)?;
             let direct = matches!(anomaly, Anomaly::FracturedRead(_));
-            match Pass::new(&group, &ways, direct).run(&mut work, budget)? {
-                Answer::GaveUp => {
-                    return Ok(Sight {
+            match VisibilityPass::new(&group, &ways, direct).run(&mut work, budget)? {
+                PassOutcome::GaveUp => {
+                    return Ok(ModelDecision {
                         decided: None,
-                        open: Some("the visibility search reached its work limit".to_owned()),
+                        undecided: Some("the visibility search reached its work limit".to_owned()),
                     });
                 }
-                Answer::Missed(missed) if missed.is_empty() => {}
-                Answer::Missed(missed) => {
+                PassOutcome::Missed(missed) if missed.is_empty() => {}
+                PassOutcome::Missed(missed) => {
                     known.push(anomaly);
-                    let found = Found {
+                    let found = FoundCycle {
                         anomaly,
                         steps: group.outside(&ways.shortest(&group, &missed)),
                         among: component.to_vec(),
@@ -101,9 +101,9 @@ pub(super) fn decide(
             }
         }
     }
-    Ok(Sight {
+    Ok(ModelDecision {
         decided: Some(decided),
-        open: None,
+        undecided: None,
     })
 }
 
@@ -122,7 +122,7 @@ pub(super) fn with_sessions(anomaly: Anomaly) -> bool {
 
 /// An append that was read. Sorts by key, then by list position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Mark {
+struct ObservedAppend {
     key: u32,
     position: u32,
     txn: u32,
@@ -130,7 +130,7 @@ struct Mark {
 
 /// A read of a list.
 #[derive(Clone, Copy)]
-struct Read {
+struct ListRead {
     key: u32,
     /// How many elements it shows.
     length: u32,
@@ -140,30 +140,30 @@ struct Read {
 
 /// The list length needed to observe an append, or [`NONE`] if it was never read.
 #[derive(Clone, Copy)]
-struct Reach {
+struct AppendEnd {
     key: u32,
     end: u32,
 }
 
 /// The reads and appends of one component, with renumbered transactions and keys.
-struct Group<'l> {
+struct ComponentOps<'l> {
     lists: &'l Lists,
     /// In the order of invocation.
     txns: &'l [u32],
     /// Keys that the component appends to.
     keys: Vec<u32>,
-    marks: Vec<Mark>,
+    marks: Vec<ObservedAppend>,
     /// By transaction: its offsets in `reads` and `reaches`.
     start: Vec<(u32, u32)>,
-    reads: Vec<Read>,
-    reaches: Vec<Reach>,
+    reads: Vec<ListRead>,
+    reaches: Vec<AppendEnd>,
 }
 
-impl<'l> Group<'l> {
+impl<'l> ComponentOps<'l> {
     fn new(lists: &'l Lists, txns: &'l [u32]) -> Self {
         let steps = |txn: u32| {
-            let places = lists.txns.places(txn);
-            places.map(|place| (place, lists.txns.step(place)))
+            let indices = lists.txns.step_range(txn);
+            indices.map(|index| (index, lists.txns.step(index)))
         };
         let appended = txns.iter().flat_map(|txn| steps(*txn));
         let appended = appended.filter(|(_, step)| step.write);
@@ -180,14 +180,14 @@ impl<'l> Group<'l> {
             reaches: Vec::new(),
         };
         for (txn, global) in (0_u32..).zip(txns) {
-            for (place, step) in steps(*global).filter(|(_, step)| step.write) {
+            for (index, step) in steps(*global).filter(|(_, step)| step.write) {
                 let key = group.key(step.key).unwrap_or(NONE);
-                let position = lists.position[lists.last[place] as usize];
+                let position = lists.position[lists.last[index] as usize];
                 if position != NONE {
-                    group.marks.push(Mark { key, position, txn });
+                    group.marks.push(ObservedAppend { key, position, txn });
                 }
                 let end = position.saturating_add(1);
-                group.reaches.push(Reach { key, end });
+                group.reaches.push(AppendEnd { key, end });
             }
             group
                 .start
@@ -195,13 +195,13 @@ impl<'l> Group<'l> {
         }
         group.marks.sort_unstable();
         for (txn, global) in txns.iter().enumerate() {
-            for (place, step) in steps(*global).filter(|(_, step)| !step.write) {
-                let (Some(key), length) = (group.key(step.key), lists.version[place]) else {
+            for (index, step) in steps(*global).filter(|(_, step)| !step.write) {
+                let (Some(key), length) = (group.key(step.key), lists.version[index]) else {
                     continue;
                 };
                 if length != NONE {
                     let mark = group.last_mark(txn, key, length);
-                    group.reads.push(Read { key, length, mark });
+                    group.reads.push(ListRead { key, length, mark });
                 }
             }
             group.start[txn + 1].0 = super::graph::node(group.reads.len());
@@ -217,7 +217,7 @@ impl<'l> Group<'l> {
     /// The last foreign append in a list prefix. Own appends are at the end, or else there is a `G0` or
     /// `internal` anomaly.
     fn last_mark(&self, txn: usize, key: u32, length: u32) -> u32 {
-        let shown = |mark: &Mark| (mark.key, mark.position) < (key, length);
+        let shown = |mark: &ObservedAppend| (mark.key, mark.position) < (key, length);
         let mut behind = self.marks.partition_point(shown);
         while let Some(last) = behind.checked_sub(1) {
             let mark = self.marks[last];
@@ -232,19 +232,19 @@ impl<'l> Group<'l> {
         NONE
     }
 
-    fn reads(&self, txn: u32) -> &[Read] {
+    fn reads(&self, txn: u32) -> &[ListRead] {
         let at = txn as usize;
         &self.reads[self.start[at].0 as usize..self.start[at + 1].0 as usize]
     }
 
-    fn reaches(&self, txn: u32) -> &[Reach] {
+    fn reaches(&self, txn: u32) -> &[AppendEnd] {
         let at = txn as usize;
         &self.reaches[self.start[at].1 as usize..self.start[at + 1].1 as usize]
     }
 
-    fn outside(&self, steps: &[super::paths::Step]) -> Vec<super::paths::Step> {
+    fn outside(&self, steps: &[super::paths::PathEdge]) -> Vec<super::paths::PathEdge> {
         let txn = |at: u32| self.txns[at as usize];
-        let outside = |step: &super::paths::Step| super::paths::Step {
+        let outside = |step: &super::paths::PathEdge| super::paths::PathEdge {
             from: txn(step.from),
             to: txn(step.to),
             kind: step.kind,

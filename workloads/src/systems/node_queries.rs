@@ -13,24 +13,27 @@ use crate::client::{Client, Clients, OpenError};
 const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
 /// Runs the queries concurrently and returns the most common answer within `timeout`; `None` on a tie.
-pub(super) async fn most_say<F>(asked: impl Iterator<Item = F>, timeout: Duration) -> Option<String>
+pub(super) async fn most_common_answer<F>(
+    queries: impl Iterator<Item = F>,
+    timeout: Duration,
+) -> Option<String>
 where
     F: Future<Output = Option<String>> + Send + 'static,
 {
     let mut answers = JoinSet::new();
-    for ask in asked {
-        answers.spawn(tokio::time::timeout(timeout, ask));
+    for request in queries {
+        answers.spawn(tokio::time::timeout(timeout, request));
     }
     let mut votes: BTreeMap<String, usize> = BTreeMap::new();
     while let Some(answer) = answers.join_next().await {
-        if let Ok(Ok(Some(said))) = answer {
-            *votes.entry(said).or_default() += 1;
+        if let Ok(Ok(Some(reply))) = answer {
+            *votes.entry(reply).or_default() += 1;
         }
     }
     let most = votes.values().copied().max()?;
     let mut leading = votes.into_iter().filter(|(_, count)| *count == most);
-    let (said, _) = leading.next()?;
-    leading.next().is_none().then_some(said)
+    let (reply, _) = leading.next()?;
+    leading.next().is_none().then_some(reply)
 }
 
 /// The status and the body of a GET on a node's own interface.
@@ -41,14 +44,14 @@ pub(super) async fn get(
     path: &str,
     deadline: Duration,
 ) -> Result<(u16, Vec<u8>), CapabilityError> {
-    let ask = http::Ask {
+    let request = http::HttpRequest {
         method: &Method::GET,
         path,
         host,
         body: b"",
         answer_limit_bytes: ANSWER_LIMIT_BYTES,
     };
-    let answer = http::send(node, address, ask, deadline).await;
+    let answer = http::send(node, address, request, deadline).await;
     let (status, body) =
         answer.map_err(|error| query_failed(node.name.as_str(), &error.to_string()))?;
     Ok((status.as_u16(), body.to_vec()))
@@ -113,7 +116,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn most_votes_win_and_a_tie_is_nobody() {
+    async fn most_common_answer_wins_unless_tied() {
         for (answers, expected) in [
             (vec![Some("a"), Some("b"), Some("a")], Some("a")),
             (vec![Some("a"), Some("b")], None),
@@ -121,14 +124,14 @@ mod tests {
             (vec![None, None], None),
             (vec![], None),
         ] {
-            let asked = answers.iter().map(|said| {
-                let said = said.map(str::to_owned);
-                async move { said }
+            let queries = answers.iter().map(|reply| {
+                let reply = reply.map(str::to_owned);
+                async move { reply }
             });
-            let said = most_say(asked, Duration::from_secs(1)).await;
-            assert_eq!(said.as_deref(), expected, "{answers:?}");
+            let reply = most_common_answer(queries, Duration::from_secs(1)).await;
+            assert_eq!(reply.as_deref(), expected, "{answers:?}");
         }
         let late = std::iter::once(std::future::pending::<Option<String>>());
-        assert_eq!(most_say(late, Duration::from_secs(1)).await, None);
+        assert_eq!(most_common_answer(late, Duration::from_secs(1)).await, None);
     }
 }

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use harness_core::sweep::{FailBy, Strike, SweepOp, Victim};
+use harness_core::sweep::{FailBy, SweepFault, SweepOp, Victim};
 use harness_lab::yaml::read_text;
-use harness_run::sweep::{Journal, Points};
+use harness_run::sweep::{Journal, PointSelection};
 use regex::Regex;
 
 use crate::{
@@ -25,19 +25,19 @@ const POINTS_LIMIT: usize = 10_000;
 const POINTS_FILE_LIMIT_BYTES: u64 = 8 * 1024 * 1024;
 
 /// Validated arguments.
-pub(super) struct Asked {
+pub(super) struct ValidatedSweepArgs {
     pub args: SweepArgs,
     pub system: ChosenSystem,
     pub op: SweepOp,
     pub fail_by: Option<FailBy>,
     pub victim: Victim,
-    pub fault: Strike,
+    pub fault: SweepFault,
     pub members: usize,
-    pub points: Points,
+    pub points: PointSelection,
     pub resumed: Option<(PathBuf, Journal)>,
 }
 
-fn word<T: Copy>(
+fn parse_choice<T: Copy>(
     field: &str,
     given: Option<&str>,
     from: fn(&str) -> Option<T>,
@@ -52,26 +52,26 @@ fn word<T: Copy>(
     })
 }
 
-fn words<T: Copy>(all: &[T], text: fn(T) -> &'static str) -> Vec<&'static str> {
+fn choice_names<T: Copy>(all: &[T], text: fn(T) -> &'static str) -> Vec<&'static str> {
     all.iter().map(|one| text(*one)).collect()
 }
 
-pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
+pub(super) fn validate(args: SweepArgs) -> Result<ValidatedSweepArgs, Failure> {
     let system = |name: &str| args.system_options.configure(name)?.restorable("a sweep");
     if let Some(folder) = &args.resume {
-        let folder = resumed(&args.results, folder)?;
+        let folder = resume_folder(&args.results, folder)?;
         let journal = Journal::resume(&folder).map_err(|error| Failure::usage(chain(&error)))?;
         let head = journal.head().clone();
         let points = match journal.trace() {
             // Unused: the points come from the journal's trace.
-            Some(_) => Points::Own,
+            Some(_) => PointSelection::Own,
             None => points(head.pattern.as_deref(), &head.named)?,
         };
         let mut system = system(&head.system)?;
         if let Some(stored) = (system.descriptor.restore)(&head.system_config) {
             system.configured = stored;
         }
-        return Ok(Asked {
+        return Ok(ValidatedSweepArgs {
             system,
             op: head.op,
             fail_by: head.fails_by(),
@@ -86,17 +86,17 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
     let system = system(&args.system)?;
     let op = op(args.op.as_deref())?;
     let fail_by = fail_by(&system, op, args.fail_by.as_deref())?;
-    let victim = word(
+    let victim = parse_choice(
         "victim",
         args.victim.as_deref(),
         Victim::from_word,
-        &words(Victim::ALL, Victim::as_str),
+        &choice_names(Victim::ALL, Victim::as_str),
     )?;
-    let fault = word(
+    let fault = parse_choice(
         "fault",
         Some(&args.fault),
-        Strike::from_word,
-        &words(Strike::ALL, Strike::as_str),
+        SweepFault::from_word,
+        &choice_names(SweepFault::ALL, SweepFault::as_str),
     )?;
     let fits = match victim {
         Victim::Joiner | Victim::Issuer => op != SweepOp::Remove,
@@ -119,7 +119,7 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
         Some(file) => names_in(file)?,
         None => Vec::new(),
     };
-    Ok(Asked {
+    Ok(ValidatedSweepArgs {
         points: points(args.pattern.as_deref(), &named)?,
         system,
         op,
@@ -133,8 +133,8 @@ pub(super) fn understood(args: SweepArgs) -> Result<Asked, Failure> {
 }
 
 pub(in crate::commands) fn op(given: Option<&str>) -> Result<SweepOp, Failure> {
-    let all = words(SweepOp::ALL, SweepOp::as_str);
-    word("op", given, SweepOp::from_word, &all)
+    let all = choice_names(SweepOp::ALL, SweepOp::as_str);
+    parse_choice("op", given, SweepOp::from_word, &all)
 }
 
 pub(in crate::commands) fn members(op: SweepOp, given: Option<usize>) -> Result<usize, Failure> {
@@ -169,20 +169,20 @@ pub(in crate::commands) fn fail_by(
 pub(in crate::commands) fn points(
     pattern: Option<&str>,
     named: &[String],
-) -> Result<Points, Failure> {
+) -> Result<PointSelection, Failure> {
     if !named.is_empty() {
-        return Ok(Points::Named(named.to_vec()));
+        return Ok(PointSelection::Named(named.to_vec()));
     }
     match pattern {
-        None => Ok(Points::Own),
+        None => Ok(PointSelection::Own),
         Some(pattern) => Regex::new(pattern)
-            .map(Points::Matching)
+            .map(PointSelection::Matching)
             .map_err(|error| Failure::usage(format!("match: {}", chain(&error)))),
     }
 }
 
 fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
-    let said = |what: String| Failure::usage(format!("points: {}: {what}", file.display()));
+    let file_error = |what: String| Failure::usage(format!("points: {}: {what}", file.display()));
     let text = read_text(file, POINTS_FILE_LIMIT_BYTES)
         .map_err(|error| Failure::usage(format!("points: {error}")))?;
     let lines = text.lines().map(str::trim);
@@ -191,8 +191,8 @@ fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
         .map(ToOwned::to_owned)
         .collect();
     match names.len() {
-        0 => Err(said("the file lists no functions".to_owned())),
-        count if count > POINTS_LIMIT => Err(said(format!(
+        0 => Err(file_error("the file lists no functions".to_owned())),
+        count if count > POINTS_LIMIT => Err(file_error(format!(
             "{count} names exceed the limit of {POINTS_LIMIT}"
         ))),
         _ => Ok(names),
@@ -200,7 +200,7 @@ fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
 }
 
 /// Resolves the value of `--resume` to a folder.
-fn resumed(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
+fn resume_folder(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
     let folder = match given.to_str() {
         Some("latest") => results.join("sweeps").join("latest"),
         _ => given.to_owned(),
@@ -215,13 +215,13 @@ fn resumed(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// The number of clusters to run in parallel.
-pub(super) fn cells_of(asked: &Asked, nodes: usize) -> Result<usize, Failure> {
-    let needed = match asked.op {
-        SweepOp::Join | SweepOp::FailedJoin => asked.members + 1,
-        SweepOp::Remove => asked.members,
+pub(super) fn cluster_count(options: &ValidatedSweepArgs, nodes: usize) -> Result<usize, Failure> {
+    let needed = match options.op {
+        SweepOp::Join | SweepOp::FailedJoin => options.members + 1,
+        SweepOp::Remove => options.members,
     };
     let room = nodes / needed;
-    let cells = asked.args.parallel.unwrap_or(room.max(1));
+    let cells = options.args.parallel.unwrap_or(room.max(1));
     if cells == 0 {
         return Err(Failure::usage(
             "parallel: 0 is too few; use at least 1, or leave it out".to_owned(),
@@ -231,8 +231,8 @@ pub(super) fn cells_of(asked: &Asked, nodes: usize) -> Result<usize, Failure> {
         return Err(Failure::usage(format!(
             "nodes: a sweep of {} with {} members, {cells} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
              use a larger lab, a smaller --parallel, or fewer --members",
-            asked.op,
-            asked.members,
+            options.op,
+            options.members,
             needed.saturating_mul(cells)
         )));
     }

@@ -6,20 +6,20 @@ use harness_core::{membership, seed::Seed};
 use harness_lab::yaml::Document;
 use harness_nemesis::{
     exec::PrepareError,
-    plan::{self, Lane, LaneFile, Schedule, Timing, WaitsFor},
+    plan::{self, FaultTiming, Lane, LaneFile, Schedule, TriggerSpec},
     target::Selector,
 };
 use harness_workloads::workload::Workload;
 
 use crate::failure::{Failure, chain};
 
-pub struct FaultsAsked {
+pub struct RequestedFaults {
     pub lanes: Vec<Lane>,
     /// The lanes file, which also holds the schedules.
     file: Option<LaneFile>,
 }
 
-impl FaultsAsked {
+impl RequestedFaults {
     /// Reads the value of `--nemesis`, and the file that it names.
     pub fn read(nemesis: &str) -> Result<Self, Failure> {
         let Some(path) = nemesis.strip_prefix('@') else {
@@ -46,7 +46,7 @@ impl FaultsAsked {
     }
 
     /// Refuses faults that conflict with the workload, or that wait for an operation it never runs.
-    pub fn fit(&self, workload: &dyn Workload) -> Result<(), Failure> {
+    pub fn check_workload(&self, workload: &dyn Workload) -> Result<(), Failure> {
         let operations = workload.descriptor().operations;
         let name = workload.name();
         for lane in &self.lanes {
@@ -71,7 +71,7 @@ impl FaultsAsked {
                 )));
             }
             // For a watch trigger, the subject is the node on which it fired.
-            let watched = matches!(trigger, WaitsFor::Watch(_));
+            let watched = matches!(trigger, TriggerSpec::Watch(_));
             let subject = lane.target.selector() == Some(&Selector::Subject);
             if subject && !watched && membership::change(f).is_none() {
                 return Err(Failure::usage(format!(
@@ -84,7 +84,12 @@ impl FaultsAsked {
     }
 
     /// Draws the plan of one run.
-    pub fn plan(&self, seed: Seed, names: &[&str], timing: Timing) -> Result<Schedule, Failure> {
+    pub fn plan(
+        &self,
+        seed: Seed,
+        names: &[&str],
+        timing: FaultTiming,
+    ) -> Result<Schedule, Failure> {
         if self.lanes.is_empty() {
             return Ok(Schedule::new(seed, Vec::new()));
         }

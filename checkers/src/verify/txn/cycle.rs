@@ -3,11 +3,11 @@
 use harness_core::verdict::Witness;
 use serde_json::Value;
 
-use super::facts::{self, Facts, Shape, Txn};
+use super::facts::{self, FactShape, Txn, TxnFacts};
 
 /// The dependencies that hold between two transactions.
 #[derive(Clone, Copy, Default)]
-struct Kinds {
+struct DependencyKinds {
     /// A ww edge, or an edge of the cycle's process or real-time order.
     ww: bool,
     /// As `ww`, or a wr edge.
@@ -18,20 +18,22 @@ struct Kinds {
 
 /// The order used in addition to data dependencies.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Order {
+enum CycleOrder {
     Plain,
     Process,
     Realtime,
 }
 
 /// Checks that the edges form the claimed cycle. `Ok(false)` if the witness has no edges.
-pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
+pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String> {
     let (kind, order) = match witness.kind.as_str() {
-        kind if kind.ends_with("-process") => (kind.trim_end_matches("-process"), Order::Process),
-        kind if kind.ends_with("-realtime") => {
-            (kind.trim_end_matches("-realtime"), Order::Realtime)
+        kind if kind.ends_with("-process") => {
+            (kind.trim_end_matches("-process"), CycleOrder::Process)
         }
-        kind => (kind, Order::Plain),
+        kind if kind.ends_with("-realtime") => {
+            (kind.trim_end_matches("-realtime"), CycleOrder::Realtime)
+        }
+        kind => (kind, CycleOrder::Plain),
     };
     if !facts::is_closed(witness)? {
         return Ok(false);
@@ -75,24 +77,30 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     }
 }
 
-fn between(facts: &Facts, from: &Txn, to: &Txn, kind: &str, order: Order) -> Kinds {
-    let mut kinds = Kinds::default();
+fn between(
+    facts: &TxnFacts,
+    from: &Txn,
+    to: &Txn,
+    kind: &str,
+    order: CycleOrder,
+) -> DependencyKinds {
+    let mut kinds = DependencyKinds::default();
     let ordered = match order {
-        Order::Plain => false,
-        Order::Process => {
+        CycleOrder::Plain => false,
+        CycleOrder::Process => {
             from.process == to.process && from.index < to.index && from.ended.is_some()
         }
-        Order::Realtime => from.ended.is_some_and(|ended| ended < to.index),
+        CycleOrder::Realtime => from.ended.is_some_and(|ended| ended < to.index),
     };
     kinds.ww = ordered;
     kinds.base = ordered;
     for key in from.keys() {
         let (ww, wr, rw) = match facts.shape {
-            Shape::Lists => lists(facts, from, to, key),
+            FactShape::Lists => lists(facts, from, to, key),
             // G0 and G1c must not use inferred version orders.
-            Shape::Registers => {
+            FactShape::Registers => {
                 let inferred = if kind.starts_with("G0") || kind.starts_with("G1") {
-                    Order::Plain
+                    CycleOrder::Plain
                 } else {
                     order
                 };
@@ -107,13 +115,13 @@ fn between(facts: &Facts, from: &Txn, to: &Txn, kind: &str, order: Order) -> Kin
 }
 
 /// The (ww, wr, rw) dependencies on a list. The longest read gives the order; unread appends come last.
-fn lists(facts: &Facts, from: &Txn, to: &Txn, key: &Value) -> (bool, bool, bool) {
+fn lists(facts: &TxnFacts, from: &Txn, to: &Txn, key: &Value) -> (bool, bool, bool) {
     let longest = facts.longest(key);
-    let place = |value: &Value| {
+    let position = |value: &Value| {
         let found = longest.iter().position(|item| item == value);
         found.unwrap_or(longest.len())
     };
-    let wrote = |txn: &Txn| txn.writes(key).map(place).collect::<Vec<usize>>();
+    let wrote = |txn: &Txn| txn.writes(key).map(position).collect::<Vec<usize>>();
     let (before, after) = (wrote(from), wrote(to));
     let ww = before.iter().any(|a| after.iter().any(|b| a < b));
     let read_last = |txn: &Txn| {
@@ -130,15 +138,21 @@ fn lists(facts: &Facts, from: &Txn, to: &Txn, key: &Value) -> (bool, bool, bool)
             .is_some_and(|last| from.writes(key).any(|written| written == last))
     });
     let rw = read_last(from).iter().any(|list| {
-        let seen = list.last().map_or(0, |last| place(last) + 1);
+        let seen = list.last().map_or(0, |last| position(last) + 1);
         let known = list.last().is_none_or(|last| longest.contains(last));
-        known && after.iter().any(|place| *place >= seen)
+        known && after.iter().any(|position| *position >= seen)
     });
     (ww, wr, rw)
 }
 
 /// The (ww, wr, rw) dependencies on a register. Versions are ordered by read-modify-write and by `order`.
-fn registers(facts: &Facts, from: &Txn, to: &Txn, key: &Value, order: Order) -> (bool, bool, bool) {
+fn registers(
+    facts: &TxnFacts,
+    from: &Txn,
+    to: &Txn,
+    key: &Value,
+    order: CycleOrder,
+) -> (bool, bool, bool) {
     let last = |txn: &Txn| txn.writes(key).next_back().cloned();
     let (before, after) = (last(from), last(to));
     let came_before = |a: &Value, b: &Value| a != b && precedes(facts, key, a, b, order);
@@ -156,7 +170,7 @@ fn registers(facts: &Facts, from: &Txn, to: &Txn, key: &Value, order: Order) -> 
 }
 
 /// Whether the version `a` of a key came before `b`.
-fn precedes(facts: &Facts, key: &Value, a: &Value, b: &Value, order: Order) -> bool {
+fn precedes(facts: &TxnFacts, key: &Value, a: &Value, b: &Value, order: CycleOrder) -> bool {
     if facts.is_initial(key, a) {
         return true;
     }
@@ -177,9 +191,9 @@ fn precedes(facts: &Facts, key: &Value, a: &Value, b: &Value, order: Order) -> b
     let late: Vec<&Txn> = facts.txns.iter().filter(|txn| touches(txn, b)).collect();
     early.iter().any(|x| {
         late.iter().any(|y| match order {
-            Order::Plain => false,
-            Order::Process => x.process == y.process && x.index < y.index,
-            Order::Realtime => x.ended.is_some_and(|ended| ended < y.index),
+            CycleOrder::Plain => false,
+            CycleOrder::Process => x.process == y.process && x.index < y.index,
+            CycleOrder::Realtime => x.ended.is_some_and(|ended| ended < y.index),
         })
     })
 }

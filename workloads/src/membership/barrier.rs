@@ -15,24 +15,24 @@ const BATCHES_KEPT: usize = 8;
 
 /// All batches of a run.
 #[derive(Debug, Default)]
-pub struct Together {
+pub struct JoinBarriers {
     batches: Mutex<BTreeMap<u64, Arc<watch::Sender<usize>>>>,
 }
 
 /// One join of a batch. It arrives when it waits or is dropped, so a failed join does not block the others.
 #[derive(Debug)]
-pub struct Party {
-    there: Arc<watch::Sender<usize>>,
+pub struct BarrierParticipant {
+    arrived: Arc<watch::Sender<usize>>,
     size: usize,
     counted: bool,
 }
 
-impl Together {
+impl JoinBarriers {
     /// One of `size` joins of that batch.
     #[must_use]
-    pub fn party(&self, batch: u64, size: usize) -> Party {
+    pub fn participant(&self, batch: u64, size: usize) -> BarrierParticipant {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
-        let there = Arc::clone(
+        let arrived = Arc::clone(
             batches
                 .entry(batch)
                 .or_insert_with(|| Arc::new(watch::Sender::new(0))),
@@ -40,34 +40,34 @@ impl Together {
         while batches.len() > BATCHES_KEPT {
             batches.pop_first();
         }
-        Party {
-            there,
+        BarrierParticipant {
+            arrived,
             size,
             counted: false,
         }
     }
 }
 
-impl Party {
-    fn count(&mut self) {
+impl BarrierParticipant {
+    fn arrive(&mut self) {
         if !std::mem::replace(&mut self.counted, true) {
-            self.there.send_modify(|there| *there += 1);
+            self.arrived.send_modify(|arrived| *arrived += 1);
         }
     }
 
     /// Waits until the whole batch has arrived, for at most [`WAIT_LIMIT`].
     pub async fn wait(mut self) {
-        self.count();
-        let mut there = self.there.subscribe();
-        let all = there.wait_for(|count| *count >= self.size);
+        self.arrive();
+        let mut arrived = self.arrived.subscribe();
+        let all = arrived.wait_for(|count| *count >= self.size);
         // The join starts even after a timeout. The channel cannot close, as `self` holds the sender.
         let _ = tokio::time::timeout(WAIT_LIMIT, all).await;
     }
 }
 
-impl Drop for Party {
+impl Drop for BarrierParticipant {
     fn drop(&mut self) {
-        self.count();
+        self.arrive();
     }
 }
 
@@ -78,33 +78,33 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn nobody_begins_before_all_are_there() {
-        let together = Together::default();
+    async fn joins_wait_for_their_whole_batch() {
+        let together = JoinBarriers::default();
         let begun = Arc::new(AtomicUsize::new(0));
-        let waiting = |party: Party| {
+        let waiting = |party: BarrierParticipant| {
             let begun = Arc::clone(&begun);
             tokio::spawn(async move {
                 party.wait().await;
                 begun.fetch_add(1, Ordering::SeqCst);
             })
         };
-        let first = waiting(together.party(1, 3));
-        let second = waiting(together.party(1, 3));
+        let first = waiting(together.participant(1, 3));
+        let second = waiting(together.participant(1, 3));
         // Batches are independent.
-        waiting(together.party(2, 1)).await.unwrap();
+        waiting(together.participant(2, 1)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(begun.load(Ordering::SeqCst), 1);
         // One whose invitation failed does not hold up the others.
-        drop(together.party(1, 3));
+        drop(together.participant(1, 3));
         first.await.unwrap();
         second.await.unwrap();
         assert_eq!(begun.load(Ordering::SeqCst), 3);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_never_comes_is_not_waited_for() {
+    async fn waiting_for_a_missing_join_times_out() {
         let began = tokio::time::Instant::now();
-        Together::default().party(1, 2).wait().await;
+        JoinBarriers::default().participant(1, 2).wait().await;
         assert_eq!(began.elapsed(), WAIT_LIMIT);
     }
 }

@@ -13,14 +13,14 @@ use std::{sync::Arc, time::Duration};
 
 use harness_core::{
     history::Outcome,
-    sweep::{Mend, MendKind, OpEnd, Remains, Standing, SweepOp},
+    sweep::{OpEnd, Remains, RepairAttempt, RepairKind, SubjectStatus, SweepOp},
 };
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Membership},
 };
 
-use super::{Ask, Cell, SweepError, Works, look, needed, subject};
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, needed, subject};
 
 /// Timeout of a repair's join or remove.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
@@ -32,27 +32,31 @@ const HEARTBEATS_OK: u32 = 3;
 const HEARTBEATS_FAILED: u32 = 1;
 
 /// Tries the repairs in order and returns the attempts.
-pub(super) async fn mends(
-    works: &Works,
+pub(super) async fn try_repairs(
+    context: &SweepContext,
     cell: &Cell,
     left: &Remains,
-) -> Result<Vec<Mend>, SweepError> {
-    let ask = &works.ask;
-    let joins = ask.head.op != SweepOp::Remove;
-    let wanted = if joins { Standing::In } else { Standing::Out };
+) -> Result<Vec<RepairAttempt>, SweepError> {
+    let request = &context.request;
+    let joins = request.head.op != SweepOp::Remove;
+    let wanted = if joins {
+        SubjectStatus::In
+    } else {
+        SubjectStatus::Out
+    };
     let mut done = Vec::new();
-    if left.agrees() && left.standing() == wanted {
+    if left.agrees() && left.subject_status() == wanted {
         return Ok(done);
     }
     for kind in [
-        MendKind::Retry,
-        MendKind::ForcedRemoval,
-        MendKind::FreshJoin,
+        RepairKind::Retry,
+        RepairKind::ForcedRemoval,
+        RepairKind::FreshJoin,
     ] {
-        works.go_on()?;
-        let mend = mend(ask, cell, kind).await?;
-        let enough = kind == MendKind::Retry && is_enough(left.agrees(), &mend);
-        done.push(mend);
+        context.check_cancelled()?;
+        let attempt = try_repair(request, cell, kind).await?;
+        let enough = kind == RepairKind::Retry && is_enough(left.agrees(), &attempt);
+        done.push(attempt);
         if enough {
             break;
         }
@@ -61,23 +65,27 @@ pub(super) async fn mends(
 }
 
 /// Whether the repair sufficed: the sources agree and, if they already did before, the change succeeded.
-fn is_enough(agreed: bool, mend: &Mend) -> bool {
+fn is_enough(agreed: bool, attempt: &RepairAttempt) -> bool {
     let ok = Outcome::Ok.as_str();
-    mend.agrees && (!agreed || mend.outcome.as_ref().is_some_and(|end| end.end == ok))
+    attempt.agrees && (!agreed || attempt.outcome.as_ref().is_some_and(|end| end.end == ok))
 }
 
-async fn mend(ask: &Ask, cell: &Cell, kind: MendKind) -> Result<Mend, SweepError> {
-    let changed = change(ask, cell, kind).await?;
+async fn try_repair(
+    request: &SweepRequest,
+    cell: &Cell,
+    kind: RepairKind,
+) -> Result<RepairAttempt, SweepError> {
+    let changed = change(request, cell, kind).await?;
     let heartbeat = cell
         .system
         .timing()
-        .map_or(ask.unchanged, |timing| timing.heartbeat);
+        .map_or(request.unchanged, |timing| timing.heartbeat);
     let heartbeats = match changed {
         Ok(()) => HEARTBEATS_OK,
         Err(_) => HEARTBEATS_FAILED,
     };
-    let left = look::until_agreed(ask, cell, heartbeat * heartbeats).await?;
-    Ok(Mend {
+    let left = inspect::until_agreed(request, cell, heartbeat * heartbeats).await?;
+    Ok(RepairAttempt {
         kind,
         outcome: Some(end(changed)),
         agrees: left.agrees(),
@@ -89,7 +97,7 @@ fn end(changed: Result<(), ChangeError>) -> OpEnd {
     let (end, error) = match changed {
         Ok(()) => ("ok", None),
         Err(ChangeError::Refused(error)) => ("fail", Some(error)),
-        Err(ChangeError::Unclear(error)) => ("info", Some(error)),
+        Err(ChangeError::Indeterminate(error)) => ("info", Some(error)),
     };
     OpEnd {
         end: end.to_owned(),
@@ -99,21 +107,21 @@ fn end(changed: Result<(), ChangeError>) -> OpEnd {
 }
 
 async fn change(
-    ask: &Ask,
+    request: &SweepRequest,
     cell: &Cell,
-    kind: MendKind,
+    kind: RepairKind,
 ) -> Result<Result<(), ChangeError>, SweepError> {
     let system = &*cell.system;
     let membership = needed("membership", system, system.handles().membership)?;
-    let subject = subject(ask, &cell.nodes);
-    let via = answering(ask, cell, &membership).await;
-    let removes = ask.head.op == SweepOp::Remove;
+    let subject = subject(request, &cell.nodes);
+    let via = answering(request, cell, &membership).await;
+    let removes = request.head.op == SweepOp::Remove;
     Ok(match kind {
-        MendKind::Restart => Ok(()),
-        MendKind::Retry if removes => membership.remove(&via, subject, false, CHANGE_LIMIT).await,
-        MendKind::Retry => join(&membership, &via, subject).await,
-        MendKind::ForcedRemoval => membership.remove(&via, subject, true, CHANGE_LIMIT).await,
-        MendKind::FreshJoin => match membership.stand_by(subject).await {
+        RepairKind::Restart => Ok(()),
+        RepairKind::Retry if removes => membership.remove(&via, subject, false, CHANGE_LIMIT).await,
+        RepairKind::Retry => join(&membership, &via, subject).await,
+        RepairKind::ForcedRemoval => membership.remove(&via, subject, true, CHANGE_LIMIT).await,
+        RepairKind::FreshJoin => match membership.stand_by(subject).await {
             Ok(_) => join(&membership, &via, subject).await,
             Err(error) => return Err(not_ready(error)),
         },
@@ -136,8 +144,8 @@ async fn join(
 }
 
 /// Returns a responsive member, or else the first one, so that its error gets reported.
-async fn answering(ask: &Ask, cell: &Cell, membership: &Arc<dyn Membership>) -> Node {
-    let others = cell.others(ask);
+async fn answering(request: &SweepRequest, cell: &Cell, membership: &Arc<dyn Membership>) -> Node {
+    let others = cell.others(request);
     for node in &others {
         if membership.list(node, ANSWER_LIMIT).await.is_ok() {
             return node.clone();
@@ -159,13 +167,13 @@ mod tests {
     fn a_retry_that_failed_where_nothing_was_left_is_not_enough() {
         let ended = |went: bool, agrees: bool| {
             let lost = || {
-                Err(ChangeError::Unclear(OpError {
+                Err(ChangeError::Indeterminate(OpError {
                     kind: "lost".to_owned(),
                     message: String::new(),
                 }))
             };
-            Mend {
-                kind: MendKind::Retry,
+            RepairAttempt {
+                kind: RepairKind::Retry,
                 outcome: Some(end(if went { Ok(()) } else { lost() })),
                 agrees,
                 left: Remains::default(),
@@ -179,8 +187,8 @@ mod tests {
             (false, true, false, false),
             (true, true, false, false),
         ] {
-            let said = is_enough(agreed, &ended(went, agrees));
-            assert_eq!(said, enough, "{agreed} {went} {agrees}");
+            let actual = is_enough(agreed, &ended(went, agrees));
+            assert_eq!(actual, enough, "{agreed} {went} {agrees}");
         }
     }
 }

@@ -10,22 +10,22 @@ use harness_core::verdict::Witness;
 use serde_json::Value;
 
 use super::{
-    facts::{self, Facts, Shape, Step, Txn, elements},
-    weak::{Level, demanded, knew, leads},
+    facts::{self, FactShape, FactStep, Txn, TxnFacts, elements},
+    weak::{VisibilityLevel, demanded, is_visible, leads},
 };
 
 /// Whether the witness claims a visibility anomaly.
-pub(super) fn is_sight(witness: &Witness) -> bool {
+pub(super) fn is_visibility(witness: &Witness) -> bool {
     witness.kind.starts_with("fractured-read") || witness.kind.starts_with("causality-violation")
 }
 
 /// Whether the edges show it; `Ok(false)` if there are none.
-pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
+pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String> {
     if !facts::is_closed(witness)? {
         return Ok(false);
     }
     let sessions = witness.kind.ends_with("-process");
-    if facts.shape == Shape::Registers {
+    if facts.shape == FactShape::Registers {
         return registers(facts, witness, sessions);
     }
     let mut missed = 0;
@@ -57,8 +57,8 @@ pub(super) fn verify(facts: &Facts, witness: &Witness) -> Result<bool, String> {
     }
 }
 
-fn registers(facts: &Facts, witness: &Witness, sessions: bool) -> Result<bool, String> {
-    let level = Level {
+fn registers(facts: &TxnFacts, witness: &Witness, sessions: bool) -> Result<bool, String> {
+    let level = VisibilityLevel {
         model: match witness.kind.starts_with("fractured-read") {
             true => "read-atomic",
             false => "causal",
@@ -68,13 +68,13 @@ fn registers(facts: &Facts, witness: &Witness, sessions: bool) -> Result<bool, S
     let (mut commits, mut late) = (0, 0);
     for edge in &witness.edges {
         let (from, to) = (facts.txn(edge.from)?, facts.txn(edge.to)?);
-        let initial = from.steps.iter().enumerate().any(|(place, step)| {
-            let own = |earlier: &Step| earlier.write && earlier.key == step.key;
+        let initial = from.steps.iter().enumerate().any(|(position, step)| {
+            let own = |earlier: &FactStep| earlier.write && earlier.key == step.key;
             !step.write
                 && facts.is_initial(&step.key, &step.value)
-                && !from.steps[..place].iter().any(own)
+                && !from.steps[..position].iter().any(own)
                 && to.writes(&step.key).next().is_some()
-                && knew(facts, level, from, place, to)
+                && is_visible(facts, level, from, position, to)
         });
         if leads(facts, level, from, to) {
             continue;

@@ -5,16 +5,19 @@ use std::{sync::Arc, time::Duration};
 use harness_core::{
     event::ANSWERED_ERROR,
     exit::Exit,
-    sweep::{self, Head, OpEnd, Strike, SweepOp, Victim},
+    sweep::{self, OpEnd, SweepFault, SweepHead, SweepOp, Victim},
 };
 use harness_lab::lab::Lab;
 use harness_nemesis::points::Programs;
 use harness_run::{
     cancel::Cancel,
     clock,
-    files::Owner,
+    files::FileOwner,
     store::RunStore,
-    sweep::{Ask, Cell, Points, SweepError, Told, Traced, Works, nodes_needed, traced as watch},
+    sweep::{
+        Cell, OperationTrace, PointSelection, SweepContext, SweepError, SweepProgress,
+        SweepRequest, nodes_needed, traced as watch,
+    },
 };
 use serde_json::json;
 
@@ -30,36 +33,36 @@ use crate::{
     failure::{Failure, chain},
     heal,
     options::{ChosenSystem, default_restorable_system, parse_time},
-    progress::Bars,
+    progress::ProgressDisplay,
     terminal,
 };
 
-const USUAL_OP_TIMEOUT: &str = "45s";
+const DEFAULT_OP_TIMEOUT: &str = "45s";
 /// Maximum wait for the membership sources to be stable after the operation.
 const SETTLE_LIMIT: Duration = Duration::from_secs(90);
 /// Interval between reads of the membership sources.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Validated arguments.
-struct Asked {
+struct ValidatedTraceArgs {
     system: ChosenSystem,
-    head: Head,
-    points: Points,
+    head: SweepHead,
+    points: PointSelection,
     op_timeout: Duration,
     keep_idle: bool,
     json: bool,
 }
 
-pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
-    let asked = understood(&args)?;
+pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
+    let options = validate(&args)?;
     let choice = &args.lab;
-    let software = asked.system.configured.software;
+    let software = options.system.configured.software;
     let spec = lab::spec_with(choice, software)?;
-    let (needed, has) = (nodes_needed(&asked.head), spec.node_names().len());
+    let (needed, has) = (nodes_needed(&options.head), spec.node_names().len());
     if has < needed {
         return Err(Failure::usage(format!(
             "nodes: a {} with {} members needs {needed}; the lab has {has}",
-            asked.head.op, asked.head.members
+            options.head.op, options.head.members
         )));
     }
     lab::elevate_for(&spec)?;
@@ -72,11 +75,11 @@ pub fn traced(args: TraceArgs) -> Result<Exit, Failure> {
     };
     lab::with_lab(&request, async |state, up, cancel| {
         heal::before_sweep(state, up).await?;
-        on_lab(asked, up, cancel).await
+        on_lab(options, up, cancel).await
     })
 }
 
-fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
+fn validate(args: &TraceArgs) -> Result<ValidatedTraceArgs, Failure> {
     let name = args
         .choice
         .system
@@ -88,7 +91,7 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
         .configure(name)?
         .restorable("--op")?;
     let op = op(args.op.as_deref())?;
-    // No fault is injected, but `Head` needs a victim: use the operation's subject.
+    // No fault is injected, but `SweepHead` needs a victim: use the operation's subject.
     let victim = match op {
         SweepOp::Remove => Victim::Removed,
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
@@ -96,10 +99,10 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
     let members = members(op, args.members)?;
     let pattern = Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty());
     let points = points(pattern, &[])?;
-    let op_timeout = args.op_timeout.as_deref().unwrap_or(USUAL_OP_TIMEOUT);
-    Ok(Asked {
+    let op_timeout = args.op_timeout.as_deref().unwrap_or(DEFAULT_OP_TIMEOUT);
+    Ok(ValidatedTraceArgs {
         points,
-        head: Head {
+        head: SweepHead {
             format_version: sweep::FORMAT_VERSION,
             system: system.descriptor.name.to_owned(),
             system_arguments: system.arguments.clone(),
@@ -109,7 +112,7 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
             op,
             fail_by: fail_by(&system, op, args.fail_by.as_deref())?,
             victim,
-            fault: Strike::Kill,
+            fault: SweepFault::Kill,
             members,
             pattern: pattern.map(ToOwned::to_owned),
             named: Vec::new(),
@@ -123,38 +126,42 @@ fn understood(args: &TraceArgs) -> Result<Asked, Failure> {
     })
 }
 
-async fn on_lab(mut asked: Asked, up: &Lab, cancel: &Cancel) -> Result<Exit, Failure> {
-    let needed = nodes_needed(&asked.head);
+async fn on_lab(
+    mut options: ValidatedTraceArgs,
+    up: &Lab,
+    cancel: &Cancel,
+) -> Result<Exit, Failure> {
+    let needed = nodes_needed(&options.head);
     let nodes = &up.nodes[..needed];
-    let system = asked.system.configured.on(nodes);
+    let system = options.system.configured.on(nodes);
     let heartbeat = system
         .timing()
         .map_or(Duration::from_secs(5), |timing| timing.heartbeat);
-    asked.head.system_versions = versions(&asked.system, up).await?;
+    options.head.system_versions = versions(&options.system, up).await?;
     let folder = tempfile::tempdir()
         .map_err(|error| Failure::because("a temporary folder cannot be made", &error))?;
-    let bars = Arc::new(Bars::new());
-    let says = Arc::clone(&bars);
-    let works = Works {
-        ask: Ask {
-            points: asked.points,
+    let bars = Arc::new(ProgressDisplay::new());
+    let progress_bars = Arc::clone(&bars);
+    let works = SweepContext {
+        request: SweepRequest {
+            points: options.points,
             unchanged: heartbeat * UNCHANGED_HEARTBEATS + UNCHANGED_MARGIN,
             settle_limit: SETTLE_LIMIT,
-            op_timeout: asked.op_timeout,
+            op_timeout: options.op_timeout,
             fault_on: Duration::ZERO,
             recovery_timeout: RECOVERY_TIMEOUT,
             sample_interval: SAMPLE_INTERVAL,
             first: None,
-            mends: false,
-            meta: meta(&asked.system, &asked.head, up),
-            head: asked.head.clone(),
+            try_repairs: false,
+            meta: meta(&options.system, &options.head, up),
+            head: options.head.clone(),
         },
-        runs: RunStore::new(folder.path(), Owner::from_sudo()),
+        runs: RunStore::new(folder.path(), FileOwner::from_sudo()),
         folder: folder.path().to_owned(),
         programs: Arc::new(Programs::default()),
-        tell: Arc::new(move |told| {
-            if let Told::Now(text) = told {
-                says.live(&text);
+        on_progress: Arc::new(move |told| {
+            if let SweepProgress::Status(text) = told {
+                progress_bars.set_status(&text);
             }
         }),
         cancel: cancel.clone(),
@@ -166,7 +173,7 @@ async fn on_lab(mut asked: Asked, up: &Lab, cancel: &Cancel) -> Result<Exit, Fai
         described: Vec::new(),
         shown: Vec::new(),
     };
-    let traced = watch(works, cell, asked.keep_idle).await;
+    let traced = watch(works, cell, options.keep_idle).await;
     bars.clear();
     let traced = match traced {
         Ok(traced) => traced,
@@ -174,17 +181,19 @@ async fn on_lab(mut asked: Asked, up: &Lab, cancel: &Cancel) -> Result<Exit, Fai
         Err(error) if is_refusal(&error) => return Err(Failure::usage(chain(&error))),
         Err(error) => return Err(Failure::harness(chain(&error))),
     };
-    match asked.json {
-        true => print_json(&asked.head, &traced),
+    match options.json {
+        true => print_json(&options.head, &traced),
         false => print_table(&traced),
     }
-    for line in remarks(&asked.head, &traced) {
-        terminal::say(&line);
+    for line in remarks(&options.head, &traced) {
+        terminal::eprint(&line);
     }
-    Ok(match ended_as_meant(asked.head.op, &traced.outcome) {
-        true => Exit::Valid,
-        false => Exit::Unknown,
-    })
+    Ok(
+        match has_intended_outcome(options.head.op, &traced.outcome) {
+            true => Exit::Valid,
+            false => Exit::Unknown,
+        },
+    )
 }
 
 fn is_refusal(error: &SweepError) -> bool {
@@ -197,7 +206,7 @@ fn is_refusal(error: &SweepError) -> bool {
 
 /// Whether the operation had the intended outcome. For `failed-join`, an error response counts as a failure
 /// even though its effect is indeterminate.
-fn ended_as_meant(op: SweepOp, end: &OpEnd) -> bool {
+fn has_intended_outcome(op: SweepOp, end: &OpEnd) -> bool {
     match op {
         SweepOp::Join | SweepOp::Remove => end.end == "ok",
         SweepOp::FailedJoin => {
@@ -210,7 +219,7 @@ fn ms(ns: u64) -> f64 {
     Duration::from_nanos(ns).as_secs_f64() * 1000.0
 }
 
-fn print_table(traced: &Traced) {
+fn print_table(traced: &OperationTrace) {
     let widest = traced.nodes.iter().map(|node| node.node.len()).max();
     let widest = widest.unwrap_or(0);
     for entered in &traced.entered {
@@ -225,7 +234,7 @@ fn print_table(traced: &Traced) {
     }
 }
 
-fn print_json(head: &Head, traced: &Traced) {
+fn print_json(head: &SweepHead, traced: &OperationTrace) {
     let about = json!({
         "format_version": crate::json::FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
         "op": head.op, "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
@@ -243,7 +252,7 @@ fn print_json(head: &Head, traced: &Traced) {
 }
 
 /// Notes to print on stderr after the table.
-fn remarks(head: &Head, traced: &Traced) -> Vec<String> {
+fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     let of: Vec<String> = traced
         .nodes
         .iter()
@@ -290,7 +299,7 @@ fn remarks(head: &Head, traced: &Traced) -> Vec<String> {
             }
         }
     }
-    if !ended_as_meant(head.op, &traced.outcome) {
+    if !has_intended_outcome(head.op, &traced.outcome) {
         lines.push(format!(
             "the {} had an unexpected outcome; the trace shows what happened instead",
             head.op
@@ -304,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_join_that_fails_is_told_from_one_of_which_nothing_is_known() {
+    fn a_failed_join_is_distinguished_from_a_timeout() {
         let end = |end: &str, kind: Option<&str>| OpEnd {
             end: end.to_owned(),
             kind: kind.map(ToOwned::to_owned),
@@ -319,7 +328,11 @@ mod tests {
             (SweepOp::FailedJoin, "info", Some(ANSWERED_ERROR), true),
             (SweepOp::FailedJoin, "info", Some("timeout"), false),
         ] {
-            assert_eq!(ended_as_meant(op, &end(ended, kind)), meant, "{op} {ended}");
+            assert_eq!(
+                has_intended_outcome(op, &end(ended, kind)),
+                meant,
+                "{op} {ended}"
+            );
         }
     }
 }

@@ -17,7 +17,7 @@ use harness_report::{
 };
 use harness_run::{
     check::{LimitedBudget, Limits},
-    files::Owner,
+    files::FileOwner,
     judge::{JudgeError, JudgedRun, Judging},
     load::LoadedRun,
     memory::MIB,
@@ -27,7 +27,7 @@ use harness_run::{
 
 use super::{convert, run::relocated};
 use crate::{
-    failure::{Failure, chain, make_writable},
+    failure::{Failure, chain, write_remedy},
     options::parse_time,
     terminal,
 };
@@ -39,7 +39,7 @@ const PIPE_WIDTH: usize = 0;
 
 /// Opens the run store. Under sudo, new files belong to the invoking user.
 pub fn store(results: &Path) -> RunStore {
-    RunStore::new(results, Owner::from_sudo())
+    RunStore::new(results, FileOwner::from_sudo())
 }
 
 /// Loads a run and reports missing or torn files. A missing run exits with 254, one over the memory limit
@@ -53,7 +53,7 @@ pub fn load(
     let folder = store
         .open(which)
         .map_err(|error| Failure::usage(chain(&error)))?;
-    let folder = ended(folder)?;
+    let folder = require_finished(folder)?;
     let limits = Limits {
         time: Duration::MAX,
         memory_bytes: memory_mib.saturating_mul(MIB),
@@ -68,12 +68,12 @@ pub fn load(
             },
             None => Failure::usage(chain(&error)),
         })?;
-    say_remarks(&run);
+    print_remarks(&run);
     Ok(run)
 }
 
 /// Rejects a run in progress: its history is partial, and it will write its own verdict and reports.
-pub fn ended(folder: RunFolder) -> Result<RunFolder, Failure> {
+pub fn require_finished(folder: RunFolder) -> Result<RunFolder, Failure> {
     match folder.process() {
         None => Ok(folder),
         Some(process) => Err(Failure::usage(format!(
@@ -83,9 +83,9 @@ pub fn ended(folder: RunFolder) -> Result<RunFolder, Failure> {
     }
 }
 
-fn say_remarks(run: &LoadedRun) {
+fn print_remarks(run: &LoadedRun) {
     for remark in run.remarks.iter().chain(&run.history.remarks) {
-        terminal::say(&format!("{}: {remark}", run.folder.id()));
+        terminal::eprint(&format!("{}: {remark}", run.folder.id()));
     }
 }
 
@@ -95,7 +95,7 @@ pub fn stored_verdict(run: &LoadedRun) -> Result<VerdictFile, Failure> {
         Failure::usage(format!(
             "{} was never judged; harness check {} does it",
             run.folder.id(),
-            shown(run.folder.folder()).display()
+            display_path(run.folder.folder()).display()
         ))
     })
 }
@@ -118,7 +118,7 @@ impl From<JudgeError> for Failure {
 /// Judges a stored run, and reports what was missing or torn.
 pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, Failure> {
     let judged = judging.folder(folder)?;
-    say_remarks(&judged.run);
+    print_remarks(&judged.run);
     Ok(judged)
 }
 
@@ -149,11 +149,11 @@ pub fn write_page(
         files: &[],
     });
     let text = html::render(&model).map_err(|error| Failure::harness(chain(&error)))?;
-    convert::write_whole(page, text.as_bytes())
+    convert::write_file(page, text.as_bytes())
 }
 
 /// A folder for display: relative if it is below the current directory.
-pub fn shown(folder: &Path) -> PathBuf {
+pub fn display_path(folder: &Path) -> PathBuf {
     let current = std::env::current_dir().and_then(std::fs::canonicalize);
     match current {
         Ok(current) if current == folder => ".".into(),
@@ -193,7 +193,7 @@ pub fn with_model<T>(
     use_it: impl FnOnce(&mut Model) -> T,
 ) -> T {
     let logs = run.log_texts();
-    let folder = shown(run.folder.folder()).display().to_string();
+    let folder = display_path(run.folder.folder()).display().to_string();
     let files = files_of(run.folder.folder());
     let files: Vec<RunFile<'_>> = files
         .iter()
@@ -232,7 +232,7 @@ pub fn with_model<T>(
 ///
 /// # Errors
 /// Names the files that were not written, why, and what to do: exit 255.
-pub fn keep(
+pub fn write_results(
     run: &LoadedRun,
     verdict: Option<&VerdictFile>,
     model: &mut Model,
@@ -242,7 +242,7 @@ pub fn keep(
     let mut first: Option<(String, &str)> = None;
     let mut note = |name: &'static str, error: &(dyn std::error::Error + 'static)| {
         lacking.push(name);
-        first.get_or_insert_with(|| (chain(error), make_writable(error)));
+        first.get_or_insert_with(|| (chain(error), write_remedy(error)));
     };
     if let Some(Err(error)) = verdict.map(|verdict| folder.write_verdict(verdict)) {
         note("verdict.json", &error);
@@ -265,7 +265,7 @@ pub fn keep(
             }
         }
     }
-    let path = shown(folder.folder()).display().to_string();
+    let path = display_path(folder.folder()).display().to_string();
     let has_page = has_page && !lacking.contains(&PAGE);
     model.page = has_page.then(|| format!("{path}/{PAGE}"));
     let Some((why, first_step)) = first else {
@@ -289,16 +289,16 @@ pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
         match serde_json::to_string(&RunSummary::new(model)) {
             Ok(text) => terminal::print(&text),
-            Err(error) => terminal::say(&format!(
+            Err(error) => terminal::eprint(&format!(
                 "harness: cannot encode the results as JSON: {error}"
             )),
         }
         return;
     }
-    terminal::print_painted(&lines::render(
+    terminal::print_coloured(&lines::render(
         model,
         lines::Style {
-            colour: terminal::on_stdout(),
+            colour: terminal::colour_on_stdout(),
             width: terminal::stdout_columns().unwrap_or(PIPE_WIDTH),
         },
     ));

@@ -10,7 +10,7 @@ use harness_lab::{Exec, Node, capability::CapabilityError};
 use super::{SystemError, scripts, supervised};
 
 /// Where copies are kept on a node. Not below a system's own folder, which is removed when a node is wiped.
-const KEPT: &str = "/srv/harness/fresh";
+const COPIES_FOLDER: &str = "/srv/harness/fresh";
 /// How long copying one node's data may take.
 const COPY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 const STAMP_BYTES: usize = 4096;
@@ -20,31 +20,31 @@ const STAMP_BYTES: usize = 4096;
 /// - an incomplete copy has no stamp and counts as absent;
 /// - restoring replaces all previous data and starts the system, regardless of what ran before.
 #[async_trait]
-pub trait Fresh: Send + Sync {
+pub trait SaveRestore: Send + Sync {
     /// Kills the system on the node and saves a copy of its data under a stamp. Does not restart it.
-    async fn keep(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError>;
+    async fn save(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError>;
 
     /// The stamp of the node's saved copy, if any.
-    async fn kept(&self, node: &Node) -> Result<Option<String>, CapabilityError>;
+    async fn saved_stamp(&self, node: &Node) -> Result<Option<String>, CapabilityError>;
 
     /// Restores the copy and starts the system. Does not wait for other nodes: restore them concurrently.
-    async fn put_back(&self, node: &Node) -> Result<(), CapabilityError>;
+    async fn restore(&self, node: &Node) -> Result<(), CapabilityError>;
 
     /// Waits until the cluster has settled as it had when it was saved.
     async fn ready(&self, members: &[Node]) -> Result<(), SystemError>;
 
     /// Tries to make this member the leader. Best effort: another member may end up leading.
-    async fn lead(&self, members: &[Node], wanted: &Node);
+    async fn prefer_leader(&self, members: &[Node], wanted: &Node);
 }
 
 /// Copies a folder of a node whose system does not run, and stamps the copy.
-pub(super) async fn keep(
+pub(super) async fn save(
     node: &Node,
     system: &str,
     folder: &str,
     stamp: &str,
 ) -> Result<(), CapabilityError> {
-    let kept = scripts::quote(&format!("{KEPT}/{system}"));
+    let kept = scripts::quote(&format!("{COPIES_FOLDER}/{system}"));
     // Mounts below the folder are the system's own, and are made again when it starts.
     let text = format!(
         "set -e\nkept={kept}\nrm -rf \"$kept\"\nmkdir -p \"$kept\"\ncp -a -x --reflink=auto --sparse=always {folder} \"$kept/data\"\nprintf '%s' {stamp} >\"$kept/stamp\"\n",
@@ -57,8 +57,11 @@ pub(super) async fn keep(
 }
 
 /// The stamp of the copy on a node.
-pub(super) async fn kept(node: &Node, system: &str) -> Result<Option<String>, CapabilityError> {
-    let stamp = scripts::quote(&format!("{KEPT}/{system}/stamp"));
+pub(super) async fn saved_stamp(
+    node: &Node,
+    system: &str,
+) -> Result<Option<String>, CapabilityError> {
+    let stamp = scripts::quote(&format!("{COPIES_FOLDER}/{system}/stamp"));
     let exec = Exec::shell(format!(
         "[ -e {stamp} ] || exit 3\nhead -c {STAMP_BYTES} {stamp}"
     ));
@@ -67,10 +70,10 @@ pub(super) async fn kept(node: &Node, system: &str) -> Result<Option<String>, Ca
 }
 
 /// A shell command that restores the copy to `folder`, which must not exist.
-pub(super) fn put_back_command(system: &str, folder: &str) -> String {
+pub(super) fn restore_command(system: &str, folder: &str) -> String {
     format!(
         "mkdir -p \"$(dirname {1})\" && cp -a --reflink=auto --sparse=always {0} {1}",
-        scripts::quote(&format!("{KEPT}/{system}/data")),
+        scripts::quote(&format!("{COPIES_FOLDER}/{system}/data")),
         scripts::quote(folder)
     )
 }

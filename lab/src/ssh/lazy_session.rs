@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 
 use super::{
     actor,
-    link::{Handle, Link},
+    link::{AgentLink, StreamHandle},
     target::SshTarget,
 };
 use crate::transport::TransportError;
@@ -30,13 +30,13 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(15);
 /// Attempts to open a stream if its link is lost before anything was sent.
 const OPEN_ATTEMPTS: u32 = 3;
 
-pub(super) struct Lane {
+pub(super) struct LazySession {
     target: Arc<SshTarget>,
     purpose: &'static str,
-    current: Mutex<Option<Arc<Link>>>,
+    current: Mutex<Option<Arc<AgentLink>>>,
 }
 
-impl Lane {
+impl LazySession {
     /// A session that is not open yet.
     pub(super) fn new(target: Arc<SshTarget>, purpose: &'static str) -> Self {
         Self {
@@ -52,8 +52,8 @@ impl Lane {
         &self,
         deadline: Instant,
         request: impl Fn(Duration) -> Request,
-    ) -> Result<Handle, TransportError> {
-        let begun = Instant::now();
+    ) -> Result<StreamHandle, TransportError> {
+        let started_at = Instant::now();
         let mut last = None;
         let opening = async {
             for _ in 0..OPEN_ATTEMPTS {
@@ -72,7 +72,7 @@ impl Lane {
         opened.unwrap_or_else(|_| {
             Err(last.take().unwrap_or_else(|| TransportError::TimedOut {
                 node: self.target.name.clone(),
-                timeout: begun.elapsed(),
+                timeout: started_at.elapsed(),
             }))
         })
     }
@@ -89,7 +89,7 @@ impl Lane {
         &self,
         deadline: Instant,
         last: &mut Option<TransportError>,
-    ) -> Result<Arc<Link>, TransportError> {
+    ) -> Result<Arc<AgentLink>, TransportError> {
         let mut current = self.current.lock().await;
         if let Some(link) = current.as_ref().filter(|link| link.is_alive()) {
             return Ok(Arc::clone(link));
@@ -106,11 +106,11 @@ impl Lane {
                 }
                 Err(error) => error,
             };
-            let may_pass = matches!(
+            let transient = matches!(
                 error,
                 TransportError::Unreachable { .. } | TransportError::Lost { .. }
             );
-            if attempt == ATTEMPTS || !may_pass || Instant::now() + pause >= deadline {
+            if attempt == ATTEMPTS || !transient || Instant::now() + pause >= deadline {
                 return Err(error);
             }
             tracing::debug!(node = %self.target.name, attempt, %error, "connecting again");
@@ -129,7 +129,7 @@ impl Lane {
     }
 }
 
-impl Drop for Lane {
+impl Drop for LazySession {
     fn drop(&mut self) {
         if let Some(link) = self.current.get_mut() {
             link.give_up("its lab is gone");

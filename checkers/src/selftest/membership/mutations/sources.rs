@@ -2,54 +2,54 @@
 
 use super::*;
 
-pub(super) fn joined_row_gone(run: &mut Run) -> bool {
+pub(super) fn joined_row_gone(run: &mut ModelRun) -> bool {
     lose(run, 8, |view| view.source == Source::Database)
 }
 
-pub(super) fn joined_gone(run: &mut Run) -> bool {
+pub(super) fn joined_gone(run: &mut ModelRun) -> bool {
     lose(run, 8, |_| true)
 }
 
-pub(super) fn certificate_gone(run: &mut Run) -> bool {
+pub(super) fn certificate_gone(run: &mut ModelRun) -> bool {
     lose(run, 1, |view| {
         view.source == Source::Truststore && &*view.node == "n2"
     })
 }
 
-pub(super) fn raft_gone_on_one(run: &mut Run) -> bool {
+pub(super) fn raft_gone_on_one(run: &mut ModelRun) -> bool {
     // Only the socket view: changing the disk view would need a new log index.
     lose(run, 4, |view| {
         view.label.as_deref() == Some("socket") && &*view.node == "n2"
     })
 }
 
-pub(super) fn member_gone(run: &mut Run) -> bool {
+pub(super) fn member_gone(run: &mut ModelRun) -> bool {
     next_index(run);
     lose(run, 4, |_| true)
 }
 
-pub(super) fn removed_certificate(run: &mut Run) -> bool {
+pub(super) fn removed_certificate(run: &mut ModelRun) -> bool {
     let from = began(run, 7);
     gain(run, 7, from, MemberState::Active, |view| {
         view.source == Source::Truststore
     })
 }
 
-pub(super) fn removed_in_cache(run: &mut Run) -> bool {
+pub(super) fn removed_in_cache(run: &mut ModelRun) -> bool {
     let from = began(run, 7);
     gain(run, 7, from, MemberState::Active, |view| {
         view.label.as_deref() == Some("list") && &*view.node == "n1"
     })
 }
 
-pub(super) fn removed_in_raft(run: &mut Run) -> bool {
+pub(super) fn removed_in_raft(run: &mut ModelRun) -> bool {
     let from = began(run, 7);
     gain(run, 7, from, MemberState::Active, |view| {
         view.label.as_deref() == Some("socket")
     })
 }
 
-pub(super) fn stranger(run: &mut Run) -> bool {
+pub(super) fn stranger(run: &mut ModelRun) -> bool {
     next_index(run);
     let from = run.final_ns;
     // Not one of the lab's twelve nodes.
@@ -58,20 +58,20 @@ pub(super) fn stranger(run: &mut Run) -> bool {
     })
 }
 
-pub(super) fn refused_join_certificate(run: &mut Run) -> bool {
+pub(super) fn refused_join_certificate(run: &mut ModelRun) -> bool {
     let from = began(run, 9);
     gain(run, 9, from, MemberState::Active, |view| {
         view.source == Source::Truststore
     })
 }
 
-pub(super) fn refused_remove_row(run: &mut Run) -> bool {
+pub(super) fn refused_remove_row(run: &mut ModelRun) -> bool {
     lose(run, 6, |view| view.source == Source::Database)
 }
 
 /// The interval from the indeterminate operation on a member to its first retry. `None` if a retry was
 /// refused, since the mutated sources would make that refusal a second violation.
-fn in_doubt(run: &Run, node: usize) -> Option<std::ops::Range<u64>> {
+fn in_doubt(run: &ModelRun, node: usize) -> Option<std::ops::Range<u64>> {
     let retried = |event: &&Event| {
         event.f.starts_with("retry-") && event.value["member"] == json!(name(node))
     };
@@ -81,7 +81,7 @@ fn in_doubt(run: &Run, node: usize) -> Option<std::ops::Range<u64>> {
     (!refused).then(|| began(run, node)..first_ns)
 }
 
-pub(super) fn half_join(run: &mut Run) -> bool {
+pub(super) fn half_join(run: &mut ModelRun) -> bool {
     let Some(doubt) = in_doubt(run, 10) else {
         return false;
     };
@@ -90,7 +90,7 @@ pub(super) fn half_join(run: &mut Run) -> bool {
     })
 }
 
-pub(super) fn half_join_in_cache(run: &mut Run) -> bool {
+pub(super) fn half_join_in_cache(run: &mut ModelRun) -> bool {
     let Some(doubt) = in_doubt(run, 10) else {
         return false;
     };
@@ -99,7 +99,7 @@ pub(super) fn half_join_in_cache(run: &mut Run) -> bool {
     })
 }
 
-pub(super) fn half_remove(run: &mut Run) -> bool {
+pub(super) fn half_remove(run: &mut ModelRun) -> bool {
     let Some(doubt) = in_doubt(run, 5) else {
         return false;
     };
@@ -109,7 +109,7 @@ pub(super) fn half_remove(run: &mut Run) -> bool {
     })
 }
 
-pub(super) fn stays_pending(run: &mut Run) -> bool {
+pub(super) fn stays_pending(run: &mut ModelRun) -> bool {
     let from = run.final_ns;
     edit(
         run,
@@ -124,7 +124,7 @@ pub(super) fn stays_pending(run: &mut Run) -> bool {
     )
 }
 
-fn set_role(run: &mut Run, node: usize, role: Role, which: impl Fn(&View) -> bool) -> bool {
+fn set_role(run: &mut ModelRun, node: usize, role: Role, which: impl Fn(&View) -> bool) -> bool {
     let from = run.final_ns;
     edit(run, from, which, |members| {
         members
@@ -134,14 +134,14 @@ fn set_role(run: &mut Run, node: usize, role: Role, which: impl Fn(&View) -> boo
     })
 }
 
-pub(super) fn other_role(run: &mut Run) -> bool {
+pub(super) fn other_role(run: &mut ModelRun) -> bool {
     set_role(run, 4, Role::Spare, |view| {
         view.label.as_deref() == Some("socket") && &*view.node == "n2"
     })
 }
 
 /// The address of the node that leads at the end.
-fn last_leader(run: &Run) -> Option<String> {
+fn last_leader(run: &ModelRun) -> Option<String> {
     run.views.iter().rev().find_map(|view| {
         let leader = view.raft?.leader?;
         let mut members = view.members()?.iter();
@@ -151,7 +151,7 @@ fn last_leader(run: &Run) -> Option<String> {
 }
 
 /// Swaps the roles of the leader and a stand-by in all configurations. The leader stays leader.
-pub(super) fn leader_without_a_vote(run: &mut Run) -> bool {
+pub(super) fn leader_without_a_vote(run: &mut ModelRun) -> bool {
     const STAND_BY: usize = 4;
     let Some(leader) = last_leader(run) else {
         return false;
@@ -172,7 +172,7 @@ pub(super) fn leader_without_a_vote(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn too_few_voters(run: &mut Run) -> bool {
+pub(super) fn too_few_voters(run: &mut ModelRun) -> bool {
     // Demoting the leader would also violate `leader-is-voter`.
     if last_leader(run) == Some(address(3)) {
         return false;
@@ -181,12 +181,12 @@ pub(super) fn too_few_voters(run: &mut Run) -> bool {
     set_role(run, 3, Role::StandBy, |_| true)
 }
 
-pub(super) fn too_many_voters(run: &mut Run) -> bool {
+pub(super) fn too_many_voters(run: &mut ModelRun) -> bool {
     next_index(run);
     set_role(run, 4, Role::Voter, |_| true)
 }
 
-pub(super) fn swapped_certificates(run: &mut Run) -> bool {
+pub(super) fn swapped_certificates(run: &mut ModelRun) -> bool {
     let from = run.final_ns;
     edit(
         run,
@@ -202,7 +202,7 @@ pub(super) fn swapped_certificates(run: &mut Run) -> bool {
     )
 }
 
-pub(super) fn other_raft_id(run: &mut Run) -> bool {
+pub(super) fn other_raft_id(run: &mut ModelRun) -> bool {
     let from = run.final_ns;
     edit(
         run,
@@ -217,7 +217,7 @@ pub(super) fn other_raft_id(run: &mut Run) -> bool {
     )
 }
 
-pub(super) fn id_twice(run: &mut Run) -> bool {
+pub(super) fn id_twice(run: &mut ModelRun) -> bool {
     let moving = moving(run);
     let view = run.views.iter_mut().find(|view| {
         moving(view) && view.label.as_deref() == Some("socket") && view.members().is_some()
@@ -233,7 +233,7 @@ pub(super) fn id_twice(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn back_for_a_moment(run: &mut Run) -> bool {
+pub(super) fn back_for_a_moment(run: &mut ModelRun) -> bool {
     let moving = moving(run);
     let removed = began(run, 7);
     let at_n1 = |view: &&View| view.source == Source::Database && &*view.node == "n1";
@@ -260,13 +260,13 @@ pub(super) fn back_for_a_moment(run: &mut Run) -> bool {
     })
 }
 
-pub(super) fn back_for_good(run: &mut Run) -> bool {
+pub(super) fn back_for_good(run: &mut ModelRun) -> bool {
     next_index(run);
     let from = run.final_ns;
     gain(run, 7, from, MemberState::Active, |_| true)
 }
 
-pub(super) fn two_leaders(run: &mut Run) -> bool {
+pub(super) fn two_leaders(run: &mut ModelRun) -> bool {
     let view = run
         .views
         .iter_mut()
@@ -276,7 +276,7 @@ pub(super) fn two_leaders(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn two_changes(run: &mut Run) -> bool {
+pub(super) fn two_changes(run: &mut ModelRun) -> bool {
     let mut at: BTreeMap<u64, (Option<u64>, Vec<Member>)> = BTreeMap::new();
     for view in run.views.iter().filter(|view| &*view.node == "n1") {
         if let (Some(raft), Some(members)) = (view.raft, view.members()) {
@@ -307,7 +307,7 @@ pub(super) fn two_changes(run: &mut Run) -> bool {
     true
 }
 
-pub(super) fn two_configurations(run: &mut Run) -> bool {
+pub(super) fn two_configurations(run: &mut ModelRun) -> bool {
     let moving = moving(run);
     let mut seen = Vec::new();
     for view in &mut run.views {
@@ -337,9 +337,9 @@ pub(super) fn two_configurations(run: &mut Run) -> bool {
 }
 
 /// Like `most_down`, with a ledger that does not record whether a fault keeps its node down.
-pub(super) fn most_cut_off_from_power(run: &mut Run) -> bool {
+pub(super) fn most_cut_off_from_power(run: &mut ModelRun) -> bool {
     let kind = "lose-writes".to_owned();
-    let intend = Step::Intend(Intent {
+    let intend = LedgerStep::Intend(Intent {
         kind: kind.clone(),
         ..Intent::default()
     });
@@ -355,7 +355,7 @@ pub(super) fn most_cut_off_from_power(run: &mut Run) -> bool {
     most_down(run)
 }
 
-pub(super) fn most_down(run: &mut Run) -> bool {
+pub(super) fn most_down(run: &mut ModelRun) -> bool {
     let fault = &mut run.faults[0];
     fault.nodes = (1..=3).map(name).collect();
     let down = fault.observed_ns.unwrap()..fault.heal_asked_ns.unwrap();
