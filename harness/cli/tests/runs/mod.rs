@@ -230,8 +230,11 @@ fn a_full_stdout_is_a_failure() {
         .unwrap();
     expect_code(&output, 255);
     let full = std::fs::File::options().write(true).open("/dev/full");
+    // An empty state folder keeps the command from querying a lab of this machine.
+    let state = Folder::new();
     let output = harness()
         .arg("faults")
+        .env("HARNESS_STATE", state.path())
         .stdout(full.unwrap())
         .output()
         .unwrap();
