@@ -261,10 +261,10 @@ fn walk(
             CounterEvent::AddAcknowledged(amount) => add(&mut sure, amount),
             CounterEvent::ReadBegins(read) => at_begin[read] = sure,
             CounterEvent::ReadEnds(read, operation, seen) => {
-                let begun = at_begin[read];
+                let started = at_begin[read];
                 let bounds = Bounds {
-                    low: begun.high + possible.low,
-                    high: possible.high + begun.low,
+                    low: started.high + possible.low,
+                    high: possible.high + started.low,
                 };
                 largest = largest.max(bounds.high - bounds.low);
                 if !(bounds.low..=bounds.high).contains(&i128::from(seen)) {

@@ -104,13 +104,13 @@ impl Maker {
         let mut events: Vec<Event> = Vec::new();
         let mut open: HashMap<u64, Open> = HashMap::new();
         let mut numbers = [0_u64, 1, 2];
-        let mut begun = 0;
-        while begun < TRANSACTIONS_LIMIT || !open.is_empty() {
+        let mut started = 0;
+        while started < TRANSACTIONS_LIMIT || !open.is_empty() {
             let slot = self.rng.random_range(0..numbers.len());
             let process = numbers[slot];
             let Some(mut txn) = open.remove(&process) else {
-                if begun < TRANSACTIONS_LIMIT {
-                    begun += 1;
+                if started < TRANSACTIONS_LIMIT {
+                    started += 1;
                     let plan = self.plan();
                     let back = if self.store == Store::Stale { 3 } else { 0 };
                     let at = self

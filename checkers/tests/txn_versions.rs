@@ -82,13 +82,13 @@ fn history(rng: &mut ChaCha8Rng, write: &str) -> History {
     let (mut events, mut states) = (Vec::new(), vec![BTreeMap::<u64, Value>::new()]);
     let mut processes = [0_u64, 1, 2];
     let mut open: BTreeMap<u64, (Vec<Value>, BTreeMap<u64, Value>)> = BTreeMap::new();
-    let (mut begun, mut next) = (0, 0);
-    while begun < count || !open.is_empty() {
+    let (mut started, mut next) = (0, 0);
+    while started < count || !open.is_empty() {
         let slot = rng.random_range(0..processes.len());
         let process = processes[slot];
         let Some((plan, snapshot)) = open.remove(&process) else {
-            if begun < count {
-                begun += 1;
+            if started < count {
+                started += 1;
                 let plan: Vec<Value> = (0..rng.random_range(1..=3))
                     .map(|_| {
                         let key = rng.random_range(0..keys);

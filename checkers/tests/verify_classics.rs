@@ -64,19 +64,19 @@ fn random_operation(
 fn random_history(checker: &str, seed: u64) -> History {
     let mut random = Seed(seed).stream("verify-classics").draw(0);
     let mut open: Vec<(u64, &'static str, Value, Value)> = Vec::new();
-    let (mut events, mut begun) = (Vec::new(), 0);
+    let (mut events, mut started) = (Vec::new(), 0);
     let operations = match checker {
         "lock" => OPERATIONS_OF_LOCK,
         _ => OPERATIONS,
     };
-    while begun < operations || !open.is_empty() {
+    while started < operations || !open.is_empty() {
         let process = random.random_range(0..PROCESSES);
         let position = open.iter().position(|(busy, ..)| *busy == process);
         let (kind, f, value) = match position {
-            None if begun < operations => {
-                let (f, input, output) = random_operation(checker, begun as u64, &mut random);
+            None if started < operations => {
+                let (f, input, output) = random_operation(checker, started as u64, &mut random);
                 open.push((process, f, input.clone(), output));
-                begun += 1;
+                started += 1;
                 (EventType::Invoke, f, input)
             }
             None => continue,

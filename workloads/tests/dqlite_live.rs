@@ -88,26 +88,26 @@ impl Fixture {
     async fn join(&self, via: &str, member: &str) -> Result<(), ChangeError> {
         let (via, member) = (self.node(via), self.node(member));
         let invitation = self.dqlite.invite(via, member, CHANGE).await?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let joined = self.dqlite.join(via, member, &invitation, CHANGE).await;
         eprintln!(
             "join {} via {}: {joined:?} in {:?}",
             member.name,
             via.name,
-            begun.elapsed()
+            started.elapsed()
         );
         joined
     }
 
     async fn remove(&self, via: &str, member: &str, force: bool) -> Result<(), ChangeError> {
         let (via, member) = (self.node(via), self.node(member));
-        let begun = Instant::now();
+        let started = Instant::now();
         let removed = self.dqlite.remove(via, member, force, CHANGE).await;
         eprintln!(
             "remove {} via {} (force: {force}): {removed:?} in {:?}",
             member.name,
             via.name,
-            begun.elapsed()
+            started.elapsed()
         );
         removed
     }
@@ -149,9 +149,9 @@ impl Fixture {
     /// Waits until every source on these nodes lists exactly them. Raft sources must also agree on ids and
     /// roles; the cache learns of a new role one period later.
     async fn assert_agree(&self, names: &[&str]) {
-        let (wanted, begun) = (self.addresses(names), Instant::now());
+        let (wanted, started) = (self.addresses(names), Instant::now());
         let mut last = String::new();
-        while begun.elapsed() < SETTLE {
+        while started.elapsed() < SETTLE {
             last.clear();
             let mut found = BTreeSet::new();
             for node in names {
@@ -172,7 +172,7 @@ impl Fixture {
                     .count()
             });
             if last.is_empty() && found.len() == 1 && voters == VOTER_TARGET.min(names.len()) {
-                eprintln!("{names:?} agree, with roles, after {:?}", begun.elapsed());
+                eprintln!("{names:?} agree, with roles, after {:?}", started.elapsed());
                 return;
             }
             last.push_str(&format!(" {found:?}"));
@@ -403,12 +403,12 @@ async fn leadership_and_roles(on: &Fixture) {
         .iter()
         .find(|node| *node.name.as_str() != *leader)
         .unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     let now = dqlite
         .transfer_leadership(on.node("n1"), Some(heir), CHANGE)
         .await
         .unwrap();
-    eprintln!("leadership to {}: {:?}", heir.name, begun.elapsed());
+    eprintln!("leadership to {}: {:?}", heir.name, started.elapsed());
     assert_eq!(now, paths::db_address(heir));
     let standing = on
         .lab

@@ -160,30 +160,30 @@ async fn disagreement(lxd: &Lxd, nodes: &[Node], members: &[&Node]) -> Option<St
 
 /// Waits up to the settle time until all sources of all members agree.
 async fn agree(lxd: &Lxd, nodes: &[Node], members: &[&Node], after: &str) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let settle = lxd.timing().unwrap().settle;
     loop {
         match disagreement(lxd, nodes, members).await {
             None => break,
-            Some(why) => assert!(begun.elapsed() < settle, "after {after}: {why}"),
+            Some(why) => assert!(started.elapsed() < settle, "after {after}: {why}"),
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    eprintln!("{after}: all sources agree after {:?}", begun.elapsed());
+    eprintln!("{after}: all sources agree after {:?}", started.elapsed());
 }
 
 /// Requests a token. Retries because LXD may briefly consider all members offline after a leader change.
 async fn invite(lxd: &Lxd, via: &Node, member: &Node) -> Invitation {
-    let begun = Instant::now();
+    let started = Instant::now();
     let settle = lxd.timing().unwrap().settle;
     loop {
         match lxd.invite(via, member, CHANGE).await {
             Ok(invitation) => return invitation,
             Err(ChangeError::Refused(error))
                 if error.message.contains("no online cluster members")
-                    && begun.elapsed() < settle =>
+                    && started.elapsed() < settle =>
             {
-                eprintln!("after {:?}: {}", begun.elapsed(), error.message);
+                eprintln!("after {:?}: {}", started.elapsed(), error.message);
             }
             Err(error) => panic!("{error:?}"),
         }
@@ -192,14 +192,14 @@ async fn invite(lxd: &Lxd, via: &Node, member: &Node) -> Invitation {
 }
 
 async fn join(lxd: &Lxd, via: &Node, member: &Node) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let invitation = invite(lxd, via, member).await;
-    let invited = begun.elapsed();
+    let invited = started.elapsed();
     lxd.join(via, member, &invitation, CHANGE).await.unwrap();
     eprintln!(
         "{} joined: token {invited:?}, in all {:?}",
         member.name,
-        begun.elapsed()
+        started.elapsed()
     );
 }
 
@@ -301,7 +301,7 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
     let probes = lxd.probes(members);
     for thread in 0..members.len() {
         let mut client = clients.open(thread, thread as u64).await.unwrap();
-        let begun = Instant::now();
+        let started = Instant::now();
         let value = json!(thread);
         let add = Invocation {
             f: "add",
@@ -310,7 +310,7 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
             deadline: READ,
         };
         assert_eq!(client.invoke(add).await, Completion::Ok(value.clone()));
-        eprintln!("an add through dqlite: {:?}", begun.elapsed());
+        eprintln!("an add through dqlite: {:?}", started.elapsed());
         let read = Invocation {
             f: "read",
             value: &Value::Null,
@@ -320,14 +320,14 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
         assert_eq!(client.invoke(read).await, Completion::Ok(json!(all)));
 
         let mut probe = probes.open(thread, 7).await.unwrap();
-        let begun = Instant::now();
+        let started = Instant::now();
         let write = Invocation {
             f: "availability",
             ..read
         };
         let name = members[thread].name.as_str();
         assert_eq!(probe.invoke(write).await, Completion::Ok(json!(name)));
-        eprintln!("an availability write: {:?}", begun.elapsed());
+        eprintln!("an availability write: {:?}", started.elapsed());
         // It is in the replicated table, as another node's daemon reads it from the leader.
         let other = &members[(thread + 1) % members.len()];
         let query = "SELECT description FROM projects WHERE name = 'harness'";
@@ -375,22 +375,26 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
 
     let led = leader.leader(nodes).await.expect("a leader");
     assert_eq!(leader.voters(nodes).await.unwrap().len(), 3);
-    let begun = Instant::now();
+    let started = Instant::now();
     let seen = stop.stop(&led, None).await.unwrap();
-    eprintln!("stop of the leader: {:?}, {}", begun.elapsed(), seen.detail);
+    eprintln!(
+        "stop of the leader: {:?}, {}",
+        started.elapsed(),
+        seen.detail
+    );
     assert!(
         seen.detail.contains("exited with code 0"),
         "{}",
         seen.detail
     );
     stopped_reads(lxd, nodes, &led, &members).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     while leader
         .leader(nodes)
         .await
         .is_none_or(|now| now.name == led.name)
     {
-        assert!(begun.elapsed() < CHANGE, "no leader");
+        assert!(started.elapsed() < CHANGE, "no leader");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(!lxd.can_access_data(&led, READ).await.unwrap());
@@ -407,9 +411,9 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
 
     pause.pause(n2).await.unwrap();
     for location in lxd.stores() {
-        let begun = Instant::now();
+        let started = Instant::now();
         let read = lxd.read(n2, location, Duration::from_millis(700)).await;
-        assert!(begun.elapsed() < Duration::from_secs(2));
+        assert!(started.elapsed() < Duration::from_secs(2));
         if location.label == Some("disk") {
             let members = &read[0].reading;
             assert!(
@@ -435,17 +439,17 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
 /// Waits for a stable leader. A paused leader steps down when it resumes, and changes time out meanwhile.
 async fn steady(lxd: &Lxd, nodes: &[Node]) {
     let leader = lxd.handles().leader.unwrap();
-    let begun = Instant::now();
-    let (mut led, mut since) = (None, begun);
+    let started = Instant::now();
+    let (mut led, mut since) = (None, started);
     while led.is_none() || since.elapsed() < STEADY {
-        assert!(begun.elapsed() < CHANGE, "leaders keep changing");
+        assert!(started.elapsed() < CHANGE, "leaders keep changing");
         let now = leader.leader(nodes).await.map(|node| node.name.to_string());
         if now != led {
             (led, since) = (now, Instant::now());
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    eprintln!("{led:?} leads for good after {:?}", begun.elapsed());
+    eprintln!("{led:?} leads for good after {:?}", started.elapsed());
 }
 
 /// LXD does not notify a member that is removed by force. It keeps using its connections until it restarts.
@@ -459,9 +463,9 @@ async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
     assert!(lxd.can_access_data(n4, READ).await.unwrap());
     lxd.handles().kill.unwrap().kill(n4).await.unwrap();
     lxd.handles().start.unwrap().start(n4).await.unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     assert!(!lxd.can_access_data(n4, READ * 3).await.unwrap());
-    eprintln!("out after its restart: {:?}", begun.elapsed());
+    eprintln!("out after its restart: {:?}", started.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -474,9 +478,9 @@ async fn joins_removes_and_faults_show_in_every_source() {
     for node in &fixture.lab.nodes {
         lxd.wipe(node).await.unwrap();
     }
-    let begun = Instant::now();
+    let started = Instant::now();
     lxd.form(&nodes[..3]).await.unwrap();
-    eprintln!("formed 3: {:?}", begun.elapsed());
+    eprintln!("formed 3: {:?}", started.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "forming").await;
     lxd.stand_by(n4).await.unwrap();
     assert!(!lxd.can_access_data(n4, READ).await.unwrap());
@@ -496,9 +500,9 @@ async fn joins_removes_and_faults_show_in_every_source() {
     assert_eq!(addresses.len(), 3, "{addresses:?}");
 
     // The removal comes before the faults, while n1 leads: LXD can leave a removed leader in raft as a spare.
-    let begun = Instant::now();
+    let started = Instant::now();
     lxd.remove(n1, n4, false, CHANGE).await.unwrap();
-    eprintln!("removed: {:?}", begun.elapsed());
+    eprintln!("removed: {:?}", started.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "the removal of n4").await;
     assert!(!lxd.can_access_data(n4, READ).await.unwrap());
     lxd.stand_by(n4).await.unwrap();
@@ -518,9 +522,9 @@ async fn joins_removes_and_faults_show_in_every_source() {
     // Dead, then out by force. It may have been the leader.
     lxd.handles().kill.unwrap().kill(n4).await.unwrap();
     steady(&lxd, &nodes[..3]).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();
-    eprintln!("removed by force: {:?}", begun.elapsed());
+    eprintln!("removed by force: {:?}", started.elapsed());
     agree(&lxd, nodes, &[n1, n2, n3], "the forced removal of n4").await;
     assert!(!lxd.can_access_data(n4, READ).await.unwrap());
     removed_alive(&lxd, nodes).await;

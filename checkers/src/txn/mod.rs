@@ -272,9 +272,9 @@ fn unusable(
         true => "no transaction that succeeded read or wrote anything",
         false => "no transaction succeeded",
     };
-    let told = match txns.len() {
+    let explanation = match txns.len() {
         0 => "no client operation is a transaction (kind txn)".to_owned(),
         _ => words::describe_outcomes(txns.outcome.iter().copied(), 0),
     };
-    Some((why.to_owned(), vec![(words::NOTHING_JUDGED, told)]))
+    Some((why.to_owned(), vec![(words::NOTHING_JUDGED, explanation)]))
 }

@@ -146,8 +146,8 @@ impl Registers {
 
     /// Whether a version had been written before the write of the other began.
     fn written_before(&self, one: u32, other: u32) -> bool {
-        let begun = self.txns.index[self.writer(other) as usize];
-        self.end_of(self.writer(one)) < begun
+        let started = self.txns.index[self.writer(other) as usize];
+        self.end_of(self.writer(one)) < started
     }
 
     /// The event of a transaction's end, if it is known to have ended.

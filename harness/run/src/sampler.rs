@@ -247,7 +247,7 @@ impl ViewTracker {
 /// One source on one node.
 struct SourceSlot {
     node: Node,
-    place: SourceStore,
+    store: SourceStore,
     /// Held while it is read.
     busy: Arc<Mutex<()>>,
 }
@@ -265,16 +265,16 @@ struct Rounds {
 
 impl Rounds {
     fn new(sampling: Sampling, views: mpsc::Sender<View>, changes: Arc<ViewTracker>) -> Self {
-        let places = sampling.sources.stores().to_vec();
-        let slot = |node: &Node, place: &SourceStore| SourceSlot {
+        let stores = sampling.sources.stores().to_vec();
+        let slot = |node: &Node, store: &SourceStore| SourceSlot {
             node: node.clone(),
-            place: *place,
+            store: *store,
             busy: Arc::default(),
         };
         let slots = sampling
             .nodes
             .iter()
-            .flat_map(|node| places.iter().map(move |place| slot(node, place)))
+            .flat_map(|node| stores.iter().map(move |store| slot(node, store)))
             .collect();
         Self {
             slots,
@@ -330,7 +330,7 @@ impl Rounds {
         let round = self.next_round();
         let costly = round.is_multiple_of(COSTLY_ONE_IN);
         for slot in &self.slots {
-            if slot.place.cost == ReadCost::High && !costly {
+            if slot.store.cost == ReadCost::High && !costly {
                 continue;
             }
             if let Ok(guard) = Arc::clone(&slot.busy).try_lock_owned() {
@@ -367,7 +367,7 @@ impl Rounds {
     fn read(&self, slot: &SourceSlot, round: u64) -> SourceReadTask {
         SourceReadTask {
             node: slot.node.clone(),
-            place: slot.place,
+            store: slot.store,
             round,
             sources: Arc::clone(&self.sampling.sources),
             deadline: self.sampling.read_timeout,
@@ -382,7 +382,7 @@ impl Rounds {
 /// One read of one source on one node.
 struct SourceReadTask {
     node: Node,
-    place: SourceStore,
+    store: SourceStore,
     round: u64,
     sources: Arc<dyn Sources>,
     deadline: Duration,
@@ -395,7 +395,7 @@ struct SourceReadTask {
 impl SourceReadTask {
     async fn run(self, guard: OwnedMutexGuard<()>) {
         let start_ns = self.clock.now_ns();
-        let reading = self.sources.read(&self.node, &self.place, self.deadline);
+        let reading = self.sources.read(&self.node, &self.store, self.deadline);
         let limit = self.deadline + READ_GRACE;
         let node = self.node.name.as_str();
         let reading = unless_lost(self.heartbeat.as_deref(), node, timeout(limit, reading));
@@ -407,7 +407,7 @@ impl SourceReadTask {
         let end_ns = self.clock.now_ns();
         let readings = read.unwrap_or_else(|message| {
             vec![StoreReading {
-                label: self.place.label,
+                label: self.store.label,
                 reading: Reading::Unread {
                     kind: UnreadKind::Timeout,
                     message,
@@ -418,7 +418,7 @@ impl SourceReadTask {
         for reading in readings {
             let view = View {
                 sample: self.round,
-                source: self.place.source,
+                source: self.store.source,
                 label: reading.label.map(Arc::from),
                 node: Arc::from(self.node.name.as_str()),
                 start_ns,

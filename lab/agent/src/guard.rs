@@ -86,14 +86,14 @@ pub fn run(stream: &Stream, request: &GuardRequest) {
 
 /// `guard-detach FOLDER`: starts the guard in a new session and exits, so that init adopts it.
 pub fn main_detach(arguments: &[String]) -> ExitCode {
-    let begun = setsid().map_err(io::Error::from).and_then(|_| {
+    let started = setsid().map_err(io::Error::from).and_then(|_| {
         Command::new(OWN_BINARY)
             .arg(WATCH)
             .args(arguments)
             .current_dir("/")
             .spawn()
     });
-    match begun {
+    match started {
         Ok(_) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }

@@ -245,8 +245,8 @@ impl<'a> Files<'a> {
             .stdout(Stdio::from(log.try_clone()?))
             .stderr(Stdio::from(log))
             .spawn()?;
-        let begun = self.write_pid(child.id()).and_then(|()| open_gate(gate));
-        if let Err(error) = begun {
+        let started = self.write_pid(child.id()).and_then(|()| open_gate(gate));
+        if let Err(error) = started {
             let _ = child.kill();
             let _ = child.wait();
             return Err(error);

@@ -2,21 +2,21 @@
 #![cfg(target_arch = "x86_64")]
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 
-mod leftovers;
 #[expect(dead_code, reason = "each test program uses what it needs")]
-mod teller;
+mod clock_printer;
+mod leftovers;
 
 use std::{fs, process::Command};
 
-use teller::{ClockPrinter, check_each_shift, rounds};
+use clock_printer::{ClockPrinter, check_each_shift, rounds};
 
 #[test]
 fn a_program_in_go_feels_it_and_survives_it() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("main.go"), include_str!("go/clock.go")).unwrap();
-    fs::write(folder.path().join("go.mod"), "module teller\n\ngo 1.18\n").unwrap();
+    fs::write(folder.path().join("go.mod"), "module printer\n\ngo 1.18\n").unwrap();
     let built = Command::new("go")
-        .args(["build", "-o", "teller", "."])
+        .args(["build", "-o", "printer", "."])
         .current_dir(folder.path())
         .env("GOPROXY", "off")
         .output()
@@ -24,7 +24,7 @@ fn a_program_in_go_feels_it_and_survives_it() {
     let errors = String::from_utf8_lossy(&built.stderr);
     assert!(built.status.success(), "{errors}");
     let start = |unique: &str, readers: &str| {
-        let mut command = Command::new(folder.path().join("teller"));
+        let mut command = Command::new(folder.path().join("printer"));
         command.arg(readers);
         ClockPrinter::of(command, unique)
     };

@@ -76,10 +76,10 @@ impl Relay {
 impl Drop for Relay {
     fn drop(&mut self) {
         let process = format!("/proc/{}", self.pid());
-        let begun = Instant::now();
+        let started = Instant::now();
         // Retry, because the relay may be writing a file there.
         while let Err(error) = fs::remove_dir_all(self.notes.path()) {
-            assert!(begun.elapsed() < Duration::from_secs(5), "{error}");
+            assert!(started.elapsed() < Duration::from_secs(5), "{error}");
         }
         // The relay is an orphan, and stays a zombie if init does not reap it.
         let lives = || {
@@ -88,7 +88,7 @@ impl Drop for Relay {
         };
         while lives() {
             assert!(
-                begun.elapsed() < Duration::from_secs(5),
+                started.elapsed() < Duration::from_secs(5),
                 "the relay outlives its state folder"
             );
             thread::sleep(Duration::from_millis(10));
@@ -102,7 +102,7 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
     let receiver = UdpSocket::bind((to, 0)).unwrap();
     receiver.set_read_timeout(Some(QUIET)).unwrap();
     let address = receiver.local_addr().unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     let listening = thread::spawn(move || {
         let mut received = Vec::new();
         let mut bytes = [0; 64];
@@ -111,7 +111,7 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
                 Ok(12) => {
                     let number = u32::from_ne_bytes(bytes[..4].try_into().unwrap());
                     let sent = u64::from_ne_bytes(bytes[4..12].try_into().unwrap());
-                    received.push((number, begun.elapsed() - Duration::from_nanos(sent)));
+                    received.push((number, started.elapsed() - Duration::from_nanos(sent)));
                 }
                 Err(error)
                     if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) =>
@@ -124,7 +124,7 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
     });
     let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
     for number in 0..count {
-        let sent = u64::try_from(begun.elapsed().as_nanos()).unwrap();
+        let sent = u64::try_from(started.elapsed().as_nanos()).unwrap();
         let bytes = [&number.to_ne_bytes()[..], &sent.to_ne_bytes()].concat();
         sender.send_to(&bytes, address).unwrap();
         thread::sleep(Duration::from_millis(2));
@@ -246,7 +246,7 @@ fn delay_does_not_stall_or_corrupt_tcp() {
     let address = listener.local_addr().unwrap();
     let sent: Vec<u8> = (0..BYTES).map(|at| (at % 251) as u8).collect();
     let expected = sent.clone();
-    let begun = Instant::now();
+    let started = Instant::now();
     let sending = thread::spawn(move || {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(&sent).unwrap();
@@ -265,9 +265,9 @@ fn delay_does_not_stall_or_corrupt_tcp() {
     assert!(got == expected, "bytes differ");
     // With packets held in the queue, TCP would send two segments per 50 ms and need over a minute.
     assert!(
-        begun.elapsed() < Duration::from_secs(20),
+        started.elapsed() < Duration::from_secs(20),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
 }
 

@@ -108,12 +108,12 @@ impl Agent {
     }
 
     fn ends(&mut self) -> ExitStatus {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status;
             }
-            assert!(begun.elapsed() < END_LIMIT, "the agent does not end");
+            assert!(started.elapsed() < END_LIMIT, "the agent does not end");
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -138,10 +138,10 @@ impl Flag {
     }
 
     fn wait(&self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         while !self.0.exists() {
             assert!(
-                begun.elapsed() < END_LIMIT,
+                started.elapsed() < END_LIMIT,
                 "{} is missing",
                 self.0.display()
             );
@@ -414,15 +414,15 @@ fn output_that_credit_never_comes_for_is_counted() {
     let mut agent = Agent::greeted();
     let script = format!("head -c {BYTES} /dev/zero");
     agent.open(1, &exec_with_output(&script, 500));
-    let begun = Instant::now();
+    let started = Instant::now();
     let (bytes, end) = data_until_end(&mut agent, 1, false);
     assert_eq!((bytes, end.stdout_dropped_bytes), (window, BYTES - window));
-    assert!(begun.elapsed() < END_LIMIT, "{:?}", begun.elapsed());
+    assert!(started.elapsed() < END_LIMIT, "{:?}", started.elapsed());
     // A cancelled stream does not wait for credit.
     agent.open(2, &exec_with_output(&script, 60_000));
     std::thread::sleep(Duration::from_millis(600));
     agent.send(2, FrameKind::Cancel, &[]);
-    let begun = Instant::now();
+    let started = Instant::now();
     data_until_end(&mut agent, 2, false);
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert!(started.elapsed() < Duration::from_secs(2));
 }

@@ -217,8 +217,8 @@ impl AgentLink {
 
     /// Time since data last arrived.
     pub(super) fn silence(&self) -> Duration {
-        let heard = Duration::from_millis(self.last_activity_ms.load(Ordering::Relaxed));
-        self.created.elapsed().saturating_sub(heard)
+        let last_activity = Duration::from_millis(self.last_activity_ms.load(Ordering::Relaxed));
+        self.created.elapsed().saturating_sub(last_activity)
     }
 
     /// Hands a frame of the agent to its stream.

@@ -160,12 +160,12 @@ async fn collect_self_heals(
         for healed in healed {
             // Fault numbers repeat between runs: a heal from before this intent belongs to another
             // run.
-            let begun = lines.iter().any(|line| {
+            let started = lines.iter().any(|line| {
                 let begun_ns = i64::try_from(line.wall_ns).unwrap_or(i64::MAX);
                 let intends = matches!(line.step, LedgerStep::Intend(_));
                 intends && line.fault == healed.fault && begun_ns <= healed.wall_ns
             });
-            if begun && open.iter().any(|fault| fault.id == healed.fault) {
+            if started && open.iter().any(|fault| fault.id == healed.fault) {
                 let evidence = vec![evidence(node, &healed)];
                 steps.push((healed.fault, LedgerStep::SelfHealed { evidence }));
             }

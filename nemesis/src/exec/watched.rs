@@ -155,11 +155,11 @@ fn check_view(setup: &Setup, id: u32, what: &WatchCondition) -> Result<(), Prepa
     else {
         return Ok(());
     };
-    let places = can.stores();
-    if places.iter().any(|place| place.source == *source) {
+    let stores = can.stores();
+    if stores.iter().any(|store| store.source == *source) {
         return Ok(());
     }
-    let mut sources: Vec<&str> = places.iter().map(|place| place.source.as_str()).collect();
+    let mut sources: Vec<&str> = stores.iter().map(|store| store.source.as_str()).collect();
     sources.dedup();
     Err(PrepareError::Plan {
         id,
@@ -284,12 +284,12 @@ fn start_watching(
                 .iter()
                 .find(|node| node.name.as_str() == member);
             if let (Some(can), Some(member)) = (&context.cluster.capabilities.sources, member) {
-                for place in cheap_locations(can.stores(), *source) {
+                for store in cheap_locations(can.stores(), *source) {
                     for node in nodes {
                         let poll = ViewPoll {
                             can: Arc::clone(can),
                             node: node.clone(),
-                            place,
+                            store,
                             member: member.clone(),
                             state: *state,
                         };
@@ -303,11 +303,11 @@ fn start_watching(
 }
 
 /// The locations to read a source from; costly ones only if there are no others.
-fn cheap_locations(places: &[SourceStore], source: Source) -> Vec<SourceStore> {
-    let of_source = places.iter().filter(|place| place.source == source);
+fn cheap_locations(stores: &[SourceStore], source: Source) -> Vec<SourceStore> {
+    let of_source = stores.iter().filter(|store| store.source == source);
     let (cheap, costly): (Vec<SourceStore>, Vec<SourceStore>) = of_source
         .copied()
-        .partition(|place| place.cost == ReadCost::Low);
+        .partition(|store| store.cost == ReadCost::Low);
     if cheap.is_empty() { costly } else { cheap }
 }
 
@@ -470,7 +470,7 @@ impl Poll for HttpPoll {
 struct ViewPoll {
     can: Arc<dyn Sources>,
     node: Node,
-    place: SourceStore,
+    store: SourceStore,
     member: Node,
     state: MemberCondition,
 }
@@ -478,7 +478,7 @@ struct ViewPoll {
 #[async_trait::async_trait]
 impl Poll for ViewPoll {
     async fn check(&self) -> Option<String> {
-        let reading = self.can.read(&self.node, &self.place, POLL_LIMIT);
+        let reading = self.can.read(&self.node, &self.store, POLL_LIMIT);
         // The read may ignore its deadline.
         let readings = tokio::time::timeout(POLL_LIMIT, reading).await.ok()?;
         let current = readings.iter().filter(|reading| reading.label != Some(LOG));
@@ -496,7 +496,7 @@ impl Poll for ViewPoll {
                     .map_or_else(String::new, |label| format!(" ({label})"));
                 return Some(format!(
                     "{}{label} of {} shows {} {}",
-                    self.place.source,
+                    self.store.source,
                     self.node.name,
                     self.member.name,
                     self.state.as_str()

@@ -80,12 +80,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn joins_wait_for_their_whole_batch() {
         let together = JoinBarriers::default();
-        let begun = Arc::new(AtomicUsize::new(0));
+        let started = Arc::new(AtomicUsize::new(0));
         let waiting = |party: BarrierParticipant| {
-            let begun = Arc::clone(&begun);
+            let started = Arc::clone(&started);
             tokio::spawn(async move {
                 party.wait().await;
-                begun.fetch_add(1, Ordering::SeqCst);
+                started.fetch_add(1, Ordering::SeqCst);
             })
         };
         let first = waiting(together.participant(1, 3));
@@ -93,12 +93,12 @@ mod tests {
         // Batches are independent.
         waiting(together.participant(2, 1)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(begun.load(Ordering::SeqCst), 1);
+        assert_eq!(started.load(Ordering::SeqCst), 1);
         // One whose invitation failed does not hold up the others.
         drop(together.participant(1, 3));
         first.await.unwrap();
         second.await.unwrap();
-        assert_eq!(begun.load(Ordering::SeqCst), 3);
+        assert_eq!(started.load(Ordering::SeqCst), 3);
     }
 
     #[tokio::test(start_paused = true)]

@@ -90,7 +90,7 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
 
     kill.kill(n3).await.unwrap();
     lxd.recover_from_quorum_loss(n3).await.unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     handles.start.unwrap().start(n3).await.unwrap();
     // `lxd sql` fails until the daemon answers.
     let command =
@@ -101,12 +101,12 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
             break;
         }
         assert!(
-            begun.elapsed() < CHANGE,
+            started.elapsed() < CHANGE,
             "no service after recovery: {text}"
         );
         tokio::time::sleep(AGAIN).await;
     }
-    eprintln!("recovered, a write after {:?}", begun.elapsed());
+    eprintln!("recovered, a write after {:?}", started.elapsed());
     let read = "SELECT description FROM projects WHERE name = 'default'";
     let rows = lxd.sql(n3, Database::Global, read, READ).await.unwrap();
     assert_eq!(rows, [[json!("recovered")]]);

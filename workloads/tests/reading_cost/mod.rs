@@ -37,7 +37,7 @@ async fn used_s(nodes: &[&Node]) -> f64 {
 
 /// Returns the CPU seconds of one round, with or without the costly sources.
 async fn round_s(sources: &dyn Sources, nodes: &[&Node], costly: bool, idle: f64) -> f64 {
-    let (before, begun) = (used_s(nodes).await, Instant::now());
+    let (before, started) = (used_s(nodes).await, Instant::now());
     for _ in 0..ROUNDS {
         for node in nodes {
             for location in sources.stores() {
@@ -47,7 +47,7 @@ async fn round_s(sources: &dyn Sources, nodes: &[&Node], costly: bool, idle: f64
             }
         }
     }
-    let took_s = begun.elapsed().as_secs_f64();
+    let took_s = started.elapsed().as_secs_f64();
     let used_s = used_s(nodes).await - before;
     ((used_s - idle * took_s) / f64::from(ROUNDS)).max(0.0)
 }
@@ -64,9 +64,9 @@ pub async fn assert_within_limit(
         return;
     }
     let before = used_s(nodes).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     tokio::time::sleep(IDLE).await;
-    let idle = (used_s(nodes).await - before) / begun.elapsed().as_secs_f64();
+    let idle = (used_s(nodes).await - before) / started.elapsed().as_secs_f64();
     let mut least = f64::INFINITY;
     for _ in 0..MEASUREMENTS {
         let cheap = round_s(sources, nodes, false, idle).await;

@@ -278,9 +278,9 @@ impl ModelCluster {
         if matches!(end, ModelOutcome::Info(_)) {
             self.doubtful.insert(node);
         }
-        let begun = effect || (end == ModelOutcome::Info(false) && self.rng.random_bool(0.5));
+        let started = effect || (end == ModelOutcome::Info(false) && self.rng.random_bool(0.5));
         self.operation(f, &value, end, |world| {
-            if !begun {
+            if !started {
                 world.maybe_sample();
                 return;
             }

@@ -158,7 +158,7 @@ pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
     let wrong = |view: &&&View| {
         follows(view).is_some_and(|(name, votes)| !votes && name.is_none_or(|name| name == leader))
     };
-    let begun = views
+    let started = views
         .iter()
         .filter(wrong)
         .any(|view| view.start_ns <= from_ns);
@@ -169,7 +169,7 @@ pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
     let mut meanwhile = views.iter().filter(|view| view.start_ns > from_ns);
     let otherwise = meanwhile.any(|view| follows(view).is_some() && !wrong(&view));
     Finding::of(
-        begun && ended && !otherwise,
+        started && ended && !otherwise,
         "voters named a leader that votes, or named this one for a moment only",
     )
 }

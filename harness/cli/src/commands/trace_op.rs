@@ -159,8 +159,8 @@ async fn on_lab(
         runs: RunStore::new(folder.path(), FileOwner::from_sudo()),
         folder: folder.path().to_owned(),
         programs: Arc::new(Programs::default()),
-        on_progress: Arc::new(move |told| {
-            if let SweepProgress::Status(text) = told {
+        on_progress: Arc::new(move |update| {
+            if let SweepProgress::Status(text) = update {
                 progress_bars.set_status(&text);
             }
         }),

@@ -61,9 +61,9 @@ impl RawEvent {
 
 /// Encodes a string that is not interned yet.
 fn uninterned(piece: ByteSpan) -> Option<Atom> {
-    let place = (piece.start as u64) << LENGTH_BITS | u64::from(piece.len);
+    let span = (piece.start as u64) << LENGTH_BITS | u64::from(piece.len);
     let fits = piece.start < 1 << (64 - TAG_BITS - LENGTH_BITS) && piece.len < 1 << LENGTH_BITS;
-    fits.then_some(Atom(place << TAG_BITS | TAG_TEXT))
+    fits.then_some(Atom(span << TAG_BITS | TAG_TEXT))
 }
 
 /// The input range of a string that is not interned yet.

@@ -512,8 +512,8 @@ mod tests {
             assert!(!error.torn, "{opening}: {}", error.detail);
         }
         for odd in ["5b464ce8", "0x", "0x+1", "[#object[a] 5b]"] {
-            let told = EdnReader::new(odd.as_bytes()).next_value().unwrap_err();
-            assert_eq!(told.detail, "not a number", "{odd}");
+            let refusal = EdnReader::new(odd.as_bytes()).next_value().unwrap_err();
+            assert_eq!(refusal.detail, "not a number", "{odd}");
         }
     }
 }

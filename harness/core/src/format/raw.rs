@@ -6,16 +6,16 @@
 //! - `consumed` receives the current offset, so the caller can release pages of a mapped file.
 
 mod ahead;
+mod fast;
 mod payload;
-mod usual;
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
 pub use ahead::{EachAhead, FastPathLine, each_event_ahead};
+use fast::{BorrowedFields, FieldNames, parse_fast};
 pub use payload::{Payload, ValueText};
-use usual::{BorrowedFields, FieldNames, parse_fast};
 
 use super::{
     Format, FormatError,

@@ -392,12 +392,12 @@ fn open(model: &Model, behind: &str) -> ChartRow {
 /// The number of indeterminate operations by window, as steps.
 fn open_steps(model: &Model) -> Vec<(f64, f64)> {
     let mut steps = Vec::new();
-    let mut begun = model.series.open.iter().peekable();
+    let mut started = model.series.open.iter().peekable();
     let mut count = 0.0;
     for window in 0..model.series.windows.len() as u64 {
         let start = window * model.series.window_ns;
         let end = (start + model.series.window_ns).min(model.axis.end_ns);
-        while begun.next_if(|operation| operation.at_ns < end).is_some() {
+        while started.next_if(|operation| operation.at_ns < end).is_some() {
             count += 1.0;
         }
         steps.extend([(seconds(start), count), (seconds(end), count)]);

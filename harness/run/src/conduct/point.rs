@@ -72,9 +72,9 @@ impl ActiveRun<'_> {
         let (live, until) = (executor.live(), Instant::now() + ARM_LIMIT);
         let waits = self.setting.plan.faults.len();
         while Instant::now() < until && !self.cancel.is_raised() {
-            let begun = live.snapshot();
+            let started = live.snapshot();
             let ready = |stage: Stage| stage != Stage::Injecting;
-            if begun.len() >= waits && begun.iter().all(|fault| ready(fault.stage)) {
+            if started.len() >= waits && started.iter().all(|fault| ready(fault.stage)) {
                 return Ok(());
             }
             sleep(POLL_INTERVAL).await;

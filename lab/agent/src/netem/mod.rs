@@ -123,8 +123,8 @@ fn start(options: &RelayArguments<'_>, arguments: &[String]) -> io::Result<()> {
         .stderr(fs::File::create(&stderr_path)?)
         .spawn()?;
     let pid = i32::try_from(child.id()).map_err(|_| Errno::OVERFLOW)?;
-    let begun = ProcessStat::read(pid)?.start_time;
-    fs::write(options.notes.join("pid"), format!("{pid} {begun}\n"))?;
+    let started = ProcessStat::read(pid)?.start_time;
+    fs::write(options.notes.join("pid"), format!("{pid} {started}\n"))?;
     let give_up = Instant::now() + START_LIMIT;
     loop {
         if options.notes.join("counts").exists() {

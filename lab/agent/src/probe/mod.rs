@@ -174,7 +174,7 @@ impl Armed {
             fire: request.fire,
         };
         let handover = open_handover_socket(request)?;
-        let begun = Instant::now();
+        let started = Instant::now();
         let attached = attach(&plan, &file, request)?;
         let clock = node::clock();
         Ok(Self {
@@ -186,7 +186,7 @@ impl Armed {
             report: ProbeArmed {
                 method: attached.method,
                 unprobed: attached.unprobed,
-                attach_ns: u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX),
+                attach_ns: u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX),
                 monotonic_ns: clock.monotonic_ns,
                 wall_ns: clock.wall_ns,
                 kept: false,

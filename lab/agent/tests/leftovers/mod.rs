@@ -54,9 +54,9 @@ impl Mark {
 
 impl Drop for Mark {
     fn drop(&mut self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         // Repeat, because a process may fork before it is killed.
-        while begun.elapsed() < KILL_TIMEOUT {
+        while started.elapsed() < KILL_TIMEOUT {
             let processes = self.processes();
             if processes.is_empty() {
                 return;

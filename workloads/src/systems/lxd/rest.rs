@@ -58,8 +58,8 @@ impl Lxd {
         description: &str,
         timeout: Duration,
     ) -> Result<(), RestError> {
-        let begun = tokio::time::Instant::now();
-        let left = || timeout.saturating_sub(begun.elapsed());
+        let started = tokio::time::Instant::now();
+        let left = || timeout.saturating_sub(started.elapsed());
         let path = format!("/1.0/projects/{PROJECT}");
         let body = json!({"description": description});
         let written = self.rest(node, &Method::PATCH, &path, Some(&body), left());

@@ -230,12 +230,12 @@ mod tests {
             let mut line = line.into_bytes();
             let harm = seed % 2 == 1;
             if harm {
-                let place = rng.random_range(0..line.len());
+                let position = rng.random_range(0..line.len());
                 let byte = b" \"\\,:[]{}09-.n\n\t\xff"[rng.random_range(0..17)];
                 match rng.random_range(0..3) {
-                    0 => line[place] = byte,
-                    1 => line.insert(place, byte),
-                    _ => drop(line.remove(place)),
+                    0 => line[position] = byte,
+                    1 => line.insert(position, byte),
+                    _ => drop(line.remove(position)),
                 }
             }
             // More follows in a file: the reader looks ahead.

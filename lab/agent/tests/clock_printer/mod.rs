@@ -17,7 +17,7 @@ use crate::leftovers::Mark;
 
 pub const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
 /// Makes the test binary print its clocks. The value is the number of additional reader threads.
-pub const TELLER: &str = "HARNESS_TEST_CLOCK_TELLER";
+pub const PRINTER: &str = "HARNESS_TEST_CLOCK_PRINTER";
 /// Tolerance between two readings that should be equal.
 const NEAR_MS: i64 = 40;
 
@@ -54,7 +54,7 @@ impl ClockPrinter {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
             .args(["a_process_tells_the_right_time", "--exact", "--nocapture"])
-            .env(TELLER, threads.to_string());
+            .env(PRINTER, threads.to_string());
         Self::of(command, unique)
     }
 
@@ -68,15 +68,15 @@ impl ClockPrinter {
             .spawn()
             .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap());
-        let mut teller = Self {
+        let mut printer = Self {
             child,
             lines,
             folder: tempfile::tempdir().unwrap(),
             _mark: mark,
         };
         // Skip the test runner's own output.
-        while teller.reading().is_none() {}
-        teller
+        while printer.reading().is_none() {}
+        printer
     }
 
     pub fn notes(&self) -> PathBuf {
@@ -211,13 +211,13 @@ pub fn print_clocks(threads: u32) -> ! {
 }
 
 /// Checks jump, skew and strobe from inside and outside the process, and that each is undone.
-pub fn check_each_shift(teller: &mut ClockPrinter) {
-    let own = teller.vdso();
+pub fn check_each_shift(printer: &mut ClockPrinter) {
+    let own = printer.vdso();
     for by_ms in [60_000, -250, -86_400_000] {
-        let text = teller.shift(&["jump", &format!("{by_ms}000000")]);
+        let text = printer.shift(&["jump", &format!("{by_ms}000000")]);
         assert!(text.contains("clock functions of process"), "{text}");
-        teller.assert_off(by_ms);
-        let text = teller.observe();
+        printer.assert_off(by_ms);
+        let text = printer.observe();
         let off_ms = text
             .strip_suffix(" ms")
             .and_then(|text| text.rsplit(' ').next());
@@ -226,35 +226,35 @@ pub fn check_each_shift(teller: &mut ClockPrinter) {
             text.starts_with("seen ") && (off_ms - by_ms).abs() <= NEAR_MS,
             "{text}"
         );
-        assert_ne!(teller.vdso(), own);
-        assert!(teller.restore().contains("byte by byte as they were"));
-        assert_eq!(teller.vdso(), own);
-        teller.assert_off(0);
-        assert!(teller.observe().contains("has its own clock functions"));
-        assert!(teller.restore().contains("are its own"), "again");
+        assert_ne!(printer.vdso(), own);
+        assert!(printer.restore().contains("byte by byte as they were"));
+        assert_eq!(printer.vdso(), own);
+        printer.assert_off(0);
+        assert!(printer.observe().contains("has its own clock functions"));
+        assert!(printer.restore().contains("are its own"), "again");
     }
 
-    teller.shift(&["skew", "-200000"]);
-    let readings = teller.readings(60);
+    printer.shift(&["skew", "-200000"]);
+    let readings = printer.readings(60);
     let (first, last) = (readings[0], readings[59]);
     let grown = (last.0 - first.0) * 1_000 / (last.1 - first.1);
     assert!((-230..=-170).contains(&grown), "{grown} ms a second");
-    let text = teller.observe();
+    let text = printer.observe();
     assert!(
         text.starts_with("seen ") && text.contains("µs more"),
         "{text}"
     );
-    teller.restore();
-    assert_eq!(teller.vdso(), own);
+    printer.restore();
+    assert_eq!(printer.vdso(), own);
 
-    teller.shift(&["strobe", "30000000000", "100000000"]);
-    let offs: Vec<i64> = teller.readings(150).iter().map(|(off, _)| *off).collect();
+    printer.shift(&["strobe", "30000000000", "100000000"]);
+    let offs: Vec<i64> = printer.readings(150).iter().map(|(off, _)| *off).collect();
     let mut turns = offs.clone();
     turns.dedup_by(|a, b| (*a - *b).abs() <= NEAR_MS);
     assert!(turns.len() >= 4, "{turns:?}");
     let is_one = |off: &i64| off.abs() <= NEAR_MS || (off - 30_000).abs() <= NEAR_MS;
     assert!(offs.iter().all(is_one), "{offs:?}");
-    let text = teller.observe();
+    let text = printer.observe();
     assert!(
         text.starts_with("seen ") && text.ends_with("in turn"),
         "{text}"
@@ -263,23 +263,23 @@ pub fn check_each_shift(teller: &mut ClockPrinter) {
         text.contains("0 ms, ") && text.contains("30000 ms"),
         "{text}"
     );
-    teller.restore();
-    assert_eq!(teller.vdso(), own);
-    teller.assert_off(0);
+    printer.restore();
+    assert_eq!(printer.vdso(), own);
+    printer.assert_off(0);
 }
 
-pub fn rounds(teller: &mut ClockPrinter, count: u32) {
-    let own = teller.vdso();
+pub fn rounds(printer: &mut ClockPrinter, count: u32) {
+    let own = printer.vdso();
     for round in 0..count {
         let how: &[&str] = match round % 3 {
             0 => &["jump", "3600000000000"],
             1 => &["strobe", "60000000000", "1000000"],
             _ => &["skew", "500000"],
         };
-        teller.shift(how);
-        assert!(teller.restore().contains("byte by byte"));
+        printer.shift(how);
+        assert!(printer.restore().contains("byte by byte"));
     }
-    assert_eq!(teller.vdso(), own);
-    teller.assert_off(0);
-    assert_eq!(teller.child.try_wait().unwrap(), None);
+    assert_eq!(printer.vdso(), own);
+    printer.assert_off(0);
+    assert_eq!(printer.child.try_wait().unwrap(), None);
 }
