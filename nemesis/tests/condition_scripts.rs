@@ -210,7 +210,7 @@ fn without_a_matching_file_nothing_is_damaged() {
         !done && text.contains("no file of the data folder is called open-*"),
         "{text}"
     );
-    assert!(sandbox.heal().contains("no file was struck"));
+    assert!(sandbox.heal().contains("no file was damaged"));
     assert!(sandbox.file().exists());
 }
 

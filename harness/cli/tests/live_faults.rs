@@ -405,7 +405,7 @@ fn unsupported_faults_are_refused_with_a_remedy() {
             text.contains(&format!("{fault} is not supported on n")),
             "{text}"
         );
-        let remedies = ["take ", "give the run --data-"];
+        let remedies = ["use a kernel", "give the run --data-"];
         assert!(
             remedies.iter().any(|remedy| text.contains(remedy)),
             "{text}"

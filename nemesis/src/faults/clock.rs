@@ -145,7 +145,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
         _ => (format!("jump {}", by * NS_PER_MS), Some(set(by))),
     };
     let of_process = format!(
-        "{process}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from its notes'\n\
+        "{process}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from the folder of the fault'\n\
          \"$notes/agent\" clock-shift $pid \"$notes/process\" {on_process} || exit 1\n",
         process = process(env),
     );
@@ -165,7 +165,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     };
     let observe = format!(
         "if [ -e \"$notes/process\" ]; then exec \"$notes/agent\" clock-look \"$notes/process\"; fi\n\
-         {CLOCKS}{BOOT}{OFF}{NOTED}[ -n \"$was\" ] || fail 'there are no notes'\n\
+         {CLOCKS}{BOOT}{OFF}{NOTED}[ -n \"$was\" ] || fail 'the state of the fault is missing'\n\
          [ -z \"$booted\" ] || {{ echo 'unseen the node booted since, and has its clock from its hardware'; exit 0; }}\n{look}"
     );
     let back = near.max(SETTING_MS);
@@ -219,7 +219,7 @@ fn alternate(by: i64, period: i64) -> String {
          done\n\
          rm -f \"$1/pid\"\nEND\n\
          setsid sh \"$notes/strobe\" \"$notes\" </dev/null >/dev/null 2>&1 &\n\
-         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'nobody began to set it'; sleep 0.05; done\n\
+         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'the process that sets the clock did not start'; sleep 0.05; done\n\
          echo 'the wall clock is moved by {by} ms for {sleep} s, and back for {sleep} s, again and again'\n"
     )
 }

@@ -46,8 +46,8 @@ fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     );
     let seen = "times=$(awk '$1 == \"nr_throttled\" { print $2 }' \"$ours/cpu.stat\")\n\
          ms=$(awk '$1 == \"throttled_time\" { printf \"%d\", $2 / 1000000 } $1 == \"throttled_usec\" { printf \"%d\", $2 / 1000 }' \"$ours/cpu.stat\")\n\
-         [ \"${times:-0}\" -gt 0 ] && { echo \"seen held back $times times, $ms ms in all\"; exit 0; }\n\
-         echo 'unseen it was not held back'\n";
+         [ \"${times:-0}\" -gt 0 ] && { echo \"seen throttled $times times, $ms ms in all\"; exit 0; }\n\
+         echo 'unseen it was not throttled'\n";
     let limit = CgroupLimit {
         write,
         seen,

@@ -47,13 +47,13 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let fill =
         format!("dd if=/dev/zero of=\"$folder/{BALLOON}\" bs=4k conv=fsync,notrunc oflag=append");
     let inject = format!(
-        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is no mount of its own'\n\
+        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is not a separate mount'\n\
          echo \"$folder\" >\"$notes/folder\" || exit 1\n{FREE}\
          bytes=$((free * 1024 - ({keep} ? {keep} : {LAST_BYTES})))\n\
          [ $bytes -le 0 ] || fallocate -l $bytes \"$folder/{BALLOON}\"\n\
          if [ {keep} = 0 ]; then said=$({fill} 2>&1)\n\
          case \"$said\" in *'No space left on device'*) echo 'a write was refused (ENOSPC: No space left on device)' >\"$notes/said\" ;; *) fail \"it was not filled: $said\" ;; esac\n\
-         else echo 'filled up to what is to be kept' >\"$notes/said\"; fi\n\
+         else echo 'filled except for the space to keep' >\"$notes/said\"; fi\n\
          echo \"$(stat -c %s \"$folder/{BALLOON}\" 2>/dev/null || echo 0) bytes put into {BALLOON}\"\n"
     );
     // The proof is the refused write of the injection. The system may reuse space that it frees.
@@ -69,7 +69,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null; ok=$?\n\
          rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n{FREE}\
          echo \"{BALLOON} is removed, a write succeeded, $free KiB free\"\n\
-         else echo 'the data folder is gone, and what filled it'; fi\n"
+         else echo 'the data folder is gone, and the filler file with it'; fi\n"
     );
     Scripts {
         inject,

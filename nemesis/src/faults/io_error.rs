@@ -79,7 +79,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          said=$(\"$folder.layer/agent\" layer-tell \"$folder\" look) || fail 'the layer does not answer'\n\
          set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
          if [ -n \"$failed\" ]; then echo \"seen of ours failed with {errno} ($error): $failed; of the system's until then $1 reads, $2 writes, $3 syncs\"\n\
-         else echo \"unseen nothing of ours failed in $n tries\"; fi\n",
+         else echo \"unseen no test call failed in $n tries\"; fi\n",
         folder = env.folder(),
         text = text(errno),
     );
@@ -89,7 +89,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null && dd if=\"$folder/{TRIAL}\" of=/dev/null 2>/dev/null; ok=$?\n\
          rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n\
          echo \"everything passes: a write, a sync and a read succeeded; of the system's had failed $1 reads, $2 writes, $3 syncs\"\n\
-         else echo 'the layer is gone, and what failed with it'; fi\n"
+         else echo 'the layer is gone, and its errors with it'; fi\n"
     );
     Scripts {
         inject,

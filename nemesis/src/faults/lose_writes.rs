@@ -44,12 +44,12 @@ fn render(_options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          END {{ if (files) printf \"%d bytes of %d files that were not synced are lost\\n%s\", bytes, files, told; else print \"nothing was un-synced: no byte is lost\"\n\
          if (files > {LISTED_MAX}) printf \"and of %d files more\\n\", files - {LISTED_MAX}\n\
          if (kept) printf \"kept were changes of which there were too many to be undone, %d times\\n\", kept }}' >\"$notes/done\"\n\
-         [ -s \"$notes/done\" ] || fail \"the layer said: $said\"\ncat \"$notes/done\"\n",
+         [ -s \"$notes/done\" ] || fail \"the layer answered: $said\"\ncat \"$notes/done\"\n",
         begin = begin(env),
     );
     let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
     let heal = format!(
-        "{FIND}echo 'the layer answers; what was lost stays lost'\nelse echo 'the layer is gone'; fi\n"
+        "{FIND}echo 'the layer answers; lost data stays lost'\nelse echo 'the layer is gone'; fi\n"
     );
     Scripts {
         inject,

@@ -42,7 +42,7 @@ fn check(_env: &ScriptEnv) -> String {
         add rule inet harness_trial c ip daddr 192.0.2.1 numgen random mod 100 < 1 counter drop\n";
     format!(
         "command -v nft >/dev/null || lacks 'the node has no nft' 'install nftables'\n\
-         said=$(printf '{}' | nft -c -f - 2>&1) || lacks \"nft cannot draw by lot here ($(echo \"$said\" | head -n 1))\" 'take a kernel with nft_numgen, and a node that may change its rules'\n",
+         said=$(printf '{}' | nft -c -f - 2>&1) || lacks \"nft has no random numbers here ($(echo \"$said\" | head -n 1))\" 'use a kernel with nft_numgen, and a node that may change its rules'\n",
         trial.replace('\n', "\\n")
     )
 }

@@ -39,7 +39,7 @@ static SCRIPTS: Scripted = Scripted {
 const QUEUE_PACKETS: u32 = 200;
 
 fn check(env: &ScriptEnv) -> String {
-    let without = "lacks \"the kernel has no htb ($(echo \"$said\" | head -n 1))\" 'take a kernel with sch_htb'";
+    let without = "lacks \"the kernel has no htb ($(echo \"$said\" | head -n 1))\" 'use a kernel with sch_htb'";
     check_queue("htb", "", without, env)
 }
 

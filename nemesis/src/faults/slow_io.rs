@@ -62,7 +62,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let stall = options.number("stall");
     let pause = (options.number("every") - stall).max(1);
     let inject = format!(
-        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is no mount of its own'\n\
+        "folder={folder}\n[ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || fail 'the data folder is not a separate mount'\n\
          echo \"$folder\" >\"$notes/folder\" && : >\"$notes/on\" || exit 1\n\
          cat >\"$notes/freeze\" <<'END'\n\
          echo $$ >\"$2/pid\"\n\
@@ -77,7 +77,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          fsfreeze -u \"$1\" 2>/dev/null\n\
          rm -f \"$2/pid\"\nEND\n\
          setsid sh \"$notes/freeze\" \"$folder\" \"$notes\" </dev/null >/dev/null 2>&1 &\n\
-         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'nobody began to freeze it'; sleep 0.05; done\n\
+         n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'the freezing process did not start'; sleep 0.05; done\n\
          echo \"the data folder's file system is frozen for {stall} s, then not for {pause} s, again and again\"\n",
         stall = seconds(stall),
         pause = seconds(pause),
@@ -98,8 +98,8 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          n=$((n+1)); [ $n -le 1400 ] || fail \"process $pid goes on freezing\"; sleep 0.05; done\nfi\n\
          if [ -n \"$folder\" ] && [ -d \"$folder\" ]; then\n\
          fsfreeze -u \"$folder\" 2>/dev/null\n\
-         timeout 5 dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || fail 'a write does not end'\n\
-         rm -f \"$folder/{TRIAL}\"\necho 'nobody freezes the file system, and a write succeeded'\n\
+         timeout 5 dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null || fail 'a write hangs'\n\
+         rm -f \"$folder/{TRIAL}\"\necho 'the file system is thawed, and a write succeeded'\n\
          else echo 'the data folder is gone'; fi\n"
     );
     Scripts {

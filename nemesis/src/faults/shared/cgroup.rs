@@ -45,7 +45,7 @@ pub(crate) fn check(controller: &Controller) -> String {
         "{}group_of self\n\
          [ -n \"$mount\" ] && [ -d \"$group\" ] || lacks 'the node does not see its control group of {name}' 'mount cgroup in the node, writable'\n\
          trial=\"$group/harness-trial-$$\"\n\
-         said=$(mkdir \"$trial\" 2>&1) || lacks \"the node may make no control group ($said)\" 'mount cgroup in the node, writable'\n\
+         said=$(mkdir \"$trial\" 2>&1) || lacks \"the node may not create a control group ($said)\" 'mount cgroup in the node, writable'\n\
          [ -e \"$trial/{v1}\" ] || [ -e \"$trial/{v2}\" ]; there=$?\nrmdir \"$trial\"\n\
          [ $there = 0 ] || lacks \"a control group below ${{at:-/}} gets no {name} controller\" 'run the system in a control group whose children get it (cgroup.subtree_control), or with cgroup v1'\n",
         find_group(name)

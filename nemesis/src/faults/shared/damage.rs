@@ -60,7 +60,7 @@ pub(crate) fn render(
     let after = match result {
         DamagedFile::Removed => "[ ! -e \"$file\" ] || fail 'it is still there'\n",
         DamagedFile::Changed => {
-            "cp -p \"$file\" \"$notes/damaged\" || exit 1\ncmp -s \"$file\" \"$notes/saved\" && fail 'it is as it was'\n"
+            "cp -p \"$file\" \"$notes/damaged\" || exit 1\ncmp -s \"$file\" \"$notes/saved\" && fail 'the file is unchanged'\n"
         }
     };
     let inject = format!(
@@ -79,8 +79,8 @@ pub(crate) fn render(
     };
     let heal = format!(
         "{IDENTITY}where= file=\n[ -s \"$notes/file\" ] && read -r where file <\"$notes/file\"\n\
-         if [ -z \"$file\" ]; then echo 'no file was struck'\n\
-         elif [ \"$(identity \"$file\")\" != \"$where\" ]; then echo \"the folder of $file was made anew: nothing is put back\"\n\
+         if [ -z \"$file\" ]; then echo 'no file was damaged'\n\
+         elif [ \"$(identity \"$file\")\" != \"$where\" ]; then echo \"the folder of $file was recreated: nothing is put back\"\n\
          elif [ -s \"$notes/saved\" ] && cmp -s \"$file\" \"$notes/saved\"; then echo \"$file is as it was\"\n\
          elif {is_as_left}; then\n\
          cp -p \"$notes/saved\" \"$file\" && sync \"$file\" || fail \"$file cannot be put back\"\n\

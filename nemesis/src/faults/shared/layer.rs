@@ -15,7 +15,7 @@ const REMEDY: &str = "give the run --data-layer";
 pub(crate) fn check(env: &ScriptEnv) -> String {
     format!(
         "folder={folder}\nif [ ! -x \"$folder.layer/agent\" ]; then\n\
-         [ -e /dev/fuse ] || grep -qw fuse /proc/filesystems || lacks 'the kernel has no FUSE, of which the layer over a data folder is made' 'take a kernel with FUSE (modprobe fuse)'\n\
+         [ -e /dev/fuse ] || grep -qw fuse /proc/filesystems || lacks 'the kernel has no FUSE, which the data layer needs' 'use a kernel with FUSE (modprobe fuse)'\n\
          lacks 'there is no layer over the data folder' '{REMEDY}'\nfi\n\
          said=$(\"$folder.layer/agent\" layer-tell \"$folder\" look 2>&1) || lacks \"$said\" '{REMEDY}'\n",
         folder = env.folder()

@@ -15,7 +15,7 @@ pub(crate) const REMEDY: &str =
 pub(crate) fn check_own(env: &ScriptEnv) -> String {
     format!(
         "folder={folder}\n[ -d \"$folder\" ] || lacks 'there is no data folder' '{REMEDY}'\n\
-         [ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || lacks 'the data folder is no mount of its own' '{REMEDY}'\n\
+         [ \"$(stat -c %m \"$folder\")\" = \"$folder\" ] || lacks 'the data folder is not a separate mount' '{REMEDY}'\n\
          kib=$(df -Pk \"$folder\" | awk 'NR == 2 {{ print $2 }}')\n\
          [ \"$kib\" -le {MOUNT_MAX_KIB} ] || lacks \"the data folder's mount has $kib KiB, more than {MOUNT_MAX_KIB}\" '{REMEDY}'\n",
         folder = env.folder()

@@ -49,7 +49,7 @@ const NETEM: &str = "netem delay 1ms";
 
 pub(crate) fn check(env: &ScriptEnv) -> String {
     let without = format!(
-        "{{ can_relay && way '{WAY}'; lacks \"the kernel has no netem ($(echo \"$said\" | head -n 1)), and the agent no relay: $tried\" 'take a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat; loss and rate work without it'; }}"
+        "{{ can_relay && way '{WAY}'; lacks \"the kernel has no netem ($(echo \"$said\" | head -n 1)), and the agent no relay: $tried\" 'use a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat; loss and rate work without it'; }}"
     );
     check_queue(NETEM, &can_relay(env), &without, env)
 }
@@ -119,7 +119,7 @@ fn inject_relay(effect: &NetemEffect, fault: u32, env: &ScriptEnv) -> String {
     }
     rules.push_str("}\n");
     format!(
-        "{device}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from its notes'\n\
+        "{device}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from the folder of the fault'\n\
          {apply}: >\"$notes/relay\"\n\
          \"$notes/agent\" netem-start \"$notes\" {name} \"$(cat \"/sys/class/net/$dev/mtu\")\" {shape} || exit 1\n\
          echo 'the kernel has no netem: the agent relays what the node sends to other nodes, {words}'\n",
@@ -134,7 +134,7 @@ fn inject_relay(effect: &NetemEffect, fault: u32, env: &ScriptEnv) -> String {
 /// Sets `$1` to `$7` to what the relay did.
 const COUNTS: &str = "set -- $(cat \"$notes/counts\" 2>/dev/null)\n[ $# = 7 ] || set -- 0 0 0 0 0 0 0\n\
     ms() { echo \"$(($1 / 1000)).$(($1 % 1000 / 100))\"; }\n\
-    did() { echo \"$1 packets to other nodes went by way of the agent's relay, $2 TOUCHED, $(ms $4) to $(ms $5) ms after they were sent; $6 were lost, $7 too long for it\"; }\n";
+    did() { echo \"$1 packets to other nodes went through the agent's relay, $2 TOUCHED, $(ms $4) to $(ms $5) ms after they were sent; $6 were lost, $7 too long for it\"; }\n";
 
 fn counts(effect: &NetemEffect) -> String {
     COUNTS.replace("TOUCHED", effect.affected)
@@ -142,7 +142,7 @@ fn counts(effect: &NetemEffect) -> String {
 
 fn observe_relay(effect: &NetemEffect) -> String {
     format!(
-        "{START_TIME}read -r pid start <\"$notes/pid\" || fail 'there are no notes'\n\
+        "{START_TIME}read -r pid start <\"$notes/pid\" || fail 'the state of the fault is missing'\n\
          [ \"$(begun $pid)\" = \"$start\" ] || fail \"the relay has ended: $(cat \"$notes/said\")\"\n\
          {}if [ $2 -gt 0 ] && [ $3 -gt 0 ]; then echo \"seen $(did $*)\"; else echo \"unseen $(did $*)\"; fi\n",
         counts(effect)

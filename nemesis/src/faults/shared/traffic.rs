@@ -122,7 +122,7 @@ pub(crate) fn queue(class: &HtbClass, fault: u32, env: &ScriptEnv) -> Scripts {
         ""
     };
     let observe = format!(
-        "read -r dev <\"$notes/dev\" || fail 'there are no notes'\n\
+        "read -r dev <\"$notes/dev\" || fail 'the state of the fault is missing'\n\
          tc -s class show dev \"$dev\" | awk '/^class / {{ ours = ($3 == \"{CLASS}\") }}\n\
          ours && /Sent/ {{ passed = $4; gsub(/[(,)]/, \"\"); for (i = 1; i < NF; i++) {{ if ($i == \"overlimits\") waited = $(i+1); if ($i == \"dropped\") dropped = $(i+1) }} }}\n\
          END {{ printf \"%s %d packets sent to other nodes by way of {description}, %d dropped{waits}\\n\", (passed > 0 && waited >= {least}) ? \"seen\" : \"unseen\", passed, dropped, waited }}'\n",
