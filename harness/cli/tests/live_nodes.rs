@@ -385,6 +385,14 @@ fn a_machine_that_dies_makes_the_run_unknown() {
         .unwrap();
     expect_code(&again, 2);
     assert_eq!(folder.json("verdict.json")["verdict"], "unknown");
+    // The faults are still listed, without the lab's support for them.
+    let listed = harness().args(["faults", "kill"]).output().unwrap();
+    expect_code(&listed, 0);
+    assert!(
+        stderr(&listed).contains("cannot ask the lab"),
+        "{}",
+        stderr(&listed)
+    );
     // The next tests need all nodes.
     expect_code(&lab(&["down"]), 0);
 }

@@ -181,7 +181,10 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &OpenSshClient) -> Result<SkewResult
             clocks = offsets
                 .collect::<Result<_, _>>()
                 .map_err(Failure::harness)?;
-            worst_bound_ns = clocks.iter().map(|clock| clock.bound_ns).max().unwrap_or(0);
+            worst_bound_ns = clocks
+                .iter()
+                .map(|clock| clock.bound_ns)
+                .fold(worst_bound_ns, u64::max);
         }
         let at: Vec<i64> = instants
             .after(LEAD_TIME)

@@ -28,7 +28,7 @@ const LABEL_COLUMNS: usize = 18;
 
 /// Whether the running lab supports a fault.
 enum LabSupport {
-    /// No lab is up.
+    /// No lab is up, or it does not answer.
     NoLab,
     /// Every node supports it. The text describes the fallback, if one is used.
     Supported(Option<String>),
@@ -114,6 +114,15 @@ async fn query_support(
 ) -> Result<BTreeMap<&'static str, LabSupport>, Failure> {
     let can = system_handles(system, &lab.nodes)?;
     let mut all = BTreeMap::new();
+    // Otherwise each fault would wait for the same dead node.
+    if let Err(error) = lab.connect().await {
+        terminal::eprint(&format!(
+            "cannot ask the lab which faults it supports: {}",
+            chain(&error)
+        ));
+        lab.close().await;
+        return Ok(all);
+    }
     for fault in wanted {
         let missing = fault.missing(&can, false);
         let support = if missing.is_empty() {
