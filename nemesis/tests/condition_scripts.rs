@@ -196,7 +196,7 @@ fn later_writes_of_the_system_are_kept() {
         fs::rename(&member, sandbox.folder.path().join("old")).unwrap();
         fs::create_dir(&member).unwrap();
         let text = sandbox.heal();
-        assert!(text.contains("made anew"), "{fault}: {text}");
+        assert!(text.contains("recreated"), "{fault}: {text}");
         assert!(!sandbox.file().exists(), "{fault}");
     }
 }
