@@ -212,7 +212,7 @@ fn planted_bugs() -> Family {
     )
 }
 
-/// Bug: 0 a reader is not shown a write that had ended before a later one began.
+/// Bug 0: a reader is not shown a write that had ended before a later one began.
 #[derive(Default)]
 struct SimulatedWrites {
     written: Vec<u64>,

@@ -252,7 +252,7 @@ fn planted_bugs() -> Family {
     Family::of_operations("lock", judges, bugs, object::histories::<SimulatedLock>())
 }
 
-/// Bug: 0 the lock is given to a second process.
+/// Bug 0: the lock is given to a second process.
 #[derive(Default)]
 struct SimulatedLock {
     owner: Option<usize>,

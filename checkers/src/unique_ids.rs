@@ -156,7 +156,7 @@ fn planted_bugs() -> Family {
     )
 }
 
-/// Bug: 0 an identifier is handed out again.
+/// Bug 0: an identifier is handed out again.
 #[derive(Default)]
 struct SimulatedIds {
     next: u64,

@@ -103,7 +103,7 @@ impl KeyTally {
         } else {
             (
                 Verdict::Valid,
-                format!("{operations} on {keys} have a legal order ({model})"),
+                format!("a legal order exists for {operations} on {keys} ({model})"),
             )
         };
         let mut result = CheckResult::new(name, verdict, summary);

@@ -138,7 +138,7 @@ pub struct CheckArgs {
     /// Runs (folder, id or "latest") or history files; - reads a history from stdin
     #[arg(required = true, value_name = "RUN|FILE")]
     pub targets: Vec<String>,
-    /// Run only this checker; required for history files of an unknown workload
+    /// Run only this checker; required for history files
     #[arg(long, value_name = "NAME")]
     pub checker: Option<String>,
     /// Model to check against, for checkers that have several

@@ -170,7 +170,7 @@ impl Runner {
                 (observation, ProbeOutcome::NotArmed)
             }
         };
-        drop(cue); // It may still be delaying an operation.
+        drop(cue); // Releases the operation, if the trigger holds one back.
         context.record_observation(&fault, observation).await;
         self.fired |= planned.entry().is_none() || probe == ProbeOutcome::Hit;
 

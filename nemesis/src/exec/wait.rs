@@ -48,7 +48,7 @@ pub struct OperationHold {
     _released: oneshot::Sender<()>,
 }
 
-/// The operation's half of a [`OperationHold`].
+/// The operation's half of an [`OperationHold`].
 #[derive(Debug)]
 pub struct HoldReceiver(oneshot::Receiver<()>);
 

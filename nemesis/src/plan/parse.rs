@@ -297,7 +297,7 @@ pub fn parse_target(kind: &'static Fault, text: &str) -> Result<Target, ParseErr
             .iter()
             .any(|target| target.to_string() == text)
     }) {
-        return Err(bad("only other faults can"));
+        return Err(bad("only other faults accept it"));
     }
     for (prefix, one_way) in [
         ("mute:", Target::Mute as fn(Selector) -> Target),

@@ -1,6 +1,6 @@
-//! SQL over dqlite's wire protocol, forevery system that embeds dqlite.
+//! SQL over dqlite's wire protocol, for every system that embeds dqlite.
 //!
-//! A system supplies a [`LeaderConnector`] to its leader, a workload its statements, and [`SqlClients`] turns errors into
+//! A system supplies a [`LeaderConnector`], a workload its statements, and [`SqlClients`] turns errors into
 //! outcomes.
 
 mod client;

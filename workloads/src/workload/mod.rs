@@ -132,7 +132,7 @@ pub struct Load {
     pub time_limit: Duration,
 }
 
-/// Time forevery thread to complete one final read.
+/// Time for every thread to complete one final read.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Applies the load's rate and time limit.

@@ -48,7 +48,7 @@ pub struct ReportInput<'a> {
     pub meta: &'a Meta,
     /// `plan.json`.
     pub plan: &'a Plan,
-    /// `ledger.jsonl`, folded.
+    /// `ledger.jsonl`, as one record for each fault.
     pub faults: &'a [FaultRecord],
     /// `history.jsonl`, paired.
     pub history: &'a History,

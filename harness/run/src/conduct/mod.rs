@@ -8,7 +8,7 @@
 //! 3. State is saved early: `meta.json` after each phase, the ledger before each fault.
 //! 4. Failures of the harness go to `meta.harness_failures` and never become a verdict about the system.
 //!
-//! Checking is separate: [`crate::check`] works from the run's folder alone, for new and stored runs alike.
+//! Checking is separate: [`crate::judge`] works from the run's folder alone, for new and stored runs alike.
 //!
 //! This file orders the phases; `form`, `load`, `finish` and `membership` implement them. `point` is the
 //! shorter sequence for one crash point of a sweep.
