@@ -50,12 +50,12 @@ pub trait LeaderConnector: Send + Sync {
 
 /// Creates the workload's tables and initial rows.
 pub async fn prepare(
-    way: &dyn LeaderConnector,
+    connector: &dyn LeaderConnector,
     nodes: &[Node],
     workload: &Arc<dyn Workload>,
 ) -> Result<(), String> {
     let node = nodes.first().ok_or("there is no node")?;
-    let mut leader = way
+    let mut leader = connector
         .to_leader(node, nodes, PREPARE_TIMEOUT)
         .await
         .map_err(|error| error.to_string())?;
@@ -77,16 +77,20 @@ pub async fn prepare(
 
 /// Makes SQL clients: thread `t` works on node `t % nodes`.
 pub struct SqlClients {
-    way: Arc<dyn LeaderConnector>,
+    connector: Arc<dyn LeaderConnector>,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
 }
 
 impl SqlClients {
     #[must_use]
-    pub fn new(way: Arc<dyn LeaderConnector>, nodes: &[Node], workload: Arc<dyn Workload>) -> Self {
+    pub fn new(
+        connector: Arc<dyn LeaderConnector>,
+        nodes: &[Node],
+        workload: Arc<dyn Workload>,
+    ) -> Self {
         Self {
-            way,
+            connector,
             nodes: nodes.into(),
             workload,
         }
@@ -109,7 +113,7 @@ impl Clients for SqlClients {
             message: "the lab has no nodes".to_owned(),
         })?;
         let mut client = SqlClient {
-            way: Arc::clone(&self.way),
+            connector: Arc::clone(&self.connector),
             node,
             nodes: Arc::clone(&self.nodes),
             workload: self.workload.clone(),
@@ -128,7 +132,7 @@ impl Clients for SqlClients {
 }
 
 struct SqlClient {
-    way: Arc<dyn LeaderConnector>,
+    connector: Arc<dyn LeaderConnector>,
     node: Node,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
@@ -184,7 +188,7 @@ impl SqlClient {
             .instant()
             .saturating_duration_since(tokio::time::Instant::now());
         let mut leader = self
-            .way
+            .connector
             .to_leader(&self.node, &self.nodes, left)
             .await
             .map_err(|error| OpError {
