@@ -9,7 +9,7 @@ use harness_core::{
     meta::FunctionEntry,
     seed::Seed,
     sweep::{CrashPoint, FailBy, OpEnd, PointResult, SweepFault, SweepOp, Victim},
-    verdict::Verdict,
+    verdict::{CheckResult, Verdict},
 };
 use harness_nemesis::{faults, plan::Schedule};
 use harness_workloads::{
@@ -201,10 +201,27 @@ async fn judged(run: LoadedRun) -> Result<(LoadedRun, Verdict, Vec<String>), Swe
             .filter(|result| result.verdict == Verdict::Invalid)
             .map(|result| result.checker.clone())
             .collect();
-        Ok((run, verdict.verdict, invalid))
+        let is_injected = run.faults.iter().any(|fault| fault.observed_ns.is_some());
+        let merged = point_verdict(&verdict.results, is_injected);
+        Ok((run, merged, invalid))
     });
     work.await
         .map_err(|error| SweepError::Panicked(error.to_string()))?
+}
+
+/// Merges the invariants' verdicts. A point whose fault was not injected cannot be valid.
+fn point_verdict(results: &[CheckResult], is_injected: bool) -> Verdict {
+    // These need the final probes of an ordinary run. A sweep tries its own repairs instead.
+    let lacks_probes = |result: &CheckResult| {
+        result.verdict == Verdict::Unknown
+            && matches!(
+                result.checker.as_str(),
+                "membership-progress" | "removed-is-out"
+            )
+    };
+    let judged = results.iter().filter(|result| !lacks_probes(result));
+    let missed = (!is_injected).then_some(Verdict::Unknown);
+    Verdict::merge(judged.map(|result| result.verdict).chain(missed))
 }
 
 /// A function's name for a folder: without the path of its package.
@@ -267,4 +284,28 @@ pub(super) async fn attempt(
         took_ms: ms(began.elapsed()),
         fresh_ms: ms(fresh),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_point_is_valid_without_the_final_probes() {
+        use super::{
+            CheckResult,
+            Verdict::{Invalid, Unknown, Valid},
+            point_verdict,
+        };
+        for (agreement, progress, is_injected, expected) in [
+            (Valid, Unknown, true, Valid),
+            (Valid, Unknown, false, Unknown),
+            (Unknown, Unknown, true, Unknown),
+            (Valid, Invalid, true, Invalid),
+        ] {
+            let results = [
+                CheckResult::new("three-source-agreement", agreement, String::new()),
+                CheckResult::new("membership-progress", progress, String::new()),
+            ];
+            assert_eq!(point_verdict(&results, is_injected), expected);
+        }
+    }
 }
