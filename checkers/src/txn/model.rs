@@ -16,7 +16,7 @@
 //!
 //! The [`PARTIAL`] models also forbid anomalies that the cycle search does not find. A finding refutes them,
 //! but they are proven only through a stronger, fully checked model. Read atomic and causal have their own
-//! decision procedures: [`super::sight`] on lists and [`super::commits`] on registers.
+//! decision procedures: [`super::visibility`] on lists and [`super::commits`] on registers.
 //!
 //! Session order counts only in the `strong-session-` models, so serializable implies causal, as in Cerone,
 //! Bernardi and Gotsman. The levels of [`super::weak`] include sessions, as in Biswas and Enea (OOPSLA 2019):
@@ -205,7 +205,7 @@ const ALIASES: [(&str, &str); 4] = [
     ),
 ];
 
-/// Visibility models, weak before strong. [`super::sight`] and [`super::commits`] decide them.
+/// Visibility models, weak before strong. [`super::visibility`] and [`super::commits`] decide them.
 const VISIBILITY_MODELS: [&str; 4] = [
     "read-atomic",
     "causal",

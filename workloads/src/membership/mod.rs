@@ -25,7 +25,7 @@ use harness_lab::capability::Membership;
 
 /// Error kinds for operations that the harness itself refuses.
 pub mod refusal {
-    /// The workload may not do it: see [`crate::workload::membership::Change`].
+    /// The workload may not do it: see [`crate::workload::membership::AllowedChange`].
     pub const NOT_ALLOWED: &str = "not-allowed";
     /// No certain member responded.
     pub const NO_MEMBER: &str = "no-member";

@@ -75,7 +75,7 @@ pub enum Request {
     },
     /// Calls `lstat`; ends with [`End::Stat`].
     Stat { path: String },
-    /// Connects; then [`super::Kind::Opened`] and data both ways; ends with [`End::Closed`].
+    /// Connects; then [`super::FrameKind::Opened`] and data both ways; ends with [`End::Closed`].
     Connect {
         target: ConnectTarget,
         timeout_ms: u64,
@@ -91,7 +91,7 @@ pub enum Request {
     Signal(SignalRequest),
     /// Reboots the node, which drops the connection. Ends with [`End::Failed`] on failure.
     Reboot,
-    /// Watches logs or files until the controller sends `Eof`; [`super::Kind::Opened`], then
+    /// Watches logs or files until the controller sends `Eof`; [`super::FrameKind::Opened`], then
     /// [`End::Watched`]. See [`super::watch`].
     Watch(WatchRequest),
 }

@@ -101,7 +101,7 @@ pub struct SweepHead {
     pub suite: String,
     pub op: SweepOp,
     /// How the join is made to fail; `None` for other operations. Absent in older files, which used
-    /// [`FailBy::NameClash`]: see [`Head::fails_by`].
+    /// [`FailBy::NameClash`]: see [`SweepHead::fails_by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
     pub victim: Victim,

@@ -31,7 +31,7 @@ pub fn member(id: u64, address: &str, of: Option<WireRole>) -> Member {
     }
 }
 
-/// See [`Reader::read`] for the order and labels.
+/// See [`FolderReader::read`] for the order and labels.
 pub(super) fn readings(folder: &Folder) -> Vec<StoreReading> {
     let all = folder.configurations();
     let covered = covered_index(folder);

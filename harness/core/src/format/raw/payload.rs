@@ -103,10 +103,10 @@ impl<'a> ValueText<'a> {
         }
     }
 
-    /// Validates like [`Text::value`], but builds no value for JSON.
+    /// Validates like [`ValueText::value`], but builds no value for JSON.
     ///
     /// # Errors
-    /// Those of [`Text::value`].
+    /// Those of [`ValueText::value`].
     pub fn check(&self) -> Result<(), FormatError> {
         let text = &self.bytes[self.start..self.end];
         match self.syntax {

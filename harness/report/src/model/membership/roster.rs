@@ -7,7 +7,7 @@ use crate::text;
 /// Longest name that is shown, in characters.
 const NAME_CHARS: usize = 40;
 
-/// A member: an index in [`Roster::members`].
+/// A member: an index in [`MemberNames::members`].
 pub type Id = roster::Id;
 
 /// A node of the lab, or a member that a view or an operation names.
