@@ -3,6 +3,7 @@
 //! Contract:
 //! - a machine is changed only after its owner's explicit consent, and only by adding what is ours:
 //!   the marker, the agent's folder, the table `inet harness`;
+//! - the one exception is the agent's binary, which is uploaded to read the marker;
 //! - `down` removes exactly that, and never the machine or what was on it before;
 //! - a machine that belongs to another lab is refused, consent or not;
 //! - a lab that never came up can be forgotten even if no machine answers.
