@@ -8,10 +8,20 @@ use harness_run::interpreter::CONCURRENCY_LIMIT;
 
 use crate::options::{CHECK_MEMORY_MIB, RunOptions, SystemOptions, default_system, hide_foreign};
 
+pub mod campaign;
 mod checkers;
+pub mod compare;
 mod errors;
+pub mod explain;
+pub mod export;
+pub mod issue;
 mod lab;
+pub mod prune;
+pub mod replay;
 mod run_help;
+pub mod scenario;
+pub mod serve;
+pub mod shrink;
 mod sweep;
 mod trace;
 
@@ -82,6 +92,26 @@ pub enum Command {
     List(ListArgs),
     /// Print the results of a stored run
     Show(ShowArgs),
+    /// List, show and run scenarios: known failures as files
+    Scenario(Box<scenario::ScenarioArgs>),
+    /// Run a stored run again, with its recorded faults
+    Replay(Box<replay::ReplayArgs>),
+    /// Reduce a failing run to a minimal scenario
+    Shrink(Box<shrink::ShrinkArgs>),
+    /// Run a matrix of configurations, and group the failures by signature
+    Campaign(Box<campaign::CampaignArgs>),
+    /// Show what differs between two runs
+    Compare(Box<compare::CompareArgs>),
+    /// Pack a run into an archive for a bug report
+    Export(Box<export::ExportArgs>),
+    /// Write the text of a bug report for a run
+    Issue(Box<issue::IssueArgs>),
+    /// Show all results in a browser, on loopback
+    Serve(Box<serve::ServeArgs>),
+    /// Remove old runs
+    Prune(Box<prune::PruneArgs>),
+    /// Explain an invariant, exit code, fault or anomaly
+    Explain(Box<explain::ExplainArgs>),
     /// Manage nodes and images
     Lab(LabArgs),
     /// List the faults and the syntax of --nemesis, or describe the named faults

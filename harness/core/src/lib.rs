@@ -43,6 +43,8 @@ mod named;
 #[cfg(feature = "model")]
 mod pieces;
 #[cfg(feature = "model")]
+pub mod rate;
+#[cfg(feature = "model")]
 pub mod seed;
 #[cfg(feature = "model")]
 pub mod suggest;

@@ -3,19 +3,29 @@
 mod bench;
 mod bench_checkers;
 mod bench_simultaneity;
+mod campaign;
 mod check;
+mod compare;
 mod completions;
 mod convert;
 mod doctor;
+mod explain;
+mod export;
 mod faults;
+mod issue;
 mod lab;
 mod list;
 mod points;
+mod prune;
+mod replay;
 mod report;
 mod requested_faults;
 mod results;
 mod run;
+mod scenario;
 mod selftest;
+mod serve;
+mod shrink;
 mod sweep;
 mod trace_op;
 
@@ -33,6 +43,16 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Report(args) => report::report(args),
         Command::List(args) => list::list(args),
         Command::Show(args) => list::show(args),
+        Command::Scenario(args) => scenario::scenario(*args),
+        Command::Replay(args) => replay::replay(*args),
+        Command::Shrink(args) => shrink::shrink(*args),
+        Command::Campaign(args) => campaign::campaign(*args),
+        Command::Compare(args) => compare::compare(*args),
+        Command::Export(args) => export::export(*args),
+        Command::Issue(args) => issue::issue(*args),
+        Command::Serve(args) => serve::serve(*args),
+        Command::Prune(args) => prune::prune(*args),
+        Command::Explain(args) => explain::explain(*args),
         Command::Lab(args) => lab::lab(args),
         Command::Faults(args) => faults::faults(&args),
         Command::Points(args) => points::points(args),

@@ -1,0 +1,4 @@
+//! Arguments of `harness campaign`.
+
+#[derive(clap::Args, Debug)]
+pub struct CampaignArgs {}

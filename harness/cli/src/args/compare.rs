@@ -1,0 +1,4 @@
+//! Arguments of `harness compare`.
+
+#[derive(clap::Args, Debug)]
+pub struct CompareArgs {}

@@ -1,0 +1,4 @@
+//! Arguments of `harness explain`.
+
+#[derive(clap::Args, Debug)]
+pub struct ExplainArgs {}

@@ -1,0 +1,4 @@
+//! Arguments of `harness export`.
+
+#[derive(clap::Args, Debug)]
+pub struct ExportArgs {}

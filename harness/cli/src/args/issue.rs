@@ -1,0 +1,4 @@
+//! Arguments of `harness issue`.
+
+#[derive(clap::Args, Debug)]
+pub struct IssueArgs {}

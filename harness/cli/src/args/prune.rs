@@ -1,0 +1,4 @@
+//! Arguments of `harness prune`.
+
+#[derive(clap::Args, Debug)]
+pub struct PruneArgs {}

@@ -1,0 +1,4 @@
+//! Arguments of `harness replay`.
+
+#[derive(clap::Args, Debug)]
+pub struct ReplayArgs {}

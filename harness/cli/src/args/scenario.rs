@@ -1,0 +1,4 @@
+//! Arguments of `harness scenario`.
+
+#[derive(clap::Args, Debug)]
+pub struct ScenarioArgs {}

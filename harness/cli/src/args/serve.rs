@@ -1,0 +1,4 @@
+//! Arguments of `harness serve`.
+
+#[derive(clap::Args, Debug)]
+pub struct ServeArgs {}

@@ -1,0 +1,4 @@
+//! Arguments of `harness shrink`.
+
+#[derive(clap::Args, Debug)]
+pub struct ShrinkArgs {}
