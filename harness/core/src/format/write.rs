@@ -38,7 +38,7 @@ const ABORTED: &str =
     "it failed with writes, which the format cannot represent (plume and dbcop can)";
 const INITIAL: &str =
     "it read the initial value, which the format cannot represent (plume and dbcop can)";
-const ZERO: &str = "it reads or writes 0, which stands for the initial value";
+const ZERO: &str = "it writes 0, which stands for the initial value";
 
 /// Appends a whole history in a format.
 ///
@@ -291,7 +291,7 @@ fn awdit(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
 
 fn plume(events: &[Event], into: &mut Vec<u8>) -> Result<(), Unrepresentable> {
     for (event, committed) in transactions(events)? {
-        let zero = |(_, _, value): (bool, u64, Option<u64>)| value == Some(0);
+        let zero = |(write, _, value): (bool, u64, Option<u64>)| write && value == Some(0);
         if steps(event, committed)?.into_iter().any(zero) {
             return unrepresentable(event, ZERO);
         }
@@ -474,7 +474,6 @@ mod tests {
                 NO_NUMBER,
             ),
             (Plume, ":txn", "[[:w 1 0]]", ":ok", "[[:w 1 0]]", 1, ZERO),
-            (Plume, ":txn", "[[:r 1 nil]]", ":ok", "[[:r 1 0]]", 1, ZERO),
         ] {
             let text = two(f, input, kind, output);
             let refused = Unrepresentable { index, detail };
@@ -488,5 +487,16 @@ mod tests {
             };
             assert_eq!(converted(&text, Format::Edn, to), Err(refused));
         }
+    }
+
+    #[test]
+    fn plume_takes_a_read_of_0_as_a_read_of_the_initial_value() {
+        let plume = |value| {
+            let text = format!(
+                "{{:process 0, :type :invoke, :f :txn, :value [[:r 1 nil]]}}\n{{:process 0, :type :ok, :f :txn, :value [[:r 1 {value}]]}}\n"
+            );
+            converted(&text, Format::Edn, Format::Plume).unwrap()
+        };
+        assert_eq!(plume("0"), plume("nil"));
     }
 }
