@@ -30,6 +30,8 @@ pub enum Type {
     /// True or false; the bare flag means true.
     Switch,
     Path(&'static str),
+    /// A [`Type::List`] of paths, whose flag can be repeated.
+    Paths(&'static str),
     /// A YAML file, read with [`Values::document`]. A run keeps a copy as `OPTION.yaml`, which its repeat
     /// line names.
     File,

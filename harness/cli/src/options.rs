@@ -174,7 +174,7 @@ fn configure_workload(
 
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
 fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
-    for name in ["lab", "suite"] {
+    for name in ["lab", "suite", "with-file"] {
         if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
             let message = "the simulated system has no lab, only --nodes; leave it out";
             return Err(OptionError::new(name, message));

@@ -14,7 +14,7 @@ use harness_core::{
     membership,
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
-use harness_lab::{Exec, Node, TransportError, remedy};
+use harness_lab::{Exec, Node, TransportError, image::OWN_BUILDS_FILE, remedy};
 use harness_nemesis::{fault::ExitAfterFault, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
@@ -117,7 +117,9 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
         }
         Err(error) => remarks.push(format!("clock of {}: {error}", node.name)),
     }
-    let script = "uname -r; cat /proc/sys/kernel/core_pattern; ulimit -c";
+    let script = format!(
+        "uname -r; cat /proc/sys/kernel/core_pattern; ulimit -c; cat {OWN_BUILDS_FILE} 2>/dev/null; true"
+    );
     match node
         .transport
         .exec(Exec::shell(script).timeout(COMMAND_TIMEOUT))
@@ -129,6 +131,10 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
             meta.kernel = lines.next().unwrap_or_default().to_owned();
             let pattern = lines.next().unwrap_or_default();
             let limit = lines.next().unwrap_or_default();
+            for (hash, name) in lines.filter_map(|line| line.split_once(' ')) {
+                meta.versions
+                    .insert(format!("own build {name}"), hash.to_owned());
+            }
             let lost = cores_lost(pattern, limit);
             meta.cores_visible = Some(lost.is_none());
             meta.cores_reason = lost.unwrap_or_default();

@@ -62,7 +62,7 @@ pub(super) fn run(rootfs: &Path, suite: Suite) -> Result<(), ImageError> {
     write(rootfs, "etc/ssh/harness_sshd_config", 0o644, &sshd)
 }
 
-fn write(rootfs: &Path, path: &str, mode: u32, text: &str) -> Result<(), ImageError> {
+pub(super) fn write(rootfs: &Path, path: &str, mode: u32, text: &str) -> Result<(), ImageError> {
     let path = rootfs.join(path);
     if let Some(folder) = path.parent() {
         make_folder(folder, 0o755)?;

@@ -15,6 +15,7 @@
 mod debootstrap;
 mod finish;
 mod go;
+mod own;
 mod recipe;
 pub(crate) mod software;
 
@@ -33,6 +34,7 @@ pub(crate) use self::debootstrap::{KEYRINGS, keyring, script};
 pub use self::{
     finish::INIT,
     go::GoProgram,
+    own::{OWN_BUILDS_FILE, OwnBuild, OwnBuildError},
     recipe::{MAX_EXTRA_PACKAGES, Recipe, RecipeError, Suite},
     software::{Catalog, Contents, RECIPE_VERSION, Software},
 };
@@ -54,6 +56,8 @@ const META: &str = "image.json";
 pub enum ImageError {
     #[error(transparent)]
     Recipe(#[from] RecipeError),
+    #[error(transparent)]
+    OwnBuild(#[from] OwnBuildError),
     /// The cache could not be read or written.
     #[error(transparent)]
     State(#[from] StateError),
@@ -257,12 +261,19 @@ impl ImageStore {
         state::remove_folder(&building)?;
         state::make_folder(&building, 0o755)?;
         let rootfs = building.join("rootfs");
-        if let Err(error) = fill(contents, options, &rootfs, progress) {
+        let filled = match recipe.own_builds() {
+            [] => fill(contents, options, &rootfs, progress),
+            builds => self
+                .build(&recipe.with_own_builds(Vec::new()), options, progress)
+                .and_then(|base| {
+                    progress(&BuildProgress::at(BuildPhase::Unpack, "own builds"));
+                    own::install(builds, &base.rootfs, &rootfs)
+                }),
+        };
+        if let Err(error) = filled {
             state::remove_folder(&building)?;
             return Err(error);
         }
-        progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
-        finish::run(&rootfs, recipe.suite())?;
         let meta = ImageMeta {
             format_version: state::STATE_FORMAT_VERSION,
             recipe: recipe.clone(),
@@ -345,7 +356,7 @@ impl ImageStore {
     }
 }
 
-/// Installs the packages and builds the programs.
+/// Installs the packages, builds the programs and cleans up.
 fn fill(
     contents: &Contents,
     options: &BuildOptions,
@@ -362,7 +373,8 @@ fn fill(
         progress(&BuildProgress::at(BuildPhase::Compile, program.name));
         program.build(&program.write_source(&rootfs)?, &rootfs)?;
     }
-    Ok(())
+    progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
+    finish::run(&rootfs, contents.recipe.suite())
 }
 
 /// Available space at a path, if known.

@@ -1,4 +1,4 @@
-//! The specification of an image: a suite, systems and extra packages. Stored in `lab.yaml` and the state.
+//! The specification of an image: a suite, systems, extra packages and own builds. Stored in the state.
 //!
 //! Names of packages are checked here, because they become arguments of a program run by root. Names of
 //! systems are checked against a catalog by [`Recipe::resolve`].
@@ -7,6 +7,8 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+
+use super::OwnBuild;
 
 pub const MAX_EXTRA_PACKAGES: usize = 200;
 
@@ -95,6 +97,7 @@ pub struct Recipe {
     suite: Suite,
     systems: BTreeSet<String>,
     extra: BTreeSet<String>,
+    own_builds: Vec<OwnBuild>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -105,6 +108,8 @@ struct RawRecipe {
     systems: BTreeSet<String>,
     #[serde(default)]
     packages: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    own_builds: Vec<OwnBuild>,
 }
 
 impl Recipe {
@@ -121,6 +126,7 @@ impl Recipe {
             suite,
             systems: systems.into_iter().collect(),
             extra: extra.into_iter().collect(),
+            own_builds: Vec::new(),
         };
         if recipe.extra.len() > MAX_EXTRA_PACKAGES {
             return Err(RecipeError::TooMany(recipe.extra.len()));
@@ -138,6 +144,7 @@ impl Recipe {
             suite: Suite::default(),
             systems: [system.to_owned()].into(),
             extra: BTreeSet::new(),
+            own_builds: Vec::new(),
         }
     }
 
@@ -169,6 +176,20 @@ impl Recipe {
         self.with_systems(others.cloned().chain([system.to_owned()]))
     }
 
+    /// The same with these builds in place of its own.
+    #[must_use]
+    pub fn with_own_builds(&self, own_builds: Vec<OwnBuild>) -> Self {
+        Self {
+            own_builds,
+            ..self.clone()
+        }
+    }
+
+    #[must_use]
+    pub fn own_builds(&self) -> &[OwnBuild] {
+        &self.own_builds
+    }
+
     #[must_use]
     pub fn suite(&self) -> Suite {
         self.suite
@@ -188,7 +209,7 @@ impl TryFrom<RawRecipe> for Recipe {
     type Error = RecipeError;
 
     fn try_from(raw: RawRecipe) -> Result<Self, RecipeError> {
-        Self::new(raw.suite, raw.systems, raw.packages)
+        Ok(Self::new(raw.suite, raw.systems, raw.packages)?.with_own_builds(raw.own_builds))
     }
 }
 
@@ -198,6 +219,7 @@ impl From<Recipe> for RawRecipe {
             suite: recipe.suite,
             systems: recipe.systems,
             packages: recipe.extra,
+            own_builds: recipe.own_builds,
         }
     }
 }
@@ -210,6 +232,9 @@ impl fmt::Display for Recipe {
         }
         for package in &self.extra {
             write!(f, "+{package}")?;
+        }
+        for build in &self.own_builds {
+            write!(f, "+{}#{:.8}", build.name(), build.sha256)?;
         }
         Ok(())
     }

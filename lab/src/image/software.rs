@@ -148,6 +148,9 @@ impl Contents {
             text.push_str(&format!("package {package}\n"));
         }
         text.extend(self.programs().map(GoProgram::canonical_text));
+        for build in self.recipe.own_builds() {
+            text.push_str(&format!("own {} {}\n", build.sha256, build.name()));
+        }
         Sha256::digest(text)
             .iter()
             .map(|byte| format!("{byte:02x}"))

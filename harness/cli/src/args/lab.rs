@@ -25,6 +25,14 @@ pub struct LabChoice {
     /// Debian suite of the built-in lab's nodes
     #[arg(long, env = "HARNESS_SUITE", value_name = "SUITE")]
     pub suite: Option<String>,
+    /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
+    #[arg(
+        long,
+        env = "HARNESS_WITH_FILE",
+        value_delimiter = ',',
+        value_name = "DEB-OR-FOLDER"
+    )]
+    pub with_file: Vec<PathBuf>,
 }
 
 #[derive(Subcommand, Debug)]
@@ -95,6 +103,14 @@ pub enum ImageCommand {
         /// Systems to install: a comma list of NAME or NAME@VERSION
         #[arg(long, value_delimiter = ',', default_value = default_system())]
         with: Vec<String>,
+        /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
+        #[arg(
+            long,
+            env = "HARNESS_WITH_FILE",
+            value_delimiter = ',',
+            value_name = "DEB-OR-FOLDER"
+        )]
+        with_file: Vec<PathBuf>,
         /// Debian mirror to use instead of debootstrap's default
         #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]
         mirror: Option<String>,

@@ -22,7 +22,17 @@ const GROUPS: [(&str, &[&str]); 5] = [
         ],
     ),
     ("Faults", &["nemesis", "interval", "agent-heals-after"]),
-    ("Lab", &["nodes", "lab", "suite", "down", "leave_running"]),
+    (
+        "Lab",
+        &[
+            "nodes",
+            "lab",
+            "suite",
+            "with-file",
+            "down",
+            "leave_running",
+        ],
+    ),
     (
         "Checking",
         &["recovery-timeout", "check-timeout", "check-memory"],

@@ -8,7 +8,7 @@ use std::{
 use harness_core::{exit::Exit, fault};
 use harness_lab::{
     Exec, ExitStatus, Node, TransportError,
-    image::{BuildOptions, ImageStore},
+    image::{BuildOptions, ImageError, ImageStore},
     lab::{self, Lab, UpAction, UpOptions},
     provider::{DownOutcome, LabError, LabPhase, LabSpec, NodeState, ProgressFn},
     state::{RunLock, StateFolder},
@@ -18,7 +18,7 @@ use harness_workloads::systems::catalog;
 mod choice;
 mod session;
 
-use choice::{recipe, spec_with_only};
+use choice::{own_builds, recipe, spec_with_only};
 pub use choice::{spec_to_inspect, spec_with};
 pub use session::{Afterwards, LabRequest, interruptible, with_lab};
 
@@ -105,6 +105,7 @@ pub fn failure(error: &LabError) -> Failure {
     match error {
         LabError::Different { .. }
         | LabError::NoLab
+        | LabError::Image(ImageError::OwnBuild(_))
         | LabError::Spec(_)
         | LabError::Subnet(_)
         | LabError::Collision { .. }
@@ -125,6 +126,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
         ImageCommand::Build {
             suite,
             with,
+            with_file,
             mirror,
         } => {
             if with.iter().all(String::is_empty) {
@@ -134,7 +136,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     names.join(", ")
                 )));
             }
-            let recipe = recipe(&suite, &with)?;
+            let recipe = recipe(&suite, &with)?.with_own_builds(own_builds(&with_file)?);
             elevate::require_root("building an image")?;
             let state = state()?;
             let bars = ProgressDisplay::new();
@@ -148,7 +150,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     },
                     &mut on_progress,
                 )
-                .map_err(|error| Failure::harness(chain(&error)));
+                .map_err(|error| failure(&error.into()));
             bars.clear();
             let built = built?;
             terminal::print(&format!(

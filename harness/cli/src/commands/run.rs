@@ -99,10 +99,15 @@ fn spec(config: &RunConfig, lanes: &[Lane]) -> Result<Option<LabSpec>, Failure> 
         }
         return Ok(None);
     }
+    let with_file = config.values.text("with-file").unwrap_or_default();
     let choice = LabChoice {
         lab: config.lab.clone(),
         nodes: config.nodes,
         suite: config.values.text("suite").map(str::to_owned),
+        with_file: with_file
+            .split_terminator(',')
+            .map(|path| path.trim().into())
+            .collect(),
     };
     lab::spec_with(&choice, config.configured.software).map(Some)
 }

@@ -83,6 +83,11 @@ pub const COMMON: &[OptionSpec] = &[
         Type::Text("SUITE"),
         "Debian suite of the built-in lab's nodes: bookworm, trixie or forky [default: bookworm, or the first that has the system]",
     ),
+    OptionSpec::new(
+        "with-file",
+        Type::Paths("DEB-OR-FOLDER"),
+        "Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable",
+    ),
     OptionSpec::new("results", Type::Path("DIR"), "Folder that contains runs/").default("results"),
     OptionSpec::new(
         "trace",

@@ -139,7 +139,7 @@ impl<'de> DeserializeSeed<'de> for TypedOptionValue {
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Self::Value, D::Error> {
         Ok(match self.0 {
             Type::Text(_) => from.deserialize_any(ScalarAsText)?.map(Value::from),
-            Type::List => from.deserialize_any(CommaListVisitor)?.map(Value::from),
+            Type::List | Type::Paths(_) => from.deserialize_any(CommaListVisitor)?.map(Value::from),
             Type::Count(_) => Option::<usize>::deserialize(from)?.map(Value::from),
             Type::Number(_) => Option::<f64>::deserialize(from)?.map(Value::from),
             Type::Switch => Option::<bool>::deserialize(from)?.map(Value::from),

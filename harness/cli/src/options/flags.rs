@@ -9,7 +9,7 @@ use clap::{
     parser::ValueSource,
 };
 use harness_workloads::{
-    options::{OptionOrigin, OptionSpec, Type, Values, variable},
+    options::{OptionOrigin, OptionSpec, Type, Values, unquoted, variable},
     systems, workload,
 };
 use serde_json::Value;
@@ -63,8 +63,9 @@ impl<const RUN: bool> FromArgMatches for Flags<RUN> {
                 _ => OptionOrigin::Flag,
             };
             // A command's own flag of the same name has another type, and is not the system's.
-            if let Ok(Some(value)) = matches.try_get_one::<Value>(option.name) {
-                values.add(option.name, value.clone(), origin);
+            if let Ok(Some(given)) = matches.try_get_many::<Value>(option.name) {
+                let join = |list, next| format!("{},{}", unquoted(&list), unquoted(&next)).into();
+                values.add(option.name, given.cloned().reduce(join), origin);
             }
         }
         Ok(Self(values))
@@ -96,6 +97,11 @@ fn flag(option: &OptionSpec) -> Arg {
         Type::Path(name) => flag
             .value_name(name)
             .value_parser(path)
+            .value_hint(clap::ValueHint::AnyPath),
+        Type::Paths(name) => flag
+            .value_name(name)
+            .value_parser(path)
+            .action(clap::ArgAction::Append)
             .value_hint(clap::ValueHint::AnyPath),
         Type::File => flag
             .value_name("FILE")

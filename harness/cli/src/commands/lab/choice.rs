@@ -1,9 +1,9 @@
 //! Selects the lab: from a file, the running one, or the built-in one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use harness_lab::{
-    image::{Recipe, Software, Suite},
+    image::{OwnBuild, Recipe, Software, Suite},
     inventory,
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec},
     state::StateFolder,
@@ -28,7 +28,15 @@ fn select_spec(
     }
     let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
     let up = match record {
-        Ok(Ok(Some(record))) if is_default_lab(&record) => Some(record.spec),
+        Ok(Ok(Some(mut record))) if is_default_lab(&record) => {
+            // One command's --with-file must not decide what the next command tests.
+            if record.on_demand
+                && let Some(image) = built_image(&mut record.spec)
+            {
+                *image = image.with_own_builds(Vec::new());
+            }
+            Some(record.spec)
+        }
         _ => None,
     };
     match up {
@@ -40,6 +48,20 @@ fn select_spec(
                 .unwrap_or(requested))
         }
     }
+}
+
+fn chosen_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
+    let mut spec = select_spec(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    if !choice.with_file.is_empty() {
+        let image = built_image(&mut spec).ok_or_else(|| Failure::usage("with-file: the harness does not build this lab's image; leave it out, and install your build on the machines"))?;
+        *image = image.with_own_builds(own_builds(&choice.with_file)?);
+    }
+    Ok(spec)
+}
+
+pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
+    let builds: Result<_, _> = paths.iter().map(|path| OwnBuild::read(path)).collect();
+    builds.map_err(|error| Failure::usage(format!("with-file: {}", chain(&error))))
 }
 
 /// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
@@ -76,7 +98,7 @@ fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
 
 /// The chosen lab, with this software added to the image if the harness builds one.
 pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
-    let mut spec = select_spec(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    let mut spec = chosen_spec(choice)?;
     if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
         if let Some(suite) = other_suite(choice, image, software) {
             // That suite may lack the other systems of the lab that is up.
@@ -98,7 +120,7 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
 
 /// The chosen lab with the systems of `--with`, and no others, in its image.
 pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
-    let mut spec = select_spec(choice.lab.as_deref(), choice.nodes, choice.suite.as_deref())?;
+    let mut spec = chosen_spec(choice)?;
     if with.is_empty() {
         return Ok(spec);
     }

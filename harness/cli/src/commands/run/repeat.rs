@@ -86,6 +86,16 @@ fn arguments(
         values.set("nodes", containers.nodes);
         values.set("suite", containers.image.suite().name());
     }
+    if let Some(recipe) = spec.and_then(LabSpec::recipe)
+        && !recipe.own_builds().is_empty()
+    {
+        let paths: Vec<_> = recipe
+            .own_builds()
+            .iter()
+            .map(|build| build.path.to_string_lossy())
+            .collect();
+        values.set("with-file", paths.join(","));
+    }
     let mut arguments = vec!["run".to_owned()];
     if had_file {
         // The file's values are in the line, and it may have changed since.
