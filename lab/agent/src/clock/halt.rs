@@ -25,6 +25,7 @@ const EVENT_STOP: i32 = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ThreadPosition {
+    pub thread: i32,
     /// Its stack pointer.
     pub stack: u64,
     /// Its next instruction.
@@ -124,7 +125,7 @@ impl Halted {
                 Err(_) if has_ended(*thread) => continue,
                 Err(error) => return Err(error),
             };
-            let position = parse_position(&text).ok_or_else(|| {
+            let position = parse_position(*thread, &text).ok_or_else(|| {
                 io::Error::other(format!(
                     "the kernel does not report the instruction pointer of thread {thread}"
                 ))
@@ -132,6 +133,16 @@ impl Halted {
             positions.push(position);
         }
         Ok(positions)
+    }
+
+    /// The signals that a thread blocks, as a bit set.
+    #[must_use]
+    pub fn blocked_signals(&self, thread: i32) -> Option<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/task/{thread}/status", self.pid)).ok()?;
+        let mask = status
+            .lines()
+            .find_map(|line| line.strip_prefix("SigBlk:"))?;
+        u64::from_str_radix(mask.trim(), 16).ok()
     }
 }
 
@@ -147,13 +158,14 @@ impl Drop for Halted {
 }
 
 /// `NUMBER ARGUMENTS STACK CODE` in a system call, `-1 STACK CODE` in the program.
-fn parse_position(text: &str) -> Option<ThreadPosition> {
+fn parse_position(thread: i32, text: &str) -> Option<ThreadPosition> {
     let words: Vec<&str> = text.split_ascii_whitespace().collect();
     let number = |word: &str| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok();
     let [.., stack, code] = words.as_slice() else {
         return None;
     };
     Some(ThreadPosition {
+        thread,
         stack: number(stack)?,
         code: number(code)?,
     })
@@ -194,11 +206,12 @@ mod tests {
     fn positions_are_parsed_inside_and_outside_system_calls() {
         let waiting = "7 0x7ffe 0x1 0xffffffff 0x0 0x0 0x0 0x7ffc1000 0x7f0a2000\n";
         let expected = Some(ThreadPosition {
+            thread: 1,
             stack: 0x7ffc_1000,
             code: 0x7f0a_2000,
         });
-        assert_eq!(parse_position(waiting), expected);
-        assert_eq!(parse_position("-1 0x7ffc1000 0x7f0a2000\n"), expected);
-        assert_eq!(parse_position("running\n"), None);
+        assert_eq!(parse_position(1, waiting), expected);
+        assert_eq!(parse_position(1, "-1 0x7ffc1000 0x7f0a2000\n"), expected);
+        assert_eq!(parse_position(1, "running\n"), None);
     }
 }

@@ -28,6 +28,9 @@ use crate::{node, process::ProcessStat};
 /// Timeout for all threads to leave the bytes to overwrite.
 const FREE_LIMIT: Duration = Duration::from_secs(10);
 const FREE_PAUSE: Duration = Duration::from_millis(2);
+/// After this long, signal frames that look stale are ignored. A running `SA_NODEFER` handler looks the same,
+/// and gets this time to return.
+const STALE_FRAME_WAIT: Duration = Duration::from_secs(1);
 /// Tolerance of a measured offset, on top of the time that reading the clocks takes.
 const NEAR_NS: i64 = 1_000;
 /// Readings per measurement, in case the real clock is stepped during one.
@@ -224,7 +227,7 @@ fn swap(
     patches: &[&Patch],
     forth: bool,
 ) -> io::Result<()> {
-    let give_up = Instant::now() + FREE_LIMIT;
+    let began = Instant::now();
     let areas: Vec<Range<u64>> = patches.iter().map(|patch| area(base, patch)).collect();
     loop {
         {
@@ -238,7 +241,8 @@ fn swap(
             if !is_alive(notes) {
                 return Err(io::Error::from_raw_os_error(libc::ESRCH));
             }
-            if !any_thread_in(&halted, memory, &areas)? {
+            let skip_stale = began.elapsed() >= STALE_FRAME_WAIT;
+            if !any_thread_in(&halted, memory, &areas, skip_stale)? {
                 for patch in patches {
                     let bytes = if forth { &patch.is } else { &patch.was };
                     memory
@@ -248,7 +252,7 @@ fn swap(
                 return Ok(());
             }
         }
-        if Instant::now() >= give_up {
+        if began.elapsed() >= FREE_LIMIT {
             return Err(io::Error::other(format!(
                 "a thread of process {} has been in its clock functions for {} s",
                 notes.pid,
@@ -269,10 +273,19 @@ fn area(base: u64, patch: &Patch) -> Range<u64> {
     }
 }
 
-fn any_thread_in(halted: &Halted, memory: &Memory, areas: &[Range<u64>]) -> io::Result<bool> {
+fn any_thread_in(
+    halted: &Halted,
+    memory: &Memory,
+    areas: &[Range<u64>],
+    skip_stale: bool,
+) -> io::Result<bool> {
     let positions = halted.positions()?;
     Ok(positions.iter().any(|position| {
-        within(position.code, areas) || has_signal_frame_into(&memory.stack(position.stack), areas)
+        let blocked = skip_stale
+            .then(|| halted.blocked_signals(position.thread))
+            .flatten();
+        within(position.code, areas)
+            || has_signal_frame_into(&memory.stack(position.stack), areas, blocked)
     }))
 }
 
@@ -280,12 +293,19 @@ fn within(address: u64, areas: &[Range<u64>]) -> bool {
     areas.iter().any(|area| area.contains(&address))
 }
 
-/// Whether the stack has a signal frame that returns into `areas`. A frame has RIP, RFLAGS and CS in a row.
-fn has_signal_frame_into(stack: &[u64], areas: &[Range<u64>]) -> bool {
-    stack.windows(3).any(|frame| {
-        let are_flags = frame[1] & !FLAGS == 0 && frame[1] & FLAG_ALWAYS != 0;
-        within(frame[0], areas) && are_flags && frame[2] & 0xffff == CODE_SEGMENT
-    })
+/// Whether the stack has a signal frame that returns into `areas`. A frame has RIP, RFLAGS and CS in a row,
+/// and three words later the signal mask to restore.
+///
+/// A frame stays in memory after its handler returns, and Go keeps signal stacks next to other stacks. A frame
+/// is stale if its mask is the thread's present one, `blocked`: a running handler blocks at least its signal.
+fn has_signal_frame_into(stack: &[u64], areas: &[Range<u64>], blocked: Option<u64>) -> bool {
+    stack
+        .windows(6)
+        .filter(|frame| Some(frame[5]) != blocked)
+        .any(|frame| {
+            let are_flags = frame[1] & !FLAGS == 0 && frame[1] & FLAG_ALWAYS != 0;
+            within(frame[0], areas) && are_flags && frame[2] & 0xffff == CODE_SEGMENT
+        })
 }
 
 #[cfg(test)]
@@ -306,14 +326,14 @@ mod tests {
     #[test]
     fn signal_frames_are_distinguished_from_other_stack_data() {
         let areas = [0x7000..0x7100, 0x9000..0x9004];
-        let frame = [0x7ffc_0000, 0x7042, 0x246, 0x002b_0000_0000_0033, 0];
-        assert!(has_signal_frame_into(&frame, &areas));
-        assert!(!has_signal_frame_into(
-            &[0x7042, 0x7043, 0x7044, 0x33],
-            &areas
-        ));
-        assert!(!has_signal_frame_into(&[0x7042, 0x244, 0x33], &areas));
-        assert!(!has_signal_frame_into(&[0x7100, 0x246, 0x33], &areas));
-        assert!(!has_signal_frame_into(&frame[..3], &areas));
+        let found = |stack: &[u64], blocked| has_signal_frame_into(stack, &areas, blocked);
+        let frame = [0x7ffc_0000, 0x7042, 0x246, 0x002b_0000_0000_0033, 0, 0, 0x4];
+        assert!(found(&frame, None));
+        assert!(found(&frame, Some(0x40_0004)), "its handler is running");
+        assert!(!found(&frame, Some(0x4)), "its handler has returned");
+        assert!(!found(&[0x7042, 0x7043, 0x7044, 0x33, 0, 0, 0], None));
+        assert!(!found(&[0x7042, 0x244, 0x33, 0, 0, 0], None));
+        assert!(!found(&[0x7100, 0x246, 0x33, 0, 0, 0], None));
+        assert!(!found(&frame[..3], None));
     }
 }
