@@ -27,6 +27,7 @@ pub mod membership;
 mod parallel;
 mod reach;
 pub mod registry;
+pub mod replicas;
 pub mod selftest;
 pub mod set_full;
 pub mod stats;
@@ -56,6 +57,7 @@ pub static CHECKERS: &[descriptor::CheckerInfo] = &[
     completeness::CHECKER,
     crashes::CHECKER,
     logs::CHECKER,
+    replicas::CHECKER,
     faults::CHECKER,
     membership::descriptor::CHECKER,
 ];

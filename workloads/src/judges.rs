@@ -3,6 +3,7 @@
 use harness_checkers::{
     membership,
     registry::{RegistryError, checker},
+    replicas,
 };
 use harness_core::{
     meta::Meta,
@@ -62,6 +63,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             ),
             ("logs", Value::Null),
         ]);
+    }
+    if !meta.replicas.is_empty() {
+        all.push((replicas::NAME, Value::Null));
     }
     all
 }

@@ -4,6 +4,7 @@ pub mod client;
 pub mod judges;
 pub mod membership;
 pub mod options;
+pub mod replicas;
 pub mod sql;
 pub mod systems;
 pub mod workload;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use crate::trigger::{FunctionEntry, Moment, OperationPhase, Trigger};
-use crate::{membership::known::KnownBehaviour, trigger::FaultStep};
+use crate::{membership::known::KnownBehaviour, replica::Replica, trigger::FaultStep};
 
 /// The version of `meta.json` and `plan.json`.
 pub const FORMAT_VERSION: u32 = 1;
@@ -167,6 +167,9 @@ pub struct Meta {
     #[serde(default)]
     pub image_hash: String,
     pub nodes: Vec<NodeMeta>,
+    /// Each node's copy of the database at the end of the run; empty if the system was not dumped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<Replica>,
     pub seed: u64,
     /// The requested load duration.
     pub time_limit_s: f64,

@@ -24,7 +24,9 @@ use harness_lab::{
 };
 use thiserror::Error;
 
-use crate::{client::Clients, options::OptionError, workload::Workload};
+use crate::{
+    client::Clients, options::OptionError, replicas::ReplicatedDatabase, workload::Workload,
+};
 
 mod cluster_yaml;
 pub(crate) mod data_layer;
@@ -151,6 +153,11 @@ pub trait System: Send + Sync {
 
     /// Saving and restoring a cluster, if supported.
     fn save_restore(&self) -> Option<Arc<dyn save_restore::SaveRestore>> {
+        None
+    }
+
+    /// Access to each node's copy of the workload's database, if supported.
+    fn replicas(&self) -> Option<Arc<dyn ReplicatedDatabase>> {
         None
     }
 

@@ -9,7 +9,7 @@ use harness_core::{
         BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, ThreadSet, each_thread, repeat,
     },
 };
-use harness_workloads::client::Clients;
+use harness_workloads::{client::Clients, replicas};
 use tokio::task::JoinSet;
 
 use super::{ActiveRun, ConductError, InterpreterCall};
@@ -128,6 +128,15 @@ impl ActiveRun<'_> {
             cancel: Cancel::new(),
         })
         .await
+    }
+
+    /// Digests each node's copy of the database. A point of a sweep is judged by its membership alone.
+    pub(super) async fn dump_replicas(&mut self) {
+        if let (Some(database), None) = (self.setting.system.replicas(), &self.setting.point) {
+            let nodes = self.setting.nodes.iter();
+            let names: Vec<String> = nodes.map(|node| node.name.to_string()).collect();
+            self.meta.replicas = replicas::collect(database, &names).await;
+        }
     }
 
     /// Kills the system's processes. The data is no longer needed, and a graceful stop of all nodes would

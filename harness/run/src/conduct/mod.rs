@@ -381,6 +381,7 @@ impl<'a> ActiveRun<'a> {
             .await
             .map_err(|error| ConductError::Panicked(error.to_string()))??;
         tracing::debug!(events = recorded.events, "the history is written");
+        self.dump_replicas().await;
         let ended_wall_ns = clock::wall_ns();
         if !self.setting.leave_running {
             self.end_system().await;

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;
 use super::{CoreDump, System, SystemError, SystemTiming, packages, raft_disk, storage::Storage};
-use crate::{client::Clients, sql, workload::Workload};
+use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
 mod descriptor;
 mod facts;
@@ -35,6 +35,7 @@ mod outcome;
 pub mod paths;
 mod process;
 mod query;
+mod replicas;
 mod roles;
 pub mod session;
 mod sources;
@@ -157,6 +158,10 @@ impl System for Dqlite {
 
     fn handles(&self) -> Capabilities {
         Capabilities::all(&Arc::new(self.clone()), paths::DB_PORT)
+    }
+
+    fn replicas(&self) -> Option<Arc<dyn ReplicatedDatabase>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn timing(&self) -> Option<SystemTiming> {

@@ -1,0 +1,150 @@
+//! Opens a dumped database with SQLite, checks its integrity and digests its tables.
+
+use std::{collections::BTreeMap, fs};
+
+use harness_core::replica::TableDigest;
+use rusqlite::{Connection, ErrorCode, types::ValueRef};
+use sha2::{Digest, Sha256};
+
+/// Holds the markers. Its rows are not compared.
+pub(super) const MARKER_TABLE: &str = "harness_markers";
+/// How many differing rows of a table, and how many findings of the integrity check, are stored.
+const EXAMPLE_LIMIT: usize = 3;
+/// How much of each end of a long row is stored.
+const ROW_END_CHARS: usize = 50;
+
+/// The files of a database. Both are empty if it does not exist.
+#[derive(Clone, Debug, Default)]
+pub struct Dump {
+    pub database: Vec<u8>,
+    pub wal: Vec<u8>,
+}
+
+/// Each distinct row as text, and how often it occurs.
+type Rows = BTreeMap<String, u64>;
+
+#[derive(Default)]
+pub(super) struct Contents {
+    /// The newest marker in the copy.
+    pub marker: Option<u64>,
+    pub corruption: Vec<String>,
+    pub tables: BTreeMap<String, Rows>,
+}
+
+impl Dump {
+    /// A damaged database is a result. An error is the controller's own, such as a full disk.
+    pub(super) fn read(&self) -> std::io::Result<Contents> {
+        // SQLite replays a write-ahead log only from a file.
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("dump");
+        fs::write(&path, &self.database)?;
+        fs::write(folder.path().join("dump-wal"), &self.wal)?;
+        let read = Connection::open(path).and_then(|connection| contents(&connection));
+        read.or_else(|error| match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => Ok(Contents {
+                corruption: vec![error.to_string()],
+                ..Contents::default()
+            }),
+            _ => Err(std::io::Error::other(error)),
+        })
+    }
+}
+
+fn contents(connection: &Connection) -> rusqlite::Result<Contents> {
+    connection.pragma_update(None, "synchronous", "OFF")?;
+    let mut contents = Contents::default();
+    let findings = texts(
+        connection,
+        &format!("PRAGMA integrity_check({EXAMPLE_LIMIT})"),
+    )?;
+    if findings != ["ok"] {
+        let lines = findings.iter().flat_map(|finding| finding.lines());
+        let lines = lines.filter(|line| !line.starts_with("*** in database"));
+        contents.corruption = lines.map(str::to_owned).collect();
+        return Ok(contents);
+    }
+    let schema = rows(connection, "SELECT name, sql FROM sqlite_schema")?;
+    contents.tables.insert("sqlite_schema".to_owned(), schema);
+    for name in texts(
+        connection,
+        "SELECT name FROM sqlite_schema WHERE type = 'table'",
+    )? {
+        if name == MARKER_TABLE {
+            let newest = format!("SELECT max(n) FROM {MARKER_TABLE}");
+            contents.marker = connection.query_row(&newest, [], |row| row.get(0))?;
+        } else {
+            let all = format!("SELECT * FROM \"{}\"", name.replace('"', "\"\""));
+            contents.tables.insert(name, rows(connection, &all)?);
+        }
+    }
+    Ok(contents)
+}
+
+fn texts(connection: &Connection, query: &str) -> rusqlite::Result<Vec<String>> {
+    let mut statement = connection.prepare(query)?;
+    statement.query_map([], |row| row.get(0))?.collect()
+}
+
+fn rows(connection: &Connection, query: &str) -> rusqlite::Result<Rows> {
+    let mut statement = connection.prepare(query)?;
+    let columns = statement.column_names().into_iter();
+    let columns: Vec<String> = columns.map(str::to_owned).collect();
+    let (mut rows, mut cursor) = (Rows::new(), statement.query([])?);
+    while let Some(row) = cursor.next()? {
+        let mut cells = Vec::new();
+        for (index, column) in columns.iter().enumerate() {
+            cells.push(format!("{column}={}", literal(row.get_ref(index)?)));
+        }
+        *rows.entry(format!("({})", cells.join(", "))).or_default() += 1;
+    }
+    Ok(rows)
+}
+
+/// ASCII text that differs for any two values or types.
+fn literal(value: ValueRef<'_>) -> String {
+    match value {
+        ValueRef::Null => "NULL".to_owned(),
+        ValueRef::Integer(number) => number.to_string(),
+        ValueRef::Real(number) => format!("{number:?}"),
+        ValueRef::Text(bytes) => format!("'{}'", bytes.escape_ascii()),
+        ValueRef::Blob(bytes) => format!("b'{}'", bytes.escape_ascii()),
+    }
+}
+
+/// Keeps both ends of a long row: the key comes first, and lists grow at the end.
+fn example(row: &str, count: u64) -> String {
+    let mut characters: Vec<char> = row.chars().collect();
+    if characters.len() > 2 * ROW_END_CHARS {
+        let middle = ROW_END_CHARS..characters.len() - ROW_END_CHARS;
+        characters.splice(middle, ['…']);
+    }
+    let row = String::from_iter(characters);
+    match count {
+        1 => row,
+        _ => format!("{row} {count} times"),
+    }
+}
+
+impl Contents {
+    /// Digests each table, with examples of the rows that one of `peers` lacks or has less often.
+    pub fn digests(&self, peers: &[&Self]) -> BTreeMap<String, TableDigest> {
+        let digest = |(name, rows): (&String, &Rows)| {
+            let mut hash = Sha256::new();
+            for (row, count) in rows {
+                hash.update(format!("{count} {row}\n"));
+            }
+            let differing = rows.iter().filter(|(row, count)| {
+                let mut tables = peers.iter().map(|peer| peer.tables.get(name));
+                tables.any(|table| table.and_then(|table| table.get(*row)) < Some(*count))
+            });
+            let examples = differing.take(EXAMPLE_LIMIT);
+            let table = TableDigest {
+                row_count: rows.values().sum(),
+                sha256: format!("{:x}", hash.finalize()),
+                differing_rows: examples.map(|(row, count)| example(row, *count)).collect(),
+            };
+            (name.clone(), table)
+        };
+        self.tables.iter().map(digest).collect()
+    }
+}
