@@ -8,6 +8,7 @@ mod heal;
 mod json;
 mod options;
 mod progress;
+mod signatures;
 mod terminal;
 mod variables;
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use harness_core::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
-use crate::model::Model;
+use crate::{model::Model, signature::Signature};
 
 /// The version of [`RunSummary`].
 pub const FORMAT_VERSION: u32 = 1;
@@ -45,6 +45,8 @@ pub struct RunSummary {
     pub operations: OperationCounts,
     pub faults: FaultCounts,
     pub checkers: Vec<CheckerSummary>,
+    #[serde(default)]
+    pub signatures: Vec<Signature>,
     /// Sentences, the worst first.
     pub what_happened: Vec<String>,
     /// Warnings about the run: simulation, interruption, dirty lab, harness failures.
@@ -123,6 +125,7 @@ impl RunSummary {
                         .collect(),
                 })
                 .collect(),
+            signatures: model.signatures.clone(),
             what_happened: model
                 .sentences
                 .iter()

@@ -25,6 +25,7 @@ use crate::{
 
 /// Lines about single checkers, at most.
 const CHECK_LINES: usize = 12;
+const SIGNATURE_LINES: usize = 5;
 /// The reason of an unknown in the line of numbers, in characters.
 const REASON_CHARS: usize = 64;
 /// Smaller widths are treated as this one.
@@ -108,6 +109,13 @@ pub fn render(model: &Model, style: Style) -> String {
         &mut out,
         &format!("  {}", operations(model, width.saturating_sub(2))),
     );
+    for signature in model.signatures.iter().take(SIGNATURE_LINES) {
+        let words = format!("signature {}  {}", signature.id, signature.words);
+        line(&mut out, &format!("  {}", text::clip(&words, width - 2)));
+    }
+    if let more @ 1.. = model.signatures.len().saturating_sub(SIGNATURE_LINES) {
+        line(&mut out, &format!("  … {more} more; --json has all"));
+    }
     if let Some(page) = &model.page {
         line(&mut out, &format!("  report   {page}"));
     }

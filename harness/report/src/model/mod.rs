@@ -31,7 +31,10 @@ use harness_core::{
     view::View,
 };
 
-use crate::text::Anchors;
+use crate::{
+    signature::{Signature, signatures},
+    text::Anchors,
+};
 
 /// A file of the run, for the list at the end of the page.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +95,8 @@ pub struct Model {
     /// Faults as planned and done.
     pub faults: fault::FaultTable,
     pub checks: Vec<check::CheckView>,
+    /// The distinct failures; empty unless the verdict is invalid.
+    pub signatures: Vec<Signature>,
     /// Membership over time and at the end, if the run has views.
     pub membership: Option<membership::MembershipView>,
     /// Operations with their own row and anchor: those in or near witnesses, and outliers.
@@ -148,6 +153,7 @@ impl Model {
             series,
             faults,
             checks,
+            signatures: signatures(input.meta, input.verdict, input.faults),
             membership,
             operations,
             nodes,

@@ -1,0 +1,225 @@
+//! Signatures: what makes two failures the same.
+//!
+//! Rules:
+//! - only invalid results have signatures, and each of their witnesses belongs to exactly one;
+//! - an id depends on system, checker, kind of witness, detail and crash point. It does not depend on node
+//!   names, times, seeds, versions or other faults. People store ids, so a change here is a breaking one;
+//! - a finding that another one explains is a symptom and gets no id (see `explains`). The rules for that
+//!   are narrow, because a known signature must not hide a new failure.
+//!
+//! Only the small files of a run are needed, so a thousand runs can be listed without their histories.
+
+mod detail;
+
+use harness_core::{
+    fault::FaultRecord,
+    membership::invariants::{Invariant, InvariantId},
+    meta::Meta,
+    verdict::{Verdict, VerdictFile, Witness},
+};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::text;
+
+/// Hexadecimal digits of an id.
+pub const ID_DIGITS: usize = 8;
+const WORDS_CHARS: usize = 240;
+/// Checkers that all notice when a cluster stops serving. The first that is invalid names the signature.
+const OUTAGE: [&str; 6] = [
+    "availability",
+    "progress-after-heal",
+    "restart-one-restores",
+    "membership-progress",
+    "stats",
+    "no-hang",
+];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Signature {
+    /// Equal for the same failure in any run: compare this, not the whole value.
+    pub id: String,
+    /// One line: `three-source-agreement: member left pending in database+truststore, at cluster.Join`.
+    pub words: String,
+    pub system: String,
+    /// The checker or invariant.
+    pub checker: String,
+    /// The kind of witness: an anomaly, a log pattern.
+    pub kind: String,
+    /// Where the member was left, the assertion, the log message, or the signal.
+    pub detail: Option<String>,
+    /// The function at which a fault interrupted the member's join or remove.
+    pub crash_point: Option<String>,
+    /// Other checkers that this failure made invalid in this run. Not part of the id.
+    pub symptoms: Vec<String>,
+}
+
+/// A witness, with the facts that signatures need.
+struct Finding<'a> {
+    checker: &'a str,
+    kind: &'a str,
+    witness: Option<&'a Witness>,
+    /// Set if the finding is about the sources that list one member.
+    member: Option<&'a str>,
+}
+
+/// The signatures of a run, in the order of its checkers. Empty unless a checker is invalid.
+#[must_use]
+pub fn signatures(meta: &Meta, verdict: &VerdictFile, faults: &[FaultRecord]) -> Vec<Signature> {
+    let witnessed = with_witnesses(meta, verdict, faults).into_iter();
+    witnessed.map(|(signature, _)| signature).collect()
+}
+
+/// The signatures of a run, each with its first witness.
+#[must_use]
+pub fn with_witnesses<'a>(
+    meta: &'a Meta,
+    verdict: &'a VerdictFile,
+    faults: &[FaultRecord],
+) -> Vec<(Signature, Option<&'a Witness>)> {
+    let findings = findings(meta, verdict);
+    let mut all: Vec<(Signature, Option<&Witness>)> = Vec::new();
+    for finding in &findings {
+        let causes = std::iter::successors(Some(finding), |effect| {
+            findings.iter().find(|cause| explains(cause, effect))
+        });
+        let root = causes.take(findings.len()).last().unwrap_or(finding);
+        let new = root.signature(meta, &findings, faults);
+        let at = all.iter().position(|(known, _)| known.id == new.id);
+        let at = at.unwrap_or_else(|| {
+            all.push((new, root.witness));
+            all.len() - 1
+        });
+        let symptoms = &mut all[at].0.symptoms;
+        if finding.checker != root.checker && !symptoms.iter().any(|name| name == finding.checker) {
+            symptoms.push(finding.checker.to_owned());
+        }
+    }
+    all
+}
+
+fn findings<'a>(meta: &'a Meta, verdict: &'a VerdictFile) -> Vec<Finding<'a>> {
+    let mut findings = Vec::new();
+    let results = verdict.results.iter();
+    for result in results.filter(|result| result.verdict == Verdict::Invalid) {
+        let checker = result.checker.as_str();
+        if result.witnesses.is_empty() {
+            findings.push(Finding {
+                checker,
+                kind: "invalid",
+                witness: None,
+                member: None,
+            });
+        }
+        findings.extend(result.witnesses.iter().map(|witness| Finding {
+            checker,
+            kind: &witness.kind,
+            witness: Some(witness),
+            member: listing_rank(checker).map(|_| detail::member(meta, witness)),
+        }));
+    }
+    findings
+}
+
+/// Orders the invariants about which sources list a member, the most general first.
+fn listing_rank(checker: &str) -> Option<usize> {
+    use InvariantId as Id;
+    let id = Invariant::named(checker)?.id;
+    [
+        Id::ThreeSourceAgreement,
+        Id::NoGhost,
+        Id::NoLost,
+        Id::NoPending,
+        Id::OkJoinDurable,
+        Id::FailJoinClean,
+        Id::InfoJoinAtomic,
+        Id::OkRemoveComplete,
+        Id::FailRemoveIntact,
+        Id::InfoRemoveAtomic,
+    ]
+    .iter()
+    .position(|other| *other == id)
+}
+
+/// Whether `effect` is a symptom of `cause`. The relation has no cycles.
+fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
+    let (Some(first), Some(second)) = (cause.witness, effect.witness) else {
+        return false;
+    };
+    let same_node = first.nodes.iter().any(|node| second.nodes.contains(node));
+    let outage = |finding: &Finding<'_>| {
+        let rank = OUTAGE.iter().position(|name| *name == finding.checker);
+        // This kind is about a member's leftovers, in a cluster that works.
+        rank.filter(|_| finding.kind != "way-out-refused")
+    };
+    if let Some(member) = cause.member {
+        return match effect.checker {
+            "convergence-time" => true,
+            "membership-progress" | "removed-is-out" => detail::mentions(&second.title, member),
+            "no-hang" => detail::mentions(
+                second.story.split(" on ").next().unwrap_or_default(),
+                member,
+            ),
+            other => {
+                effect.member == Some(member) && listing_rank(cause.checker) < listing_rank(other)
+            }
+        };
+    }
+    match (cause.checker, effect.checker) {
+        ("crashes", "crashes") => {
+            same_node && cause.kind != "core-dump" && effect.kind == "core-dump"
+        }
+        ("logs", "crashes") => detail::is_last_message(first, second),
+        ("logs", "logs") => {
+            effect.kind == "fatal-signal"
+                && cause.kind != effect.kind
+                && detail::is_last_message(first, second)
+        }
+        ("crashes", _) => same_node && outage(effect).is_some(),
+        ("leader-is-voter", other) => outage(effect).is_some() || other == "voter-target",
+        _ => outage(cause).is_some() && outage(cause) < outage(effect),
+    }
+}
+
+impl Finding<'_> {
+    fn signature(&self, meta: &Meta, all: &[Self], faults: &[FaultRecord]) -> Signature {
+        let detail = self.witness.and_then(|witness| match self.checker {
+            "logs" => detail::log_message(witness),
+            "crashes" => detail::process_end(witness),
+            _ if self.member.is_some() => {
+                let pending = |other: &Self| other.member == self.member && other.kind == "pending";
+                detail::leftovers(witness, all.iter().any(pending))
+            }
+            _ => None,
+        });
+        let about_member = self.witness.zip(self.member);
+        let crash_point =
+            about_member.and_then(|(witness, member)| detail::crash_point(witness, member, faults));
+        let parts = [
+            &meta.system,
+            self.checker,
+            self.kind,
+            detail.as_deref().unwrap_or_default(),
+            crash_point.unwrap_or_default(),
+        ];
+        let mut id = format!("{:x}", Sha256::digest(parts.join("\n")));
+        id.truncate(ID_DIGITS);
+        let at = crash_point.map(|function| format!(", at {function}"));
+        let words = format!(
+            "{}: {}{}",
+            self.checker,
+            detail.as_deref().unwrap_or(self.kind),
+            at.unwrap_or_default()
+        );
+        Signature {
+            id,
+            words: text::clip(&words, WORDS_CHARS),
+            system: meta.system.clone(),
+            checker: self.checker.to_owned(),
+            kind: self.kind.to_owned(),
+            detail,
+            crash_point: crash_point.map(str::to_owned),
+            symptoms: Vec::new(),
+        }
+    }
+}
