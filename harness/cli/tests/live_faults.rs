@@ -54,7 +54,7 @@ const LAYERED: [&str; 1] = ["--data-layer"];
 fn needs(fault: &str) -> &'static [&'static str] {
     match fault {
         "disk-full" | "slow-io" => &SMALL,
-        "io-error" | "lose-writes" => &LAYERED,
+        "io-error" | "lose-writes" | "stall-io" => &LAYERED,
         _ => &[],
     }
 }
@@ -97,6 +97,9 @@ fn effect(fault: &str) -> &'static str {
         }
         "io-error" => {
             "f=/srv/harness/dqlite/data/trial; : >$f; dd if=/dev/zero of=$f bs=4k count=1 conv=notrunc 2>&1 | grep -q 'Input/output error'; failed=$?; rm -f $f; exit $failed"
+        }
+        "stall-io" => {
+            "f=/srv/harness/dqlite/data/trial; timeout --foreground -s KILL 2 dd if=/dev/zero of=$f bs=4k count=1 2>/dev/null; ended=$?; rm -f $f; [ $ended = 137 ]"
         }
         "lose-writes" => {
             "read -r pid start </srv/harness/dqlite/pid; [ ! -e /proc/$pid ] && [ -s /var/lib/harness/faults/1/done ]"
@@ -286,7 +289,7 @@ fn every_fault_that_is_offered_is_seen_from_outside_and_healed() {
 ///
 /// The node runs the same scripts as `lab heal`. Only the controller's ledger waits for `lab heal`.
 #[cfg(feature = "full")]
-const SELF_HEALING: [(&str, &str, &str); 17] = [
+const SELF_HEALING: [(&str, &str, &str); 18] = [
     ("loss", "its table is removed", "nothing"),
     ("rate", "the queue is removed", "nothing"),
     ("slow", "the queue or relay is removed", "nothing"),
@@ -297,6 +300,7 @@ const SELF_HEALING: [(&str, &str, &str); 17] = [
     ("slow-io", "the file system is thawed", "nothing"),
     ("io-error", "nothing fails, and the system runs", "nothing"),
     ("lose-writes", "the system runs", "the loss of the writes"),
+    ("stall-io", "the held writes complete", "nothing"),
     ("fds", "the limit is as it was", "nothing"),
     ("memory", "the group is removed, the system runs", "nothing"),
     ("cpu", "the group is removed", "nothing"),

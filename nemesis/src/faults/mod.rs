@@ -22,6 +22,7 @@ pub mod reorder;
 pub mod restart;
 pub mod slow;
 pub mod slow_io;
+pub mod stall_io;
 pub mod stop;
 pub mod truncate;
 pub mod wipe;
@@ -50,6 +51,7 @@ pub static ALL: &[&Fault] = &[
     &slow_io::FAULT,
     &io_error::FAULT,
     &lose_writes::FAULT,
+    &stall_io::FAULT,
     &fds::FAULT,
     &memory::FAULT,
     &cpu::FAULT,

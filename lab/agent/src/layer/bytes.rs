@@ -144,6 +144,7 @@ impl Layer {
             return Err(Errno::ISDIR);
         };
         let synchronous = flags & OPEN_DSYNC != 0;
+        self.stall.wait(request.pid, || inode.name(&self.folder))?;
         self.gate.pass(IoKind::Write, inode.ours)?;
         if how & WRITE_KILL_SUIDGID != 0 {
             self.clear_setid_bits(request.node)?;

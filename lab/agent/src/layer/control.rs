@@ -4,7 +4,9 @@
 //! | --- | --- | --- |
 //! | `look` | nothing | `rule RULE`, `refused READS WRITES SYNCS`, `unsynced FILES`, `given-up TIMES` |
 //! | `refuse ERRNO KINDS PERCENT` | makes these kinds of I/O fail | nothing |
-//! | `pass` | clears the rule | as `look` |
+//! | `stall PATTERN` | holds back writes to files of such names | nothing |
+//! | `stalled` | nothing | `stalled SYSTEM TRIAL`: the writes that were held |
+//! | `pass` | clears the rule and the pattern | as `look` |
 //! | `lose` | rolls back unsynced changes | `lost NAME RESTORED TRUNCATED LENGTH` per file, then as `look` |
 //!
 //! `lose` first waits until no file is open for writing. Its numbers are bytes.
@@ -104,7 +106,13 @@ impl Layer {
                 self.gate.set(Some(rule));
                 Ok(String::new())
             }
+            ["stall", pattern] => {
+                self.stall.set(Some(pattern));
+                Ok(String::new())
+            }
+            ["stalled"] => Ok(self.stall.status()),
             ["pass"] => {
+                self.stall.set(None);
                 self.gate.set(None);
                 Ok(self.status())
             }
@@ -125,7 +133,7 @@ impl Layer {
                 }
                 Ok(reply + &self.status())
             }
-            _ => Err("the commands are look, refuse, pass and lose".to_owned()),
+            _ => Err("the commands are look, refuse, stall, stalled, pass and lose".to_owned()),
         }
     }
 

@@ -12,7 +12,7 @@
 //! for every I/O path. `LD_PRELOAD` misses `io_submit`, `O_DIRECT`, mapped files and Go's direct system
 //! calls. A BPF program on an LSM hook can refuse a read but cannot restore old data.
 //!
-//! - The layer is transparent until it gets a command ([`gate`], [`bytes`]). Writes reach the backing folder
+//! - The layer is transparent until it gets a command ([`gate`], [`stall`], [`bytes`]). Writes reach the backing folder
 //!   immediately, so the folder stays usable without the layer.
 //! - The process creates its own mount and exits when unmounted. The next mount removes a stale one.
 //! - Each request is answered once, and waits only for requests on the same file.
@@ -25,6 +25,7 @@ mod control;
 mod gate;
 mod mount;
 mod names;
+mod stall;
 mod table;
 mod undo;
 mod wire;
@@ -45,6 +46,7 @@ use rustix::{
 
 use self::{
     gate::Gate,
+    stall::Stall,
     table::{Handles, InodeTable},
     wire::{FuseOpcode, FuseReply, FuseRequest, REQUEST_BYTES, answer_head},
 };
@@ -61,6 +63,7 @@ struct Layer {
     /// The open `/dev/fuse`.
     channel: OwnedFd,
     gate: Gate,
+    stall: Stall,
     table: Mutex<InodeTable>,
     handles: Mutex<Handles>,
     /// How often a file's rollback data exceeded the memory limit, so that its changes count as durable.
@@ -73,6 +76,7 @@ impl Layer {
             folder,
             channel,
             gate: Gate::default(),
+            stall: Stall::default(),
             table: Mutex::new(InodeTable::new(root)?),
             handles: Mutex::default(),
             given_up: AtomicU64::new(0),

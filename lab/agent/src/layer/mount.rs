@@ -36,7 +36,7 @@ use crate::node::OWN_BINARY;
 const KIND: &str = "fuse.harness-layer";
 const DEVICE: &str = "/dev/fuse";
 /// How many requests are worked on at a time.
-const WORKERS: usize = 8;
+pub(super) const WORKERS: usize = 8;
 /// Timeout for a new layer to respond.
 const START_LIMIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(10);

@@ -136,6 +136,8 @@ pub struct FuseRequest<'a> {
     /// The caller's user id.
     pub uid: u32,
     pub gid: u32,
+    /// The calling thread.
+    pub pid: u32,
     rest: &'a [u8],
 }
 
@@ -149,6 +151,7 @@ impl<'a> FuseRequest<'a> {
             node: 0,
             uid: 0,
             gid: 0,
+            pid: 0,
             rest: head,
         };
         let len = head.u32().ok()? as usize;
@@ -157,6 +160,7 @@ impl<'a> FuseRequest<'a> {
         head.node = head.u64().ok()?;
         head.uid = head.u32().ok()?;
         head.gid = head.u32().ok()?;
+        head.pid = head.u32().ok()?;
         (len == bytes.len()).then_some(FuseRequest { rest, ..head })
     }
 

@@ -61,7 +61,7 @@ fn leads(names: &[String], folder: &[&str]) -> bool {
 }
 
 /// Matches one path component.
-fn matches_component(pattern: &str, name: &str) -> bool {
+pub(crate) fn matches_component(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<char>, Vec<char>) =
         (pattern.chars().collect(), name.chars().collect());
     let (mut at, mut to) = (0, 0);

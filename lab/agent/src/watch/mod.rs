@@ -4,7 +4,7 @@
 //! - A watch is added before its directory is read. A change in between is seen twice and counted once.
 //! - An overflow of the kernel's queue fails the stream, since the lost events are unknown.
 
-mod glob;
+pub(crate) mod glob;
 mod lines;
 mod tree;
 
