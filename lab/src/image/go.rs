@@ -11,6 +11,7 @@ use std::{
 
 use serde::Deserialize;
 
+use super::recipe::Suite;
 use crate::{
     host::{self, HostError},
     state::{self, StateError},
@@ -29,7 +30,7 @@ pub struct GoProgram {
     pub toolchain: &'static str,
     /// Build tags, separated by commas.
     pub tags: &'static str,
-    /// Names and contents, with `go.mod` and `go.sum`.
+    /// Names and contents, with `go.mod` and `go.sum`. `SUITE/NAME` is the file `NAME` of that suite only.
     pub files: &'static [(&'static str, &'static str)],
 }
 
@@ -104,11 +105,14 @@ impl GoProgram {
     }
 
     /// Writes the source to the image's `/usr/local/src`, and returns its folder.
-    pub(super) fn write_source(&self, rootfs: &Path) -> Result<PathBuf, StateError> {
+    pub(super) fn write_source(&self, rootfs: &Path, suite: Suite) -> Result<PathBuf, StateError> {
         let folder = rootfs.join("usr/local/src").join(self.name);
         state::make_folder(&folder, 0o755)?;
         for (name, contents) in self.files {
-            state::write_atomic(&folder.join(name), 0o644, contents.as_bytes())?;
+            let (only_in, name) = name.split_once('/').unwrap_or((suite.name(), name));
+            if only_in == suite.name() {
+                state::write_atomic(&folder.join(name), 0o644, contents.as_bytes())?;
+            }
         }
         Ok(folder)
     }

@@ -371,7 +371,10 @@ fn fill(
     let rootfs = fs::canonicalize(rootfs).map_err(StateError::io("cannot find", rootfs))?;
     for program in contents.programs() {
         progress(&BuildProgress::at(BuildPhase::Compile, program.name));
-        program.build(&program.write_source(&rootfs)?, &rootfs)?;
+        program.build(
+            &program.write_source(&rootfs, contents.recipe.suite())?,
+            &rootfs,
+        )?;
     }
     progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
     finish::run(&rootfs, contents.recipe.suite())

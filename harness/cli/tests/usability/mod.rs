@@ -117,7 +117,7 @@ fn bash_completes_systems_workloads_faults_and_runs() {
     let run = json(&folder, SHORT_RUN);
     std::fs::write(folder.path().join("large.edn"), "").unwrap();
     for (line, expected) in [
-        ("run --system dq", "dqlite"),
+        ("run --system dq", "dqlite dqlite@app"),
         ("run --workload=ban", "bank"),
         ("generate --workload cas", "cas-register"),
         ("run --nemesis kill,part", "kill,partition"),

@@ -7,9 +7,13 @@ use harness_lab::image::{Software, Suite};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Dqlite, DqliteOptions, facts};
+use super::{
+    Dqlite, DqliteOptions,
+    app::{self, AppOptions},
+    facts,
+};
 use crate::{
-    options::{OptionError, Values},
+    options::{OptionError, OptionSpec, Type, Values},
     systems::{
         Configured, Symptom, SystemDescriptor,
         storage::{self, Storage},
@@ -21,16 +25,29 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     name: "dqlite",
     description: "Debian's dqlite-demo, on go-dqlite",
     simulated: false,
-    options: &[storage::SIZE_OPTION, storage::LAYER_OPTION],
-    software: &[Software {
-        name: "dqlite",
-        packages: &[
-            (Suite::Bookworm, PACKAGES),
-            (Suite::Trixie, PACKAGES),
-            (Suite::Forky, PACKAGES),
-        ],
-        program: None,
-    }],
+    options: &[
+        storage::SIZE_OPTION,
+        storage::LAYER_OPTION,
+        SETTLE_OPTION,
+        app::VOTERS,
+        app::STAND_BYS,
+        app::THRESHOLD,
+        app::TRAILING,
+        app::ROLES_INTERVAL,
+        app::LATENCY,
+    ],
+    software: &[
+        Software {
+            name: "dqlite",
+            packages: &[
+                (Suite::Bookworm, PACKAGES),
+                (Suite::Trixie, PACKAGES),
+                (Suite::Forky, PACKAGES),
+            ],
+            program: None,
+        },
+        app::SOFTWARE,
+    ],
     join_failures: &[],
     workloads: workload::ALL,
     sample_interval_per_node: Duration::ZERO,
@@ -43,18 +60,29 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
 /// Holds `dqlite-demo` and the `dqlite` shell.
 const PACKAGES: &[&str] = &["go-dqlite"];
 
+const SETTLE_OPTION: OptionSpec = OptionSpec::new(
+    "settle",
+    Type::Text("TIME"),
+    "How long dqlite's sources may differ after a change or a fault [default: the roles interval and 15s]",
+);
+
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let storage = Storage::from_values(values)?;
     Ok(configured(DqliteOptions {
         trace: values.switch("trace"),
         data_size_bytes: storage.size_bytes,
         data_layer: storage.layer,
+        settle: values.time(SETTLE_OPTION.name)?,
+        app: AppOptions::from_values(values)?,
     }))
 }
 
 fn configured(options: DqliteOptions) -> Configured {
     Configured {
-        software: DESCRIPTOR.software.first(),
+        software: DESCRIPTOR
+            .software
+            .iter()
+            .find(|software| software.program.is_some() == options.app.is_some()),
         // Released runs have these keys at the top of `config`.
         stored: json!(options),
         make: Arc::new(move |nodes, _| Arc::new(Dqlite::new(nodes, options))),

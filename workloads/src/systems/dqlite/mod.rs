@@ -26,6 +26,7 @@ use self::origin::NodeOrigin;
 use super::{CoreDump, System, SystemError, SystemTiming, packages, raft_disk, storage::Storage};
 use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
+pub mod app;
 mod descriptor;
 mod facts;
 pub mod http;
@@ -65,6 +66,27 @@ pub struct DqliteOptions {
     /// A layer over each node's data folder, which can fail its reads and writes and lose what was not
     /// synced.
     pub data_layer: bool,
+    /// Replaces the settle time that follows from the roles period.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settle: Option<Duration>,
+    /// Set if the nodes run `dqlite-app` instead of `dqlite-demo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app: Option<app::AppOptions>,
+}
+
+impl DqliteOptions {
+    fn program(&self) -> &'static str {
+        self.app.map_or(paths::PROGRAM, |_| app::PROGRAM)
+    }
+
+    fn install_remedy(&self) -> &'static str {
+        self.app
+            .map_or("apt-get install go-dqlite", |_| app::INSTALL_REMEDY)
+    }
+
+    fn voters(&self) -> usize {
+        self.app.map_or(VOTER_TARGET, |app| app.voters)
+    }
 }
 
 /// dqlite on the nodes of a lab. Cheap to clone.
@@ -89,7 +111,7 @@ impl Dqlite {
     /// The program and its arguments, without `--join`: see [`origin::NodeOrigin`].
     fn arguments(&self, node: &Node) -> Vec<String> {
         [
-            paths::PROGRAM,
+            self.options.program(),
             "--api",
             &paths::api_address(node),
             "--db",
@@ -99,7 +121,9 @@ impl Dqlite {
             "--verbose",
         ]
         .map(str::to_owned)
-        .to_vec()
+        .into_iter()
+        .chain(self.options.app.iter().flat_map(app::AppOptions::arguments))
+        .collect()
     }
 
     fn environment(&self) -> Vec<(String, String)> {
@@ -165,18 +189,22 @@ impl System for Dqlite {
     }
 
     fn timing(&self) -> Option<SystemTiming> {
+        let period = self
+            .options
+            .app
+            .map_or(ROLES_PERIOD, |app| app.roles_interval);
         Some(SystemTiming {
-            settle: SETTLE,
-            max_voters: Some(VOTER_TARGET),
-            heartbeat: ROLES_PERIOD,
+            settle: self.options.settle.unwrap_or(period + ATTEMPT_TIMEOUT),
+            max_voters: Some(self.options.voters()),
+            heartbeat: period,
         })
     }
 
     fn needs(&self) -> Option<SystemNeeds> {
         Some(SystemNeeds {
             name: self.name().to_owned(),
-            programs: vec![paths::PROGRAM.to_owned()],
-            install: "apt-get install go-dqlite".to_owned(),
+            programs: vec![self.options.program().to_owned()],
+            install: self.options.install_remedy().to_owned(),
             ports: vec![paths::API_PORT, paths::DB_PORT],
             folder: paths::BASE.into(),
         })
@@ -185,10 +213,11 @@ impl System for Dqlite {
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
         let query = format!(
             "command -v {program} >/dev/null || exit 3; \
+             LC_ALL=C grep -aom1 '^dep.github.com/canonical/go-dqlite.*' \"$(command -v {program})\" | cut -f3 | sed 's/^v/go-dqlite /'; \
              dpkg-query -W -f '${{Package}} ${{Version}}\\n' go-dqlite dqlite-tools libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft0 libraft2 2>/dev/null; \
              dpkg -S \"$(command -v {program})\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; \
              ldd \"$(command -v {program})\" 2>/dev/null | sed -n 's/.*=> \\(.*lib\\(dqlite\\|raft\\)[^ ]*\\).*/\\1/p' | while read -r f; do dpkg -S \"$(readlink -f \"$f\")\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; done; true",
-            program = paths::PROGRAM
+            program = self.options.program()
         );
         let output = node
             .transport
@@ -198,8 +227,11 @@ impl System for Dqlite {
         if !output.status.success() {
             return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
-                program: paths::PROGRAM.to_owned(),
-                remedy: "apt-get install go-dqlite there; harness doctor --lab lab.yaml lists what each machine lacks".to_owned(),
+                program: self.options.program().to_owned(),
+                remedy: format!(
+                    "{} there; harness doctor --lab lab.yaml lists what each machine lacks",
+                    self.options.install_remedy()
+                ),
             });
         }
         Ok(packages(&output.stdout_text()))
@@ -220,7 +252,7 @@ impl System for Dqlite {
             self.start_and_wait(node, &origin, until).await?;
             origin = NodeOrigin::Join(vec![paths::db_address(&nodes[0])]);
         }
-        let wanted = VOTER_TARGET.min(nodes.len());
+        let wanted = self.options.voters().min(nodes.len());
         let mut last = String::from("no node was queried");
         while Instant::now() < until {
             match session::cluster(nodes).await {

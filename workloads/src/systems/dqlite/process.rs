@@ -140,7 +140,7 @@ impl Wipe for Dqlite {
 #[async_trait]
 impl Program for Dqlite {
     fn program(&self) -> PathBuf {
-        paths::PROGRAM.into()
+        self.options.program().into()
     }
 
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {

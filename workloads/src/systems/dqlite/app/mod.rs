@@ -1,0 +1,197 @@
+//! `dqlite@app`: the harness's own node on go-dqlite's `app` package, for settings that `dqlite-demo` lacks.
+//!
+//! Its source is in this folder. Each suite builds it with the go-dqlite release that the suite packages.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use harness_lab::image::{GoProgram, Software, Suite};
+use serde::{Deserialize, Serialize};
+
+use super::{ROLES_PERIOD, VOTER_TARGET};
+use crate::options::{OptionError, OptionSpec, Type, Values};
+
+const NAME: &str = "dqlite@app";
+pub(super) const PROGRAM: &str = "dqlite-app";
+pub(super) const INSTALL_REMEDY: &str =
+    "copy /usr/local/bin/dqlite-app from an image (harness lab image build --with dqlite@app)";
+
+macro_rules! sources {
+    ($($name:literal),*) => { &[$(($name, include_str!($name))),*] };
+}
+
+/// `--data-size` needs e2fsprogs.
+const PACKAGES: &[&str] = &["e2fsprogs", "libc6-dev", "libdqlite-dev", "libsqlite3-dev"];
+
+pub(super) const SOFTWARE: Software = Software {
+    name: NAME,
+    packages: &[
+        (
+            Suite::Bookworm,
+            &[
+                "e2fsprogs",
+                "libc6-dev",
+                "libdqlite-dev",
+                "libraft-dev",
+                "libsqlite3-dev",
+            ],
+        ),
+        (Suite::Trixie, PACKAGES),
+        (Suite::Forky, PACKAGES),
+    ],
+    program: Some(GoProgram {
+        name: PROGRAM,
+        toolchain: "go1.26.4",
+        tags: "libsqlite3",
+        files: sources!(
+            "main.go",
+            "bookworm/node.go",
+            "bookworm/go.mod",
+            "bookworm/go.sum",
+            "trixie/node.go",
+            "trixie/go.mod",
+            "trixie/go.sum",
+            "forky/node.go",
+            "forky/go.mod",
+            "forky/go.sum"
+        ),
+    }),
+};
+
+pub(super) const VOTERS: OptionSpec = OptionSpec::new(
+    "voters",
+    Type::Count("N"),
+    "dqlite@app: number of voters, odd and at least 3 [default: 3]",
+);
+pub(super) const STAND_BYS: OptionSpec = OptionSpec::new(
+    "stand-bys",
+    Type::Count("N"),
+    "dqlite@app: number of stand-bys [default: 3]",
+);
+pub(super) const THRESHOLD: OptionSpec = OptionSpec::new(
+    "snapshot-threshold",
+    Type::Count("N"),
+    "dqlite@app: log entries between two snapshots [default: 1024]",
+);
+pub(super) const TRAILING: OptionSpec = OptionSpec::new(
+    "snapshot-trailing",
+    Type::Count("N"),
+    "dqlite@app: log entries kept behind a snapshot, at least 4 and at least the threshold [default: 8192]",
+);
+pub(super) const ROLES_INTERVAL: OptionSpec = OptionSpec::new(
+    "roles-interval",
+    Type::Text("TIME"),
+    "dqlite@app: time between role adjustments and refreshes of cluster.yaml [default: 30s]",
+);
+pub(super) const LATENCY: OptionSpec = OptionSpec::new(
+    "network-latency",
+    Type::Text("TIME"),
+    "dqlite@app: the latency that raft assumes; its election timeout is 15 times this [default: an election timeout of 3s]",
+);
+
+const MEMBERS_MAX: usize = 99;
+const ENTRIES_MAX: usize = 1_000_000_000;
+/// dqlite refuses to start with fewer.
+const TRAILING_MIN: usize = 4;
+const TIMES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3600);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct AppOptions {
+    pub voters: usize,
+    pub stand_bys: usize,
+    pub snapshot_threshold: usize,
+    pub snapshot_trailing: usize,
+    pub roles_interval: Duration,
+    pub network_latency: Option<Duration>,
+}
+
+impl AppOptions {
+    /// `None` for `dqlite-demo`, which takes none of these options.
+    pub(super) fn from_values(values: &Values) -> Result<Option<Self>, OptionError> {
+        if values.text("system") != Some(NAME) {
+            let all = [
+                VOTERS,
+                STAND_BYS,
+                THRESHOLD,
+                TRAILING,
+                ROLES_INTERVAL,
+                LATENCY,
+            ];
+            return match all.iter().find(|option| values.get(option.name).is_some()) {
+                Some(option) => Err(OptionError::new(
+                    option.name,
+                    format!("dqlite-demo cannot set it; leave it out, or use --system {NAME}"),
+                )),
+                None => Ok(None),
+            };
+        }
+        let voters = count(
+            values,
+            VOTERS.name,
+            VOTER_TARGET,
+            VOTER_TARGET..=MEMBERS_MAX,
+        )?;
+        if voters & 1 == 0 {
+            let message = format!(
+                "go-dqlite needs an odd number; choose {} or {}",
+                voters - 1,
+                voters + 1
+            );
+            return Err(OptionError::new(VOTERS.name, message));
+        }
+        let snapshot_threshold = count(values, THRESHOLD.name, 1024, 1..=ENTRIES_MAX)?;
+        let snapshot_trailing = count(values, TRAILING.name, 8192, TRAILING_MIN..=ENTRIES_MAX)?;
+        if snapshot_trailing < snapshot_threshold {
+            let message = format!(
+                "{snapshot_trailing} is below the threshold of {snapshot_threshold}, which dqlite refuses; raise it, or lower snapshot-threshold"
+            );
+            return Err(OptionError::new(TRAILING.name, message));
+        }
+        Ok(Some(Self {
+            voters,
+            stand_bys: count(values, STAND_BYS.name, 3, 0..=MEMBERS_MAX)?,
+            snapshot_threshold,
+            snapshot_trailing,
+            roles_interval: time(values, ROLES_INTERVAL.name)?.unwrap_or(ROLES_PERIOD),
+            network_latency: time(values, LATENCY.name)?,
+        }))
+    }
+
+    pub(super) fn arguments(&self) -> [String; 6] {
+        let latency = self.network_latency.unwrap_or_default();
+        [
+            format!("--voters={}", self.voters),
+            format!("--stand-bys={}", self.stand_bys),
+            format!("--snapshot-threshold={}", self.snapshot_threshold),
+            format!("--snapshot-trailing={}", self.snapshot_trailing),
+            format!("--roles-interval={}ms", self.roles_interval.as_millis()),
+            format!("--network-latency={}ms", latency.as_millis()),
+        ]
+    }
+}
+
+fn count(
+    values: &Values,
+    name: &str,
+    default: usize,
+    range: RangeInclusive<usize>,
+) -> Result<usize, OptionError> {
+    let count = values.count(name).unwrap_or(default);
+    if range.contains(&count) {
+        return Ok(count);
+    }
+    let (least, most) = range.into_inner();
+    Err(OptionError::new(
+        name,
+        format!("{count} is out of range; choose {least} to {most}"),
+    ))
+}
+
+fn time(values: &Values, name: &str) -> Result<Option<Duration>, OptionError> {
+    match values.time(name)? {
+        Some(time) if !TIMES.contains(&time) => Err(OptionError::new(
+            name,
+            format!("{time:?} is out of range; choose 1ms to 1h"),
+        )),
+        time => Ok(time),
+    }
+}
