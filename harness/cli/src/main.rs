@@ -7,6 +7,7 @@ mod failure;
 mod heal;
 mod json;
 mod options;
+mod pool;
 mod progress;
 mod signatures;
 mod terminal;

@@ -13,7 +13,7 @@ use crate::{args::Cli, options::file::CONFIG_FILE};
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 9] = [
+const OTHERS: [&str; 10] = [
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
     "HARNESS_ELEVATED",
@@ -21,6 +21,7 @@ const OTHERS: [&str; 9] = [
     "HARNESS_IMAGES",
     "HARNESS_LOG",
     "HARNESS_PACKAGES",
+    "HARNESS_SLOT",
     "HARNESS_STATE",
     "HARNESS_STRESS_ROUNDS",
 ];

@@ -27,6 +27,7 @@ use crate::{
     elevate,
     failure::{Failure, chain},
     options::parse_time,
+    pool::slots,
     progress::ProgressDisplay,
     terminal,
 };
@@ -299,6 +300,11 @@ fn status(json: bool) -> Result<Exit, Failure> {
     let state = state()?;
     runtime_block(async {
         let status = lab::status(&state).await.map_err(|error| failure(&error))?;
+        if let count @ 1.. = slots::existing(&state).len() {
+            terminal::eprint(&format!(
+                "labs side by side (--jobs): {count}; harness lab down removes those of a killed command"
+            ));
+        }
         let open = open_faults(&state);
         let Some(status) = status else {
             if json {
@@ -420,6 +426,16 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
 fn down(forget: bool) -> Result<Exit, Failure> {
     elevate_to_change()?;
     let state = state()?;
+    let had_slots = !slots::existing(&state).is_empty();
+    if had_slots {
+        elevate::require_root("managing the labs' containers")?;
+        slots::remove_abandoned(&state, forget)?;
+        if let in_use @ 1.. = slots::existing(&state).len() {
+            terminal::eprint(&format!(
+                "left as they are: the labs of a command that is still running ({in_use})"
+            ));
+        }
+    }
     let lock = lock(&state, "lab down")?;
     let is_ssh =
         matches!(state.read_lab(), Ok(Some(record)) if matches!(record.spec, LabSpec::Ssh(_)));
@@ -436,7 +452,7 @@ fn down(forget: bool) -> Result<Exit, Failure> {
         for what in &gone.removed {
             terminal::eprint(&format!("removed {what}"));
         }
-        if gone == DownOutcome::default() {
+        if gone == DownOutcome::default() && !had_slots {
             terminal::eprint("nothing was up");
         }
         Ok(Exit::Valid)

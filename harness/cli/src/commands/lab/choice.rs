@@ -28,6 +28,8 @@ fn select_spec(
     }
     let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
     let up = match record {
+        // A command in a pool must not depend on what its slot ran before.
+        _ if crate::pool::slots::current().is_some() => None,
         Ok(Ok(Some(mut record))) if is_default_lab(&record) => {
             // One command's --with-file must not decide what the next command tests.
             if record.on_demand

@@ -14,7 +14,7 @@ use harness_run::{
 };
 
 use super::{bring_up, failure, lock, open_faults, runtime_block, state, take_down, up_options};
-use crate::{failure::Failure, terminal};
+use crate::{failure::Failure, pool::slots, terminal};
 
 /// The message for a signal, by its name and the level that it raised.
 type OnSignal = fn(&str, CancelLevel) -> &'static str;
@@ -44,6 +44,7 @@ pub fn interruptible(
     on_signal: OnSignal,
     work: impl AsyncFnOnce(&Cancel) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
+    slots::end_with_pool();
     runtime_block(async {
         let cancel = Cancel::new();
         let report = move |name, level| terminal::eprint(on_signal(name, level));
@@ -68,12 +69,14 @@ pub fn with_lab(
                 fault.label
             )));
         }
+        let spec = slots::relocated(request.spec)?;
         let options = UpOptions {
             on_demand: true,
+            recreate: slots::current().is_some(),
             ..up_options(request.inventory)
         };
         let up = tokio::select! {
-            up = bring_up(&state, &lock, request.spec, &options) => up?,
+            up = bring_up(&state, &lock, &spec, &options) => up?,
             () = cancel.reached(CancelLevel::Stop) => return Ok(Exit::Interrupted),
         };
         if request.afterwards == Afterwards::Keep {
