@@ -1,4 +1,5 @@
 //! In a Git checkout, sets `HARNESS_GIT_COMMIT` to the commit, with `-dirty` if there are changes.
+//! Lists the built-in scenarios, so that adding one is adding a file.
 
 use std::{path::Path, process::Command};
 
@@ -10,7 +11,32 @@ fn git(arguments: &[&str]) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
+fn list_scenarios() -> std::io::Result<()> {
+    const FOLDER: &str = "../../workloads/scenarios";
+    println!("cargo:rerun-if-changed={FOLDER}");
+    let mut entries = Vec::new();
+    for entry in std::fs::read_dir(FOLDER)? {
+        let file = entry?.file_name().to_string_lossy().into_owned();
+        if let Some(name) = file
+            .strip_suffix(".yaml")
+            .filter(|name| !name.starts_with('.'))
+        {
+            let path = format!("/{FOLDER}/{file}");
+            entries.push(format!(
+                "({name:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?})))"
+            ));
+        }
+    }
+    entries.sort();
+    let out = std::env::var_os("OUT_DIR").unwrap_or_default();
+    std::fs::write(
+        Path::new(&out).join("scenarios.rs"),
+        format!("&[{}]", entries.join(",\n")),
+    )
+}
+
 fn main() {
+    list_scenarios().expect("workloads/scenarios is readable");
     // The index is not watched, because `git status` rewrites it.
     for file in ["../../.git/HEAD", "../../.git/logs/HEAD"] {
         // Cargo treats a missing file as changed on every build.

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use harness_core::{
     event::OpError,
     membership::FailBy,
-    view::{RaftPosition, Reading, Source},
+    view::{RaftPosition, Reading, Role, Source},
 };
 use serde_json::Value;
 use thiserror::Error;
@@ -240,6 +240,16 @@ pub enum ChangeError {
     Indeterminate(OpError),
 }
 
+/// The kind of the error for a change that the system does not have.
+pub const NOT_OFFERED: &str = "not-offered";
+
+fn not_offered(what: &str) -> ChangeError {
+    ChangeError::Refused(OpError {
+        kind: NOT_OFFERED.to_owned(),
+        message: format!("this system offers no {what}"),
+    })
+}
+
 /// Permission for one node to join. The token is secret: histories record only its digest.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
@@ -301,7 +311,7 @@ pub trait Membership: Send + Sync {
     ) -> Result<(), ChangeError> {
         let _ = (via, deadline, obstacle);
         Err(ChangeError::Refused(OpError {
-            kind: "not-offered".to_owned(),
+            kind: NOT_OFFERED.to_owned(),
             message: format!(
                 "{} cannot be made to fail against {}: this system offers no join that fails",
                 member.name, other.name
@@ -317,6 +327,28 @@ pub trait Membership: Send + Sync {
         force: bool,
         deadline: Duration,
     ) -> Result<(), ChangeError>;
+
+    /// Sends raft's own removal to the leader that `via` names, without the hand-over and cleanup of
+    /// [`Membership::remove`]. The default sends nothing.
+    async fn remove_directly(
+        &self,
+        _via: &Node,
+        _member: &Node,
+        _deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        Err(not_offered("direct removal from raft"))
+    }
+
+    /// Asks the leader that `via` names to give `member` a role. The default sends nothing.
+    async fn assign(
+        &self,
+        _via: &Node,
+        _member: &Node,
+        _role: Role,
+        _deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        Err(not_offered("assignment of roles"))
+    }
 
     /// The full members that `via` lists, as node names. Entries that match no lab node are kept verbatim.
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError>;

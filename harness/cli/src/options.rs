@@ -19,6 +19,7 @@ use crate::failure::Failure;
 mod declared;
 pub mod file;
 mod flags;
+pub mod scenario;
 mod system;
 
 pub use declared::common_default;

@@ -24,6 +24,7 @@ pub mod memory;
 pub mod recorder;
 pub mod running;
 pub mod sampler;
+pub mod scenario;
 pub mod signals;
 pub mod stats;
 pub mod store;

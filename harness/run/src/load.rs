@@ -148,6 +148,13 @@ impl LoadedRun {
         })
     }
 
+    /// Reads the small files and the logs.
+    pub fn load_with_logs(folder: RunFolder) -> Result<Self, LoadError> {
+        let mut run = Self::load_without_history(folder)?;
+        run.logs = load_logs(&run.folder.path("logs"), &mut run.remarks);
+        Ok(run)
+    }
+
     /// Logs as checkers take them.
     #[must_use]
     pub fn log_texts(&self) -> Vec<LogText<'_>> {

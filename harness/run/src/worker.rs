@@ -180,7 +180,7 @@ impl Worker {
 }
 
 /// Waits until all holds are released, at most [`HOLD_LIMIT`].
-async fn wait_for(held: Vec<HoldReceiver>) {
+pub(crate) async fn wait_for(held: Vec<HoldReceiver>) {
     let released = async {
         for held in held {
             held.released().await;

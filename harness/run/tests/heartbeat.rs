@@ -282,6 +282,7 @@ impl Bench {
         options["recovery_timeout_ms"] = json!(500);
         let dies_when_read = dies_when_read.then(|| Arc::clone(&self.second));
         let setting = RunSetup {
+            script: Default::default(),
             system: Arc::new(OnMachines {
                 sim: Sim::new(Seed(1), None),
                 dies_when_read,

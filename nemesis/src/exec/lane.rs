@@ -15,7 +15,7 @@ use super::{
     context::{LaneContext, OpenFault},
     crash_point::{self, ProbeOutcome},
     live::Stage,
-    wait::{self, StepEvent, TriggerProgress, cancelled},
+    wait::{self, OperationHold, StepEvent, TriggerProgress, cancelled},
     watched::{self, WatchOutcome},
 };
 use crate::{
@@ -70,6 +70,8 @@ pub(super) struct Runner {
     /// Whether the trigger of any of its faults has fired.
     fired: bool,
     outcome: PlanOutcome,
+    /// Holds the caller of a fault on demand, as a trigger holds an operation.
+    pub caller: Option<OperationHold>,
 }
 
 /// How a lane continues after an attempt at a fault.
@@ -94,6 +96,7 @@ impl Runner {
             stopped: None,
             fired: false,
             outcome: PlanOutcome::default(),
+            caller: None,
         }
     }
 
@@ -215,7 +218,7 @@ impl Runner {
                 Some(phase) => {
                     TriggerProgress::at_phase(phase, self.context.listen(planned)?, cancel).await?
                 }
-                None => TriggerProgress::default(),
+                None => TriggerProgress::holding(self.caller.take()),
             };
             let Some(watch) = planned.watch() else {
                 return Some(cue);

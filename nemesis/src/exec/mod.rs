@@ -14,6 +14,7 @@ mod context;
 mod crash_point;
 mod lane;
 mod live;
+mod on_demand;
 pub mod replay;
 mod wait;
 mod watched;
@@ -32,8 +33,10 @@ pub use self::{
     context::Setup,
     lane::{ExecutedFault, PlanOutcome, Skipped},
     live::{ActiveFault, ActiveFaults, Stage},
+    on_demand::StartedFault,
     replay::{heal_everything, heal_ledger, purge},
     wait::{HoldReceiver, OperationHold, PhaseEvent, Phases},
+    watched::{cheap_locations, is_same_node},
 };
 pub use crate::{
     cluster::{
@@ -77,12 +80,26 @@ impl Drop for Executor {
 impl Executor {
     /// Checks that the schedule can be executed on these nodes, without injecting anything.
     pub fn prepare(setup: Setup, plan: &Schedule) -> BoxFuture<'_, Result<Self, PrepareError>> {
-        Box::pin(Self::prepare_plan(setup, plan))
+        Self::prepare_with(setup, plan, Vec::new())
     }
 
-    async fn prepare_plan(setup: Setup, plan: &Schedule) -> Result<Self, PrepareError> {
-        check(&setup, &plan.faults).await?;
-        let connections = match plan.faults.iter().any(|planned| planned.kind.needs.traffic) {
+    /// Also checks examples of the faults that [`Self::start`] will get.
+    pub fn prepare_with(
+        setup: Setup,
+        plan: &Schedule,
+        on_demand: Vec<Planned>,
+    ) -> BoxFuture<'_, Result<Self, PrepareError>> {
+        Box::pin(Self::prepare_plan(setup, plan, on_demand))
+    }
+
+    async fn prepare_plan(
+        setup: Setup,
+        plan: &Schedule,
+        on_demand: Vec<Planned>,
+    ) -> Result<Self, PrepareError> {
+        let all = [&plan.faults[..], &on_demand].concat();
+        check(&setup, &all).await?;
+        let connections = match all.iter().any(|planned| planned.kind.needs.traffic) {
             true => Connections::measure(&setup.nodes, setup.capabilities.peer_port).await,
             false => Connections::default(),
         };

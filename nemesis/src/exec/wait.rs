@@ -196,6 +196,13 @@ pub(super) struct TriggerProgress {
 }
 
 impl TriggerProgress {
+    pub fn holding(hold: Option<OperationHold>) -> Self {
+        Self {
+            hold,
+            ..Self::default()
+        }
+    }
+
     pub fn of(fired: FiredTrigger) -> Self {
         Self {
             fired: Some(fired),
@@ -257,7 +264,10 @@ pub(super) async fn cancelled(cancel: &mut watch::Receiver<bool>) {
     }
 }
 
-async fn next<T: Clone>(events: &mut broadcast::Receiver<T>, fits: impl Fn(&T) -> bool) -> T {
+pub(super) async fn next<T: Clone>(
+    events: &mut broadcast::Receiver<T>,
+    fits: impl Fn(&T) -> bool,
+) -> T {
     loop {
         match events.recv().await {
             Ok(event) if fits(&event) => return event,

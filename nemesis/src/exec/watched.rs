@@ -303,7 +303,7 @@ fn start_watching(
 }
 
 /// The locations to read a source from; costly ones only if there are no others.
-fn cheap_locations(stores: &[SourceStore], source: Source) -> Vec<SourceStore> {
+pub fn cheap_locations(stores: &[SourceStore], source: Source) -> Vec<SourceStore> {
     let of_source = stores.iter().filter(|store| store.source == source);
     let (cheap, costly): (Vec<SourceStore>, Vec<SourceStore>) = of_source
         .copied()
@@ -512,7 +512,7 @@ impl Poll for ViewPoll {
 }
 
 /// Whether an entry of a list means a node, by name or by address.
-fn is_same_node(listed: &Member, node: &Node) -> bool {
+pub fn is_same_node(listed: &Member, node: &Node) -> bool {
     let address = |text: &String| {
         let socket = text.parse::<SocketAddr>().map(|socket| socket.ip());
         socket.or_else(|_| text.parse::<IpAddr>()).ok()

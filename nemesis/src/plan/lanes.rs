@@ -200,6 +200,20 @@ impl<'de> Deserialize<'de> for RawStart {
 /// The first error, with its position.
 pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
     let raw: RawFile = document.parse()?;
+    lanes_of(document, &raw)
+}
+
+/// Like [`parse_lanes`], for a file that has other fields beside `lanes`.
+pub fn parse_embedded_lanes(document: Document) -> Result<LaneFile, YamlError> {
+    #[derive(Deserialize)]
+    struct Embedding {
+        lanes: Vec<RawLane>,
+    }
+    let Embedding { lanes } = document.parse()?;
+    lanes_of(document, &RawFile { lanes })
+}
+
+fn lanes_of(document: Document, raw: &RawFile) -> Result<LaneFile, YamlError> {
     let count = raw.lanes.len();
     if !(1..=MAX_LANES).contains(&count) {
         let reason = format!("there are {count}; write 1 to {MAX_LANES}");

@@ -62,7 +62,7 @@ pub(super) fn parse_phase(text: &str) -> Result<PhaseTrigger, String> {
 }
 
 /// One delay, or two with `..` between.
-pub(super) fn range_ms(text: &str) -> Result<(u64, u64), String> {
+pub fn range_ms(text: &str) -> Result<(u64, u64), String> {
     let (from, to) = text.split_once("..").unwrap_or((text, text));
     let (from_ms, to_ms) = (delay_ms(from)?, delay_ms(to)?);
     if from_ms > to_ms {

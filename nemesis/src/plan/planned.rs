@@ -5,7 +5,9 @@ use harness_core::{
     seed::Seed,
     trigger::{FaultStep, Watch},
 };
+use rand::{Rng, seq::SliceRandom};
 
+use super::{Lane, schedule::drawn_target};
 use crate::{
     fault::{Fault, options::FaultOptions},
     target::{Selector, Target},
@@ -98,6 +100,30 @@ impl Schedule {
 }
 
 impl Planned {
+    /// One fault outside any schedule, in a lab of `nodes` nodes. `id` is also the number of its lane.
+    #[must_use]
+    pub fn on_demand(seed: Seed, id: u32, lane: &Lane, on_ms: u64, nodes: usize) -> Self {
+        let stream = seed.stream(&format!("nemesis/on-demand/{id}"));
+        let mut draw = stream.draw(0);
+        let mut order: Vec<u32> = (0..).take(nodes).collect();
+        order.shuffle(&mut draw);
+        let trigger = lane.trigger.as_ref();
+        Self {
+            id,
+            lane: id,
+            kind: lane.kind,
+            options: lane.options.clone(),
+            target: drawn_target(&stream, lane, nodes, 0),
+            is_drawn: lane.target == Target::Random,
+            inject_ms: 0,
+            heal_ms: on_ms,
+            order,
+            trigger: trigger
+                .and_then(|trigger| trigger.with_delay(draw.random_range(trigger.delays_ms()))),
+            until: None,
+        }
+    }
+
     /// Its trigger, if that is a watch.
     pub(crate) fn watch(&self) -> Option<&Watch> {
         match &self.trigger {

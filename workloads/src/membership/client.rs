@@ -370,14 +370,18 @@ impl SharedClientState {
             }
         }
         let until = Instant::now() + self.parameters.change_timeout;
-        let via = self.responsive_member(|other| other != name).await?;
+        // A scenario's step may name the member to ask, and may ask for raft's own removal.
+        let via = match value["via"].as_str() {
+            Some(via) => self.node(via)?,
+            None => self.responsive_member(|other| other != name).await?.node,
+        };
         let before = self.group.begin_change(name);
         let left = until.saturating_duration_since(Instant::now());
-        let removed = self
-            .needs
-            .membership
-            .remove(&via.node, &node, remove.force, left)
-            .await;
+        let membership = &self.needs.membership;
+        let removed = match value["direct"] == true {
+            true => membership.remove_directly(&via, &node, left).await,
+            false => membership.remove(&via, &node, remove.force, left).await,
+        };
         match removed {
             Ok(()) => {
                 self.group.end_change(name, TrackedStatus::Out);

@@ -19,6 +19,8 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "concurrency",
             "op-timeout",
             "config",
+            "scenario",
+            "variant",
         ],
     ),
     ("Faults", &["nemesis", "interval", "agent-heals-after"]),

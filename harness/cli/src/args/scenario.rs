@@ -1,4 +1,107 @@
 //! Arguments of `harness scenario`.
 
-#[derive(clap::Args, Debug)]
-pub struct ScenarioArgs {}
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, value_parser};
+
+const EXAMPLES: &str = "\
+Examples:
+  harness scenario run lxd-join-ghost --suite trixie --repeat 5
+  harness scenario show lxd-join-ghost > mine.yaml && harness scenario run mine.yaml
+  harness scenario run lxd-324-remove-crash --with-file my-build/
+  harness scenario matrix --repeat 3
+
+Exit codes of run: 1 reproduced, 0 not reproduced in any try, 2 could not tell";
+
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub struct ScenarioArgs {
+    #[command(subcommand)]
+    pub command: ScenarioCommand,
+    /// Print results as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Subcommand, Debug)]
+pub enum ScenarioCommand {
+    /// List scenarios with their variants
+    List {
+        /// Names or files [default: all built-in scenarios]
+        #[arg(value_name = "NAME|FILE")]
+        scenarios: Vec<String>,
+    },
+    /// Validate a scenario and print its file
+    Show {
+        /// A built-in scenario or a file
+        #[arg(value_name = "NAME|FILE")]
+        scenario: String,
+    },
+    /// Try a scenario, and print how often it reproduced
+    #[command(after_help = EXAMPLES)]
+    Run(ScenarioRunArgs),
+    /// Print how often each scenario reproduced on each suite; with --repeat, run the missing tries first
+    Matrix(MatrixArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct ScenarioRunArgs {
+    /// A built-in scenario or a file; append :VARIANT for one of its variants
+    #[arg(value_name = "NAME|FILE")]
+    pub scenario: String,
+    /// Number of tries on each suite
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..=10_000))]
+    pub repeat: u32,
+    /// Seed of the first try; the others count up from it [default: the file's, else random]
+    #[arg(long)]
+    pub seed: Option<String>,
+    #[command(flatten)]
+    pub tries: TryArgs,
+    /// Options of `harness run` that override the file's; the matrix leaves such tries out
+    #[arg(last = true, value_name = "RUN-OPTIONS")]
+    pub overrides: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+pub struct MatrixArgs {
+    /// Names or files, each with all its variants unless :VARIANT follows [default: all built-in scenarios]
+    #[arg(value_name = "NAME|FILE")]
+    pub scenarios: Vec<String>,
+    /// Run what each cell lacks of N decided tries [default: run nothing]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000))]
+    pub repeat: Option<u32>,
+    #[command(flatten)]
+    pub tries: TryArgs,
+}
+
+#[derive(Args, Debug)]
+pub struct TryArgs {
+    /// Debian suites: a comma list of bookworm, trixie, forky [default: the scenario's; for the matrix, all]
+    #[arg(long, env = "HARNESS_SUITE", value_delimiter = ',')]
+    pub suite: Vec<String>,
+    /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
+    #[arg(
+        long,
+        env = "HARNESS_WITH_FILE",
+        value_delimiter = ',',
+        value_name = "DEB-OR-FOLDER"
+    )]
+    pub with_file: Vec<String>,
+    /// A lab.yaml that describes the nodes [default: the built-in containers]
+    #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
+    pub lab: Option<PathBuf>,
+    /// Number of tries at once, each in a lab of its own
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..=crate::pool::MAX_JOBS as i64))]
+    pub jobs: u8,
+    /// Folder that contains runs/
+    #[arg(
+        long,
+        env = "HARNESS_RESULTS",
+        value_name = "DIR",
+        default_value = "results"
+    )]
+    pub results: PathBuf,
+    /// Validate, print what would run, and exit
+    #[arg(long)]
+    pub dry_run: bool,
+}

@@ -30,14 +30,29 @@ impl RequestedFaults {
         let wrong = |error: &dyn std::error::Error| Failure::usage(format!("nemesis: {error}"));
         let document = Document::read(Path::new(path)).map_err(|error| wrong(&error))?;
         let file = plan::parse_lanes(document).map_err(|error| wrong(&error))?;
-        Ok(Self {
+        Ok(Self::of_file(file))
+    }
+
+    fn of_file(file: LaneFile) -> Self {
+        Self {
             lanes: file
                 .lanes()
                 .iter()
                 .map(|named| named.lane.clone())
                 .collect(),
             file: Some(file),
-        })
+        }
+    }
+
+    pub fn of_lanes(lanes: Vec<Lane>) -> Self {
+        Self { lanes, file: None }
+    }
+
+    /// The `lanes` of a scenario file.
+    pub fn of_scenario(document: &Document) -> Result<Self, Failure> {
+        let file = plan::lanes::parse_embedded_lanes(document.clone());
+        file.map(Self::of_file)
+            .map_err(|error| Failure::usage(error.to_string()))
     }
 
     /// The file of lanes, if one was named.

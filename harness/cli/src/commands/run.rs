@@ -15,6 +15,7 @@ use harness_run::{
     conduct::{self, RunSetup},
     heartbeat::HeartbeatTiming,
     live::LiveProgress,
+    scenario::script::Script,
     store::RunFolder,
 };
 use harness_workloads::{options::Values, systems::sim};
@@ -24,9 +25,11 @@ mod dry;
 mod end;
 mod offered;
 mod repeat;
+mod scenario;
 mod total;
 
 pub use repeat::relocated;
+pub use scenario::{PlannedTry, plan_try, suite_has_system};
 
 use end::RunEnd;
 
@@ -39,7 +42,7 @@ use crate::{
     args::{LabChoice, RunArgs},
     elevate,
     failure::{Failure, chain},
-    options::{RunConfig, file},
+    options::{self, RunConfig, file, scenario::NamedScenario},
     progress::{ProgressDisplay, watch_run},
     terminal,
     variables::misnamed_files,
@@ -55,18 +58,13 @@ struct RunCommand {
     had_file: bool,
     config: RunConfig,
     faults: RequestedFaults,
+    scenario: Option<NamedScenario>,
+    script: Script,
     spec: Option<LabSpec>,
 }
 
 pub fn run(args: RunArgs) -> Result<Exit, Failure> {
-    let usage = |error: YamlError| Failure::usage(error.to_string());
-    let mut values = args.options.0.clone();
-    let document = file::read(args.config.as_deref()).map_err(usage)?;
-    if let Some(document) = &document {
-        file::merge(&mut values, document).map_err(usage)?;
-    }
-    let (session, seed, plan) = RunCommand::prepare(args, values.clone(), document.is_some())
-        .map_err(|failure| file::with_origin(&values, failure))?;
+    let (session, seed, plan) = RunCommand::read(args)?;
     if session.args.dry_run {
         session.print_configuration_sources();
         return Ok(session.dry_run(seed, &plan.to_plan()));
@@ -119,18 +117,44 @@ fn fresh_seed() -> Seed {
 }
 
 impl RunCommand {
+    /// Merges flags, variables, the scenario and `harness.yaml`, in this order of precedence.
+    fn read(args: RunArgs) -> Result<(Self, Seed, Schedule), Failure> {
+        let usage = |error: YamlError| Failure::usage(error.to_string());
+        let document = file::read(args.config.as_deref()).map_err(usage)?;
+        let with_file = |mut values: Values| match &document {
+            Some(document) => file::merge(&mut values, document)
+                .map(|()| values)
+                .map_err(usage),
+            None => Ok(values),
+        };
+        let mut values = args.options.0.clone();
+        let configured = with_file(values.clone())?;
+        let scenario = options::scenario::merge(&mut values, &configured)?;
+        let values = with_file(values)?;
+        Self::prepare(args, values.clone(), document.is_some(), scenario)
+            .map_err(|failure| file::with_origin(&values, failure))
+    }
+
     /// Validates the configuration before anything is changed and before sudo is called.
     fn prepare(
         args: RunArgs,
         values: Values,
         had_file: bool,
+        scenario: Option<NamedScenario>,
     ) -> Result<(Self, Seed, Schedule), Failure> {
         let config = RunConfig::new(values)?;
-        let faults = RequestedFaults::read(&config.nemesis)?;
+        let faults = match scenario.as_ref().map(|named| &named.scenario) {
+            Some(scenario) if config.nemesis == "none" && !scenario.file.lanes.is_empty() => {
+                RequestedFaults::of_scenario(&scenario.document)?
+            }
+            _ => RequestedFaults::read(&config.nemesis)?,
+        };
         faults.check_workload(&*config.workload)?;
         let spec = spec(&config, &faults.lanes)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
-        let session = Self {
+        let mut session = Self {
+            scenario,
+            script: Script::default(),
             args,
             had_file,
             config,
@@ -139,6 +163,7 @@ impl RunCommand {
         };
         let names = session.node_names();
         session.config.check_nodes(&names, session.spec.as_ref())?;
+        session.script = session.compile_steps()?;
         let plan = session.plan(seed, &names)?;
         Ok((session, seed, plan))
     }
@@ -244,7 +269,7 @@ impl RunCommand {
         };
         let plan = self.plan(seed, &self.node_names())?;
         let system = (self.config.configured.make)(&nodes, seed);
-        let nemesis = self.faults.kinds();
+        let nemesis = self.all_faults().kinds();
         let kind = format!(
             "{}-{}-{}",
             self.config.system.name,
@@ -273,6 +298,7 @@ impl RunCommand {
             agent_heals_after: self.config.agent_heals_after,
             pace: HeartbeatTiming::default(),
             workload: self.config.workload.clone(),
+            script: self.script.clone(),
             plan,
             seed,
             concurrency: self.config.concurrency.clients(nodes.len()),
@@ -300,6 +326,9 @@ impl RunCommand {
             Err(error) => self.failed(&error, &folder, seed, &bars).await,
         };
         bars.clear();
+        if ended.is_ok() && !self.args.json {
+            self.print_try(&folder);
+        }
         // Under sudo, give the files to the invoking user.
         if let Err(error) = folder.hand_over() {
             terminal::eprint(&format!("harness: {}", chain(&error)));

@@ -23,6 +23,12 @@ pub const COMMON: &[OptionSpec] = &[
     )
     .default("none"),
     OptionSpec::new(
+        "scenario",
+        Type::Path("NAME|FILE"),
+        "Take options, lanes and steps from a scenario; see `harness scenario`",
+    ),
+    OptionSpec::new("variant", Type::Text("NAME"), "Variant of the scenario"),
+    OptionSpec::new(
         "nodes",
         Type::Count("N"),
         "Number of nodes in the built-in lab [default: as running, else 5]",

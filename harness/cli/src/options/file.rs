@@ -48,14 +48,15 @@ pub fn applied(values: &Values) -> Option<String> {
     let mut parts = Vec::new();
     for (name, origin) in values.origins() {
         match origin {
-            OptionOrigin::File(file, at) => keys.push((at.line, name, file)),
+            OptionOrigin::File(file, at) => keys.push((file, at.line, name)),
             OptionOrigin::Variable => parts.push(variable(name)),
             OptionOrigin::Flag | OptionOrigin::Implied(_) => {}
         }
     }
     keys.sort_unstable();
-    if let Some((_, _, file)) = keys.first() {
-        let names: Vec<&str> = keys.iter().map(|(_, name, _)| *name).collect();
+    for keys in keys.chunk_by(|a, b| a.0 == b.0) {
+        let file = keys[0].0;
+        let names: Vec<&str> = keys.iter().map(|(_, _, name)| *name).collect();
         parts.insert(0, format!("{} ({})", file.display(), names.join(", ")));
     }
     (!parts.is_empty()).then(|| parts.join(", "))
@@ -76,7 +77,7 @@ pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
 }
 
 /// The keys of the file that have a value.
-struct ConfigEntries(Vec<(&'static str, Value)>);
+pub(super) struct ConfigEntries(pub Vec<(&'static str, Value)>);
 
 impl<'de> Deserialize<'de> for ConfigEntries {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

@@ -28,7 +28,11 @@ impl ActiveRun<'_> {
             .setting
             .folder
             .ledger(self.setting.active_ledger.as_deref(), &self.meta.config)?;
-        if self.setting.plan.faults.is_empty() {
+        let of_steps = self
+            .setting
+            .script
+            .example_faults(self.setting.seed, self.setting.nodes.len());
+        if self.setting.plan.faults.is_empty() && of_steps.is_empty() {
             return Ok(());
         }
         let setup = Setup {
@@ -48,7 +52,7 @@ impl ActiveRun<'_> {
                 lease: self.setting.agent_heals_after,
             }),
         };
-        let executor = Arc::new(Executor::prepare(setup, &self.setting.plan).await?);
+        let executor = Arc::new(Executor::prepare_with(setup, &self.setting.plan, of_steps).await?);
         self.live.show_faults(executor.live());
         if let Some(heartbeat) = &self.heartbeat {
             heartbeat.explain_by(executor.live());
@@ -88,7 +92,8 @@ impl ActiveRun<'_> {
 
     /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        self.begin_phase("load", Some(self.setting.time_limit))?;
+        let is_timed = self.setting.script.steps.is_empty();
+        self.begin_phase("load", is_timed.then_some(self.setting.time_limit))?;
         let (load_ended, faults_end) = watch::channel(false);
         let faults = self
             .executor
@@ -99,16 +104,18 @@ impl ActiveRun<'_> {
         }
         let watching = self.watch_leader();
         let (clients, deadlines) = (self.clients(), self.deadlines());
-        let loaded = self
-            .interpret(InterpreterCall {
-                generator: self.setting.workload.load(&self.load_parameters()),
-                clients,
-                concurrency: self.setting.concurrency,
-                deadlines,
-                recorder: recorder.clone(),
-                cancel: self.cancel.clone(),
-            })
-            .await;
+        let call = InterpreterCall {
+            generator: self.setting.workload.load(&self.load_parameters()),
+            clients,
+            concurrency: self.setting.concurrency,
+            deadlines,
+            recorder: recorder.clone(),
+            cancel: self.cancel.clone(),
+        };
+        let loaded = match is_timed {
+            true => self.interpret(call).await,
+            false => self.load_with_steps(call, recorder).await,
+        };
         // Heal active faults now, even if the load failed.
         load_ended.send_replace(true);
         if let Some(faults) = faults {

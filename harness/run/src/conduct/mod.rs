@@ -49,6 +49,7 @@ use crate::{
     live::LiveProgress,
     recorder::{RecordError, Recorder},
     sampler::{SampleError, Sampler},
+    scenario::{file::FinalPhase, script::Script},
     stats::Stats,
     store::{RunFolder, StoreError},
 };
@@ -58,6 +59,7 @@ mod form;
 mod load;
 mod membership;
 mod point;
+mod steps;
 
 pub use point::{PointSetup, SettleOutcome};
 
@@ -73,6 +75,8 @@ pub struct RunSetup {
     pub nodes: Vec<Node>,
     pub workload: Arc<dyn Workload>,
     pub plan: Schedule,
+    /// A scenario's steps, and the phases that it skips.
+    pub script: Script,
     pub seed: Seed,
     /// Number of client threads.
     pub concurrency: usize,
@@ -362,11 +366,23 @@ impl<'a> ActiveRun<'a> {
     async fn run_full(&mut self) -> Result<HealReport, ConductError> {
         self.form().await?;
         let (recorder, heal) = self.load_and_heal().await?;
-        self.recover(&recorder).await?;
-        self.settle().await?;
-        self.probe(&recorder).await?;
-        self.final_reads(&recorder).await?;
-        self.settle().await?;
+        let skipped = self.setting.script.skip.clone();
+        let has = |phase| !skipped.contains(&phase);
+        if has(FinalPhase::Recover) {
+            self.recover(&recorder).await?;
+        }
+        if has(FinalPhase::Settle) {
+            self.settle().await?;
+        }
+        if has(FinalPhase::Probes) {
+            self.probe(&recorder).await?;
+        }
+        if has(FinalPhase::FinalReads) {
+            self.final_reads(&recorder).await?;
+        }
+        if has(FinalPhase::Probes) && has(FinalPhase::Settle) {
+            self.settle().await?;
+        }
         self.end(&recorder).await?;
         Ok(heal)
     }

@@ -133,6 +133,7 @@ pub(super) async fn conduct(
     let recovery_ms = u64::try_from(request.recovery_timeout.as_millis()).unwrap_or(u64::MAX);
     meta.workload_options["recovery_timeout_ms"] = json!(recovery_ms);
     let setting = RunSetup {
+        script: Default::default(),
         system: Arc::clone(&cell.system),
         nodes: cell.nodes.clone(),
         workload: kind,

@@ -24,6 +24,7 @@ use dqlite_wire::{
     client::{ClientError, Deadline, Limits, connect},
     outcome::Sent,
 };
+use harness_core::view::Role;
 use harness_lab::{
     Node,
     capability::{
@@ -319,6 +320,35 @@ impl Membership for Dqlite {
                 Err(outcome::indeterminate("not-stopped", message))
             }
         }
+    }
+
+    async fn remove_directly(
+        &self,
+        via: &Node,
+        member: &Node,
+        deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        let deadline = Deadline::after(deadline);
+        let mut leader = session::leader_via(via, deadline).await?;
+        let members = session::members(&mut leader, deadline).await?;
+        let id = find_member(&members, member)?.id;
+        let removed = leader.connection.remove(id, deadline).await;
+        removed.map_err(|error| outcome::from_wire_error(&error, Sent::Membership))
+    }
+
+    async fn assign(
+        &self,
+        via: &Node,
+        member: &Node,
+        role: Role,
+        deadline: Duration,
+    ) -> Result<(), ChangeError> {
+        let role = match role {
+            Role::Voter => dqlite_wire::Role::Voter,
+            Role::StandBy => dqlite_wire::Role::StandBy,
+            Role::Spare => dqlite_wire::Role::Spare,
+        };
+        self.assign_role(via, member, role, deadline).await
     }
 
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError> {

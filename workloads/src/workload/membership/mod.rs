@@ -113,6 +113,12 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
     }))
 }
 
+fn lists(load: &Load) -> BoxGenerator {
+    repeat(OpSpec::new(LIST, ()))
+        .stagger(LIST_INTERVAL, load.seed.stream("workload/list"))
+        .boxed()
+}
+
 fn invariants() -> Checkers {
     INVARIANTS
         .iter()
@@ -328,6 +334,14 @@ impl MembershipParameters {
         })
     }
 
+    /// Lists and data operations, for a scenario whose steps make the joins and removes.
+    #[must_use]
+    pub fn load_without_changes(&self, load: &Load) -> BoxGenerator {
+        reserve([(1, lists(load))], Set.load(load))
+            .time_limit(load.time_limit)
+            .boxed()
+    }
+
     /// The fewest clients that this needs.
     #[must_use]
     pub fn clients_needed(&self) -> usize {
@@ -366,11 +380,9 @@ impl Workload for MembershipParameters {
             // The run's setup has already rejected these parameters.
             return data;
         };
-        let list =
-            repeat(OpSpec::new(LIST, ())).stagger(LIST_INTERVAL, load.seed.stream("workload/list"));
         let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
         reserve(
-            [(self.parallel_join + 1, changes.boxed()), (1, list.boxed())],
+            [(self.parallel_join + 1, changes.boxed()), (1, lists(load))],
             data,
         )
         .time_limit(load.time_limit)

@@ -24,16 +24,19 @@ const WIDTH_MAX: usize = 50;
 impl RunCommand {
     pub(super) fn dry_run(&self, seed: Seed, plan: &Plan) -> Exit {
         let settings = self.settings(seed);
-        let offers = offered::kernel_support(self.spec.as_ref(), &self.faults.lanes);
+        let offers = offered::kernel_support(self.spec.as_ref(), &self.all_faults().lanes);
         if self.args.json {
             let not_offered: Vec<Value> = offers
                 .not_offered
                 .iter()
                 .map(UnsupportedFaults::value)
                 .collect();
-            let all = json!({
+            let mut all = json!({
                 "config": self.config_json(seed), "settings": settings, "plan": plan, "not_offered": not_offered, "by_relay": offers.by_relay,
             });
+            if self.scenario.is_some() {
+                all["steps"] = self.steps_json();
+            }
             crate::json::print(all);
             return Exit::Valid;
         }
@@ -42,9 +45,13 @@ impl RunCommand {
             terminal::print(&format!("  {line}"));
         }
         terminal::print(&format!("lab: {}", self.lab_summary()));
+        self.print_planned_steps();
         terminal::print("faults, planned:");
         if plan.faults.is_empty() {
-            terminal::print("  none");
+            terminal::print(match self.script.faults().next() {
+                Some(_) => "  only those of the steps",
+                None => "  none",
+            });
         }
         for fault in &plan.faults {
             let mut waits = match &fault.trigger {
@@ -146,6 +153,9 @@ impl RunCommand {
             // Released keys that every run has, whatever its system is.
             "lxd": null, "data_size_bytes": null, "data_layer": false, "plant": null,
         });
+        if let Some(scenario) = self.scenario_json() {
+            all["scenario"] = scenario;
+        }
         for (key, value) in config.configured.stored.as_object().into_iter().flatten() {
             all[key] = value.clone();
         }

@@ -6,6 +6,7 @@
 //! | file | copy of |
 //! | --- | --- |
 //! | `lanes.yaml` | the file of `--nemesis @FILE` |
+//! | `scenario.yaml` | the scenario |
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
 //! | `lab.yaml` | the lab, unless built-in; keys and certificates get absolute paths and are not copied |
 
@@ -37,7 +38,17 @@ impl RunCommand {
             text: text.to_owned(),
         };
         let mut inputs = Vec::new();
-        if let Some(lanes) = self.faults.file() {
+        if let Some(named) = &self.scenario {
+            inputs.push(input(
+                "scenario",
+                "",
+                "scenario",
+                named.scenario.document.text(),
+            ));
+        }
+        if let Some(lanes) = self.faults.file()
+            && self.config.nemesis.starts_with('@')
+        {
             inputs.push(input("nemesis", "@", "lanes", lanes.text()));
         }
         for (option, document) in self.config.values.documents() {

@@ -1,0 +1,72 @@
+//! The load of a scenario with steps: the workload's data operations, for as long as the steps take.
+
+use std::sync::Arc;
+
+use harness_core::{generator::Combine, length};
+use tokio::time::{Instant, timeout};
+
+use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
+use crate::{
+    cancel::{Cancel, CancelLevel},
+    recorder::Recorder,
+    scenario::{
+        driver::{StepCluster, StepDriver},
+        gate::{GatedLoad, LoadSwitch},
+    },
+};
+
+impl ActiveRun<'_> {
+    pub(super) async fn load_with_steps(
+        &mut self,
+        mut call: InterpreterCall,
+        recorder: &Recorder,
+    ) -> Result<(), ConductError> {
+        let script = self.setting.script.clone();
+        let (switch, stop) = (Arc::new(LoadSwitch::default()), Cancel::new());
+        switch.set_paused(script.starts_idle());
+        let inner = match self.setting.workload.membership() {
+            Some(parameters) => parameters.load_without_changes(&self.load_parameters()),
+            None => call.generator,
+        };
+        call.generator = GatedLoad {
+            inner,
+            switch: Arc::clone(&switch),
+        }
+        .boxed();
+        let cluster = StepCluster {
+            nodes: self.setting.nodes.clone(),
+            system: Arc::clone(&self.setting.system),
+            clients: self.clients(),
+            members: self.membership.as_ref().map(MembershipRun::members),
+            deadlines: self.deadlines(),
+            recorder: recorder.clone(),
+            // Claimed first, because the interpreter uses any number above its own.
+            next_process: recorder.claim_processes(script.processes(), 1).into(),
+            stop: stop.clone(),
+        };
+        let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setting.seed);
+        let (began, limit) = (Instant::now(), self.setting.time_limit);
+        let load = async {
+            let loaded = self.interpret(call).await;
+            stop.raise(CancelLevel::Stop);
+            loaded
+        };
+        let deadline = async {
+            let is_late = timeout(limit, stop.reached(CancelLevel::Stop))
+                .await
+                .is_err();
+            stop.raise(CancelLevel::Stop);
+            is_late
+        };
+        let (mut log, loaded, is_late) = tokio::join!(driver.run(&script), load, deadline);
+        if let (Some(why), true) = (&mut log.stopped, is_late) {
+            *why += &format!("; raise time-limit, which is {}", length::write(limit));
+        }
+        if !self.cancel.is_raised() {
+            // Reports show this as the length of the load. The limit stays in the settings.
+            self.meta.time_limit_s = began.elapsed().as_secs_f64().ceil();
+        }
+        log.write(&self.setting.folder)?;
+        loaded
+    }
+}

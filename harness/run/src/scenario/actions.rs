@@ -1,0 +1,602 @@
+//! The steps that are sent to nodes. Joins, removes and data operations go into the history like any other.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use harness_core::{
+    event::{Event, EventType, OpError, Process},
+    history::Outcome,
+    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE, WRITE_PROBE},
+    trigger::WatchCondition,
+    view::{LOG, Reading, Role, Source},
+};
+use harness_lab::{
+    Exec, Node,
+    capability::{ChangeError, NOT_OFFERED},
+    remedy::chain,
+};
+use harness_nemesis::exec::{Members, cheap_locations, is_same_node};
+use harness_workloads::{
+    client::{Clients, Completion, Invocation},
+    membership::refusal,
+    systems::System,
+    workload::set,
+};
+use serde_json::{Value, json};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+
+use super::{
+    file::{ClusterCheck, Pick},
+    script::{ITSELF, LEADER, ScriptStep, StepRequest, parse_view, substitute},
+};
+use crate::{
+    cancel::{Cancel, CancelLevel},
+    deadlines::Deadlines,
+    recorder::Recorder,
+    worker,
+};
+
+/// The default of `within`.
+pub(super) const WITHIN: Duration = Duration::from_secs(30);
+const POLL_PAUSE: Duration = Duration::from_millis(100);
+/// Timeout of one request of a check.
+const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+/// Elements that steps add start here, above those of any load.
+const FIRST_ELEMENT: u64 = 1 << 40;
+
+/// Nodes by the names that `pick` gave them.
+pub(super) type PickedNodes = BTreeMap<String, String>;
+/// `Err` means that the step could not be tried, which says nothing about the system.
+pub(super) type StepResult = Result<(Outcome, String), String>;
+
+/// What steps act on.
+pub struct StepCluster {
+    pub nodes: Vec<Node>,
+    pub system: Arc<dyn System>,
+    pub clients: Arc<dyn Clients>,
+    /// `None` if all nodes are members.
+    pub members: Option<Arc<dyn Members>>,
+    pub deadlines: Deadlines,
+    pub recorder: Recorder,
+    /// The next of the process numbers that are reserved for steps.
+    pub next_process: AtomicU64,
+    /// Raised when the steps must end.
+    pub stop: Cancel,
+}
+
+impl StepCluster {
+    fn current_members(&self) -> Vec<Node> {
+        let mut nodes = self.nodes.clone();
+        if let Some(members) = self.members.as_ref().map(|members| members.members()) {
+            nodes.retain(|node| members.contains(&node.name.to_string()));
+        }
+        nodes
+    }
+
+    fn index_of(&self, name: &str) -> Result<usize, String> {
+        let index = self
+            .nodes
+            .iter()
+            .position(|node| node.name.as_str() == name);
+        index.ok_or_else(|| format!("no node is called {name:?}"))
+    }
+
+    /// The nodes of `n1+$old+leader`, or else the members.
+    async fn resolve(&self, text: Option<&str>, picked: &PickedNodes) -> Result<Vec<Node>, String> {
+        let members = self.current_members();
+        let Some(text) = text else {
+            return Ok(members);
+        };
+        let mut nodes = Vec::new();
+        for name in substitute(text, |name| picked.get(name).cloned()).split('+') {
+            let name = match name {
+                LEADER => match self.poll(WITHIN, || self.leader(&members)).await? {
+                    (Outcome::Ok, leader) => leader,
+                    (_, why) => return Err(why),
+                },
+                name => name.to_owned(),
+            };
+            nodes.push(self.nodes[self.index_of(&name)?].clone());
+        }
+        Ok(nodes)
+    }
+
+    /// Repeats an attempt until it is `ok` or the time is over, and returns the last result.
+    async fn poll<F: Future<Output = StepResult>>(
+        &self,
+        within: Duration,
+        attempt: impl Fn() -> F,
+    ) -> StepResult {
+        let deadline = Instant::now() + within;
+        self.unless_stopped(async {
+            loop {
+                let result = attempt().await?;
+                if result.0 == Outcome::Ok || Instant::now() >= deadline {
+                    return Ok(result);
+                }
+                sleep(POLL_PAUSE).await;
+            }
+        })
+        .await?
+    }
+
+    pub(super) async fn unless_stopped<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, String> {
+        tokio::select! {
+            done = work => Ok(done),
+            () = self.stop.reached(CancelLevel::Stop) => Err("the load ended first".to_owned()),
+        }
+    }
+
+    /// The name of the leader that these nodes follow, if that node agrees.
+    async fn leader(&self, asked: &[Node]) -> StepResult {
+        let system = self
+            .system
+            .handles()
+            .leader
+            .ok_or("the system does not name its leader")?;
+        let Some(named) = system.leader(asked).await else {
+            return Ok((Outcome::Fail, "no leader is known".to_owned()));
+        };
+        Ok(match system.leader(std::slice::from_ref(&named)).await {
+            Some(own) if own.name == named.name => (Outcome::Ok, named.name.to_string()),
+            _ => (
+                Outcome::Fail,
+                format!("{} is named as the leader, and does not lead", named.name),
+            ),
+        })
+    }
+
+    /// The name of a node among those of `via`. Only the leader may have been picked before.
+    pub(super) async fn pick(
+        &self,
+        pick: Pick,
+        step: &ScriptStep,
+        picked: &PickedNodes,
+    ) -> StepResult {
+        let among = self.resolve(step.via.as_deref(), picked).await?;
+        let is_taken = |node: &str| {
+            picked
+                .iter()
+                .any(|(name, taken)| taken == node && Some(name) != step.name.as_ref())
+        };
+        self.poll(step.within.unwrap_or(WITHIN), || async {
+            let (mut leader, mut voters) = (String::new(), None);
+            if pick != Pick::Member {
+                match self.leader(&among).await? {
+                    (Outcome::Ok, name) => leader = name,
+                    failed => return Ok(failed),
+                }
+            }
+            if let (Pick::Follower | Pick::NonVoter, Some(system)) =
+                (pick, self.system.handles().leader)
+            {
+                voters = system.voters(&self.current_members()).await;
+            }
+            let votes = |name: &str| {
+                Some(
+                    voters
+                        .as_ref()?
+                        .iter()
+                        .any(|voter| voter.name.as_str() == name),
+                )
+            };
+            let found = among
+                .iter()
+                .map(|node| node.name.as_str())
+                .find(|name| match pick {
+                    Pick::Leader => *name == leader,
+                    _ if is_taken(name) => false,
+                    Pick::Follower => *name != leader && votes(name) == Some(true),
+                    Pick::NonVoter => votes(name) == Some(false),
+                    Pick::Member => true,
+                });
+            Ok(match found {
+                Some(name) => (Outcome::Ok, name.to_owned()),
+                None => (Outcome::Fail, "no such node is left".to_owned()),
+            })
+        })
+        .await
+    }
+
+    pub(super) async fn request(
+        self: &Arc<Self>,
+        request: &StepRequest,
+        step: &ScriptStep,
+        picked: &PickedNodes,
+    ) -> StepResult {
+        let via = step.via.as_deref().filter(|via| *via != ITSELF);
+        let asked = self.resolve(via, picked).await?;
+        let chosen = via.and(asked.first()).map(|node| node.name.to_string());
+        let within = step.within.unwrap_or(WITHIN);
+        let expand = |text| substitute(text, |name| picked.get(name).cloned());
+        match request {
+            StepRequest::Join { members, fail_by } => {
+                let joiners = self.resolve(Some(members), picked).await?;
+                self.change(JOIN, self.joins(&joiners, chosen, *fail_by), step.within)
+                    .await
+            }
+            StepRequest::Remove {
+                members,
+                force,
+                direct,
+            } => {
+                let remove = |node: &Node| {
+                    let member = node.name.as_str();
+                    let mut value = json!({"member": member, "force": force});
+                    if *direct {
+                        value["direct"] = json!(true);
+                    }
+                    if step.via.is_some() {
+                        value["via"] = json!(chosen.as_deref().unwrap_or(member));
+                    }
+                    value
+                };
+                let removes = self
+                    .resolve(Some(members), picked)
+                    .await?
+                    .iter()
+                    .map(remove)
+                    .collect();
+                self.change(REMOVE, removes, step.within).await
+            }
+            StepRequest::Assign { member, role } => {
+                let via = self
+                    .resolve(Some(chosen.as_deref().unwrap_or(LEADER)), picked)
+                    .await?;
+                let member = self.resolve(Some(member), picked).await?;
+                self.assign(&via[0], &member[0], *role, within).await
+            }
+            StepRequest::Send { f } => {
+                let clients = self.system.clients(&self.nodes, &set::workload());
+                let thread = self.index_of(&chosen.unwrap_or_default())?;
+                self.operation(&*clients, thread, f, Value::Null, step.within)
+                    .await
+            }
+            StepRequest::Transfer { to } => {
+                let system = self
+                    .system
+                    .handles()
+                    .transfer
+                    .ok_or("the system cannot transfer leadership")?;
+                let to = &self.nodes[self.index_of(&expand(to))?];
+                Ok(match timeout(within, system.transfer(&asked, to)).await {
+                    Ok(Ok(evidence)) => (Outcome::Ok, evidence.detail),
+                    Ok(Err(error)) => (Outcome::Info, chain(&error)),
+                    Err(_) => (Outcome::Info, format!("no answer within {within:?}")),
+                })
+            }
+            StepRequest::Check(ClusterCheck::Leader) => {
+                self.poll(within, || self.leader(&asked)).await
+            }
+            StepRequest::Check(ClusterCheck::Write) => {
+                self.poll(within, || self.write(&asked)).await
+            }
+            StepRequest::Check(ClusterCheck::Quorum) => {
+                self.poll(within, || self.quorum(&asked)).await
+            }
+            StepRequest::View(text) => {
+                let condition = parse_view(&expand(text))?;
+                self.poll(within, || self.view(&condition, &asked)).await
+            }
+            StepRequest::Shell(script) => {
+                self.unless_stopped(shell(&expand(script), &asked, within))
+                    .await?
+            }
+        }
+    }
+
+    async fn assign(&self, via: &Node, member: &Node, role: Role, within: Duration) -> StepResult {
+        let system = self
+            .system
+            .handles()
+            .membership
+            .ok_or("the system has no roles")?;
+        match system.assign(via, member, role, within).await {
+            Ok(()) => Ok((Outcome::Ok, member.name.to_string())),
+            Err(ChangeError::Refused(error)) if error.kind == NOT_OFFERED => Err(error.message),
+            Err(ChangeError::Refused(error)) => Ok((Outcome::Fail, error.message)),
+            Err(ChangeError::Indeterminate(error)) => Ok((Outcome::Info, error.message)),
+        }
+    }
+
+    fn joins(
+        &self,
+        joiners: &[Node],
+        issuer: Option<String>,
+        fail_by: Option<FailBy>,
+    ) -> Vec<Value> {
+        let together = Some(joiners.len()).filter(|count| *count > 1);
+        let batch = together.map(|_| self.next_process.fetch_add(1, Ordering::SeqCst));
+        let members = self.current_members();
+        let other = members
+            .iter()
+            .find(|node| Some(node.name.as_str()) != issuer.as_deref())
+            .or(members.first());
+        let join = |node: &Node| {
+            let mut join = JoinValue {
+                member: node.name.to_string(),
+                issuer: issuer.clone(),
+                batch,
+                together,
+                ..JoinValue::default()
+            };
+            if let (Some(by), Some(other)) = (fail_by, other) {
+                join.make_fail(by, other.name.as_str());
+            }
+            json!(join)
+        };
+        joiners.iter().map(join).collect()
+    }
+
+    /// Runs joins or removes at once. The outcome is `info` unless they all end alike.
+    async fn change(
+        self: &Arc<Self>,
+        f: &'static str,
+        values: Vec<Value>,
+        within: Option<Duration>,
+    ) -> StepResult {
+        let mut running = JoinSet::new();
+        for value in values {
+            let cluster = Arc::clone(self);
+            running.spawn(async move {
+                let member = value["member"].as_str().unwrap_or_default().to_owned();
+                let (outcome, text) = cluster
+                    .operation(&*cluster.clients, 0, f, value, within)
+                    .await?;
+                StepResult::Ok((
+                    outcome,
+                    if outcome == Outcome::Ok {
+                        member
+                    } else {
+                        format!("{member}: {text}")
+                    },
+                ))
+            });
+        }
+        let (mut all, mut texts) = (None, Vec::new());
+        for ended in running.join_all().await {
+            let (outcome, text) = ended?;
+            all = Some(if all.is_none_or(|all| all == outcome) {
+                outcome
+            } else {
+                Outcome::Info
+            });
+            texts.push(text);
+        }
+        Ok((all.unwrap_or(Outcome::Ok), texts.join("; ")))
+    }
+
+    /// Runs and records one operation, as a process of its own.
+    async fn operation(
+        &self,
+        clients: &dyn Clients,
+        thread: usize,
+        f: &str,
+        value: Value,
+        within: Option<Duration>,
+    ) -> StepResult {
+        let process = self.next_process.fetch_add(1, Ordering::SeqCst);
+        let value = if f == DATA_WRITE {
+            json!(FIRST_ELEMENT + process)
+        } else {
+            value
+        };
+        let record = |event_type, value, error| {
+            self.recorder.record(&mut Event {
+                index: 0,
+                time_ns: self.recorder.clock().now_ns(),
+                process: Process::Client(process),
+                node: clients.node_of_thread(thread),
+                event_type,
+                f: f.into(),
+                value,
+                error,
+            })
+        };
+        worker::wait_for(record(EventType::Invoke, value.clone(), None)).await;
+        let deadline = within.unwrap_or_else(|| self.deadlines.of(f));
+        let invocation = Invocation {
+            f,
+            value: &value,
+            process,
+            deadline,
+        };
+        let (event_type, outcome, error) = match invoke(clients, thread, invocation).await {
+            Completion::Ok(result) => {
+                let text = result.to_string();
+                record(EventType::Ok, result, None);
+                return Ok((Outcome::Ok, text));
+            }
+            Completion::Fail(error) => (EventType::Fail, Outcome::Fail, error),
+            Completion::Info(error) => (EventType::Info, Outcome::Info, error),
+        };
+        record(event_type, Value::Null, Some(error.clone()));
+        match error.kind.as_str() {
+            // The harness refused it, so the system was never asked.
+            NOT_OFFERED | refusal::NONSENSE | refusal::NOT_ALLOWED | refusal::NOT_READY => {
+                Err(error.message)
+            }
+            _ => Ok((outcome, error.message)),
+        }
+    }
+
+    /// Stays out of the history, where a write probe means that the faults are over.
+    async fn write(&self, asked: &[Node]) -> StepResult {
+        let probes = self.system.probes(asked);
+        let mut refusals = Vec::new();
+        for (thread, node) in asked.iter().enumerate() {
+            let invocation = Invocation {
+                f: WRITE_PROBE,
+                value: &Value::Null,
+                process: 0,
+                deadline: POLL_TIMEOUT,
+            };
+            match invoke(&*probes, thread, invocation).await {
+                Completion::Ok(_) => {
+                    return Ok((Outcome::Ok, format!("{} accepts a write", node.name)));
+                }
+                Completion::Fail(error) | Completion::Info(error) => {
+                    refusals.push(format!("{}: {}", node.name, error.message))
+                }
+            }
+        }
+        Ok((Outcome::Fail, refusals.join("; ")))
+    }
+
+    /// A node's current copies of a source. A node outside the cluster has none.
+    async fn read(
+        &self,
+        node: &Node,
+        source: Source,
+    ) -> Result<Vec<Vec<harness_core::view::Member>>, String> {
+        let lacking = || format!("the system has no source {source}");
+        let sources = self.system.handles().sources.ok_or_else(lacking)?;
+        let stores = cheap_locations(sources.stores(), source);
+        if stores.is_empty() {
+            return Err(lacking());
+        }
+        let mut copies = Vec::new();
+        for store in stores {
+            let readings = timeout(POLL_TIMEOUT, sources.read(node, &store, POLL_TIMEOUT)).await;
+            for one in readings.unwrap_or_default() {
+                match one.reading {
+                    Reading::Members(members) if one.label != Some(LOG) && !members.is_empty() => {
+                        copies.push(members)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(copies)
+    }
+
+    /// `ok` if one node shows the state, and `info` if none could be read.
+    async fn view(&self, condition: &WatchCondition, asked: &[Node]) -> StepResult {
+        let WatchCondition::View {
+            source,
+            member,
+            state,
+        } = condition
+        else {
+            return Err(format!("{condition} is not a view"));
+        };
+        let subject = &self.nodes[self.index_of(member)?];
+        let mut result = (Outcome::Info, format!("{source} could not be read"));
+        for node in asked {
+            for copy in self.read(node, *source).await? {
+                let text = |verb| {
+                    format!(
+                        "{source} of {} {verb} {member} {}",
+                        node.name,
+                        state.as_str()
+                    )
+                };
+                if state.is(copy.iter().find(|listed| is_same_node(listed, subject))) {
+                    return Ok((Outcome::Ok, text("shows")));
+                }
+                result = (Outcome::Fail, text("does not show"));
+            }
+        }
+        Ok(result)
+    }
+
+    /// Whether most voters are among the nodes that answer, in the configuration of each voter that answers.
+    async fn quorum(&self, asked: &[Node]) -> StepResult {
+        let start = self.system.handles().start;
+        let mut copies = Vec::new();
+        for node in asked {
+            if let Some(start) = &start
+                && !matches!(start.is_running(node).await, Ok(true))
+            {
+                continue;
+            }
+            copies.extend(
+                self.read(node, Source::Raft)
+                    .await?
+                    .into_iter()
+                    .map(|copy| (node, copy)),
+            );
+        }
+        let mut result = (Outcome::Fail, "no voter answers".to_owned());
+        for (node, copy) in &copies {
+            let voters: Vec<_> = copy
+                .iter()
+                .filter(|member| member.role == Some(Role::Voter))
+                .collect();
+            if !voters.iter().any(|voter| is_same_node(voter, node)) {
+                continue;
+            }
+            let alive = voters
+                .iter()
+                .filter(|voter| copies.iter().any(|(node, _)| is_same_node(voter, node)))
+                .count();
+            let text = format!(
+                "{alive} of the {} voters that {} lists answer",
+                voters.len(),
+                node.name
+            );
+            if alive * 2 <= voters.len() {
+                return Ok((Outcome::Fail, text));
+            }
+            result = (Outcome::Ok, text);
+        }
+        Ok(result)
+    }
+}
+
+async fn invoke(clients: &dyn Clients, thread: usize, invocation: Invocation<'_>) -> Completion {
+    let deadline = Instant::now() + invocation.deadline;
+    let error = |kind: &str, message| OpError {
+        kind: kind.to_owned(),
+        message,
+    };
+    let late = format!("no answer within {:?}", invocation.deadline);
+    match timeout_at(deadline, clients.open(thread, invocation.process)).await {
+        Ok(Ok(mut client)) => timeout_at(deadline, client.invoke(invocation))
+            .await
+            .unwrap_or_else(|_| Completion::Info(error("timeout", late))),
+        Ok(Err(problem)) => Completion::Fail(error("no-client", problem.to_string())),
+        Err(_) => Completion::Fail(error("no-client", late)),
+    }
+}
+
+/// Runs a script on each node in turn, until it fails.
+async fn shell(script: &str, nodes: &[Node], within: Duration) -> StepResult {
+    let mut text = String::new();
+    for node in nodes {
+        let output = node
+            .transport
+            .exec(Exec::shell(script).timeout(within))
+            .await;
+        let output = output.map_err(|error| chain(&error))?;
+        text += &(output.stdout_text() + &output.stderr_text());
+        match output.status {
+            harness_lab::ExitStatus::Code(0) => {}
+            harness_lab::ExitStatus::Code(code) => {
+                return Ok((
+                    Outcome::Fail,
+                    format!("exit code {code} on {}: {text}", node.name),
+                ));
+            }
+            _ => {
+                return Ok((
+                    Outcome::Info,
+                    format!("killed or timed out on {}: {text}", node.name),
+                ));
+            }
+        }
+    }
+    Ok((Outcome::Ok, text))
+}

@@ -1,0 +1,263 @@
+//! Scenarios: known failures as files.
+//!
+//! A try is an ordinary run with the scenario's options and lanes. [`script`] validates its steps, `driver`
+//! executes them during the load, and [`outcome`] decides from the run's folder whether the failure came.
+
+mod actions;
+pub(crate) mod driver;
+pub mod file;
+pub(crate) mod gate;
+pub mod outcome;
+pub mod script;
+
+use std::collections::BTreeMap;
+
+use harness_core::{meta::Meta, suggest::nearest};
+use harness_lab::{
+    image::Suite,
+    yaml::{Document, YamlError, YamlStep},
+};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use self::file::{Condition, FalseAlarm, FinalPhase, ScenarioFile, Variant, WrittenStep};
+use crate::store::RunFolder;
+
+/// The copy of the scenario in a run's folder.
+pub const COPY: &str = "scenario.yaml";
+
+type FieldPath = Vec<YamlStep<'static>>;
+/// The fields that select a kind of step or condition, each with the details that it takes.
+type FieldTable = [(&'static str, &'static [&'static str])];
+
+/// A scenario file with one of its variants, or none, selected.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    pub document: Document,
+    pub file: ScenarioFile,
+    variant: Option<usize>,
+}
+
+impl Scenario {
+    /// Validates all that does not depend on a run's options. [`script::compile`] validates the steps.
+    pub fn parse(document: Document) -> Result<Self, YamlError> {
+        let file: ScenarioFile = document.parse()?;
+        if file.title.trim().is_empty() {
+            let reason = "is missing; name the failure in one line";
+            return Err(document.error(&["title".into()], reason));
+        }
+        for suite in file.suites.keys() {
+            if let Err(error) = suite.parse::<Suite>() {
+                return Err(document.error(&["suites".into(), suite.as_str().into()], error));
+            }
+        }
+        for (index, Variant { name, .. }) in file.variants.iter().enumerate() {
+            let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+            let is_taken = file.variants[..index]
+                .iter()
+                .any(|other| other.name == *name);
+            if name.is_empty() || !name.chars().all(plain) || is_taken {
+                let path = ["variants".into(), index.into(), "name".into()];
+                let reason = "give each variant a name of its own, of letters, digits, -, _ and .";
+                return Err(document.error(&path, reason));
+            }
+        }
+        let scenario = Self {
+            document,
+            file,
+            variant: None,
+        };
+        scenario
+            .with_variants()
+            .try_for_each(|one| outcome::validate(&one))?;
+        Ok(scenario)
+    }
+
+    /// The scenario that a stored run tried, if any.
+    pub fn of_run(folder: &RunFolder, meta: &Meta) -> Result<Option<Self>, YamlError> {
+        let Some(document) = Document::read_if_there(&folder.path(COPY))? else {
+            return Ok(None);
+        };
+        let variant = meta.settings.get("variant");
+        let variant = variant.and_then(|setting| setting.value.as_str());
+        Self::parse(document)?.select(variant).map(Some)
+    }
+
+    pub fn select(mut self, variant: Option<&str>) -> Result<Self, YamlError> {
+        let Some(name) = variant else {
+            return Ok(self);
+        };
+        let names = self
+            .file
+            .variants
+            .iter()
+            .map(|variant| variant.name.as_str());
+        self.variant = names.clone().position(|known| known == name);
+        if self.variant.is_none() {
+            let reason = unknown("variant", name, names);
+            return Err(self.document.error(&["variants".into()], reason));
+        }
+        Ok(self)
+    }
+
+    /// The scenario without a variant, then with each.
+    pub fn with_variants(&self) -> impl Iterator<Item = Self> {
+        let variants = (0..self.file.variants.len()).map(Some);
+        std::iter::once(None).chain(variants).map(|variant| Self {
+            variant,
+            ..self.clone()
+        })
+    }
+
+    #[must_use]
+    pub fn variant(&self) -> Option<&Variant> {
+        self.file.variants.get(self.variant?)
+    }
+
+    #[must_use]
+    pub fn variant_index(&self) -> Option<usize> {
+        self.variant
+    }
+
+    /// The variant's field if it has one, else the file's.
+    fn field<'a, T>(
+        &'a self,
+        name: &'static str,
+        of_variant: fn(&Variant) -> &Option<T>,
+        of_file: &'a T,
+    ) -> (&'a T, FieldPath) {
+        match (self.variant, self.variant().map(of_variant)) {
+            (Some(index), Some(Some(value))) => {
+                (value, vec!["variants".into(), index.into(), name.into()])
+            }
+            _ => (of_file, vec![name.into()]),
+        }
+    }
+
+    fn steps(&self) -> (&Vec<WrittenStep>, FieldPath) {
+        self.field("steps", |variant| &variant.steps, &self.file.steps)
+    }
+
+    fn reproduced(&self) -> (&Vec<Condition>, FieldPath) {
+        self.field(
+            "reproduced",
+            |variant| &variant.reproduced,
+            &self.file.reproduced,
+        )
+    }
+
+    fn false_alarm(&self) -> (&FalseAlarm, FieldPath) {
+        self.field(
+            "false-alarm",
+            |variant| &variant.false_alarm,
+            &self.file.false_alarm,
+        )
+    }
+
+    fn skip(&self) -> &Vec<FinalPhase> {
+        self.field("skip", |variant| &variant.skip, &self.file.skip)
+            .0
+    }
+
+    #[must_use]
+    pub fn has_steps(&self) -> bool {
+        !self.steps().0.is_empty()
+    }
+
+    fn constants(&self, suite: &str) -> BTreeMap<&str, &str> {
+        let of_suite = self.file.suites.get(suite).map(|suite| &suite.constants);
+        let of_variant = self.variant().map(|variant| &variant.constants);
+        let all = [Some(&self.file.constants), of_suite, of_variant]
+            .into_iter()
+            .flatten()
+            .flatten();
+        all.map(|(name, text)| (name.as_str(), text.as_str()))
+            .collect()
+    }
+
+    #[must_use]
+    pub fn options(&self, suite: &str) -> BTreeMap<String, Value> {
+        let of_suite = self.file.suites.get(suite).map(|suite| &suite.options);
+        let of_variant = self.variant().map(|variant| &variant.options);
+        [Some(&self.file.options), of_suite, of_variant]
+            .into_iter()
+            .flatten()
+            .flat_map(Clone::clone)
+            .collect()
+    }
+
+    /// Everything that decides what a try on this suite does. Descriptions and conditions are left out, so that
+    /// editing them keeps the stored tries.
+    #[must_use]
+    pub fn procedure(&self, suite: &str) -> Value {
+        json!([
+            self.options(suite),
+            self.constants(suite),
+            self.file.lanes,
+            self.steps().0,
+            self.skip()
+        ])
+    }
+
+    /// The kind of a step or condition. Refuses details that the kind would ignore.
+    fn kind_of(
+        &self,
+        mapping: &impl Serialize,
+        kinds: &FieldTable,
+        path: &[YamlStep<'_>],
+    ) -> Result<&'static str, YamlError> {
+        let fields = file::written(mapping);
+        let Some((kind, details)) = kinds.iter().find(|(kind, _)| fields.contains_key(*kind))
+        else {
+            let names: Vec<&str> = kinds.iter().map(|(kind, _)| *kind).collect();
+            let reason = format!("needs one of {}", names.join(", "));
+            return Err(self.document.error(path, reason));
+        };
+        let mut names = fields.keys().map(String::as_str);
+        let Some(extra) = names.find(|name| name != kind && !details.contains(name)) else {
+            return Ok(kind);
+        };
+        let reason = if kinds.iter().any(|(other, _)| *other == extra) {
+            format!("does not go with {kind}; make it an item of its own, starting with -")
+        } else if details.is_empty() {
+            format!("does not go with {kind}; leave it out")
+        } else {
+            format!(
+                "does not go with {kind}, which takes {}",
+                details.join(", ")
+            )
+        };
+        Err(self
+            .document
+            .error(&[path, &[extra.into()]].concat(), reason))
+    }
+}
+
+fn below(path: &[YamlStep<'static>], step: impl Into<YamlStep<'static>>) -> FieldPath {
+    [path, &[step.into()]].concat()
+}
+
+/// The message for a name that is not among the known ones.
+pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    let known: Vec<&str> = known.into_iter().collect();
+    let remedy = match nearest(name, known.iter().copied()) {
+        Some(near) => format!("did you mean {near:?}?"),
+        None if known.is_empty() => "there are none".to_owned(),
+        None => format!("there are {}", known.join(", ")),
+    };
+    format!("no {what} is called {name:?}; {remedy}")
+}
+
+fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
+    let built = regex::bytes::RegexBuilder::new(text)
+        .multi_line(true)
+        .build();
+    built.map_err(|error| {
+        let error = error.to_string();
+        let reason = error.lines().next_back().unwrap_or_default();
+        format!(
+            "{text:?} is not a regular expression ({}); put \\ before a literal ( [ * + or ?",
+            reason.trim_start_matches("error: ")
+        )
+    })
+}

@@ -1,0 +1,457 @@
+//! Decides from a stored try whether it reproduced its scenario.
+//!
+//! Conditions have three values, like verdicts. A try counts either way only if its faults took effect and no
+//! false alarm holds. It is "not reproduced" only if it also ran to its end and every condition was decided.
+
+use std::{collections::BTreeSet, fmt};
+
+use harness_checkers::registry;
+use harness_core::{
+    history::Outcome,
+    membership::invariants::INVARIANTS,
+    verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
+};
+use harness_lab::yaml::{YamlError, YamlStep};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    FieldTable, Scenario, below,
+    file::{Condition, Expected, WrittenStep},
+    pattern, unknown,
+};
+use crate::{
+    load::LoadedRun,
+    store::{RunFolder, StoreError},
+};
+
+/// The [`StepLog`] in a run's folder.
+const STEPS_FILE: &str = "steps.json";
+const FORMAT_VERSION: u32 = 1;
+/// How much of a log line is quoted.
+const QUOTED_BYTES: usize = 300;
+
+const KINDS: &FieldTable = &[
+    ("invariant", &["witness", "matches"]),
+    ("checker", &["witness", "matches"]),
+    ("signature", &[]),
+    ("log", &[]),
+    ("step", &["outcome", "matches"]),
+    ("all", &[]),
+    ("any", &[]),
+    ("not", &[]),
+];
+
+/// What the steps of a try did.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct StepLog {
+    format_version: u32,
+    pub steps: Vec<StepRecord>,
+    /// Why the steps ended early.
+    pub stopped: Option<String>,
+    /// Whether that was an `assert`.
+    pub assertion_failed: bool,
+    pub faults: Vec<RequiredFault>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StepRecord {
+    pub line: usize,
+    pub step: String,
+    pub name: Option<String>,
+    pub start_ns: u64,
+    pub end_ns: u64,
+    /// `None` if the step could not be tried.
+    pub outcome: Option<Outcome>,
+    pub answer: String,
+}
+
+/// A step's fault, which must take effect at least once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RequiredFault {
+    pub line: usize,
+    pub fault: String,
+    /// `planned` in the ledger, for each time that the step ran.
+    pub planned: Vec<u32>,
+}
+
+impl fmt::Display for StepRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let outcome = self.outcome.map_or("not done", Outcome::as_str);
+        write!(f, "line {}: {}: {outcome}", self.line, self.step)?;
+        match self.answer.as_str() {
+            "" => Ok(()),
+            answer => write!(f, " ({answer})"),
+        }
+    }
+}
+
+impl StepLog {
+    pub fn read(folder: &RunFolder) -> Result<Option<Self>, StoreError> {
+        folder.read_json(STEPS_FILE)
+    }
+
+    pub(crate) fn write(mut self, folder: &RunFolder) -> Result<(), StoreError> {
+        self.format_version = FORMAT_VERSION;
+        folder.write(
+            STEPS_FILE,
+            format!("{:#}\n", serde_json::json!(self)).as_bytes(),
+        )
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reproduction {
+    Reproduced,
+    NotReproduced,
+    FalseAlarm,
+    Unknown,
+}
+
+impl fmt::Display for Reproduction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Reproduced => "reproduced",
+            Self::NotReproduced => "not reproduced",
+            Self::FalseAlarm => "false alarm",
+            Self::Unknown => "could not tell",
+        })
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct TryOutcome {
+    pub outcome: Reproduction,
+    pub why: String,
+}
+
+impl TryOutcome {
+    pub fn unknown(why: impl Into<String>) -> Self {
+        Self {
+            outcome: Reproduction::Unknown,
+            why: why.into(),
+        }
+    }
+}
+
+pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
+    fn flatten(steps: &[WrittenStep]) -> Vec<&WrittenStep> {
+        steps
+            .iter()
+            .flat_map(|step| [vec![step], flatten(&step.steps)].concat())
+            .collect()
+    }
+    let steps = flatten(scenario.steps().0);
+    let (reproduced, path) = scenario.reproduced();
+    if reproduced.is_empty() && steps.iter().all(|step| step.assert.is_none()) {
+        let reason = "is missing; list what counts as the failure, such as - invariant: no-ghost";
+        return Err(scenario.document.error(&path, reason));
+    }
+    let names: Vec<&str> = steps
+        .iter()
+        .filter_map(|step| step.r#as.as_deref())
+        .collect();
+    validate_list(scenario, &names, reproduced, &path)?;
+    let (alarm, path) = scenario.false_alarm();
+    validate_list(scenario, &names, &alarm.when, &below(&path, "when"))
+}
+
+fn validate_list(
+    scenario: &Scenario,
+    steps: &[&str],
+    conditions: &[Condition],
+    path: &[YamlStep<'static>],
+) -> Result<(), YamlError> {
+    let mut numbered = conditions.iter().enumerate();
+    numbered
+        .try_for_each(|(index, one)| validate_condition(scenario, steps, one, &below(path, index)))
+}
+
+fn validate_condition(
+    scenario: &Scenario,
+    steps: &[&str],
+    condition: &Condition,
+    path: &[YamlStep<'static>],
+) -> Result<(), YamlError> {
+    let kind = scenario.kind_of(condition, KINDS, path)?;
+    let error =
+        |field: &'static str, reason: String| scenario.document.error(&below(path, field), reason);
+    let invariants = INVARIANTS.map(|invariant| invariant.name);
+    let checkers = [&registry::names(), &invariants[..]].concat();
+    for (name, known) in [
+        (&condition.invariant, &invariants[..]),
+        (&condition.checker, &checkers),
+        (&condition.step, steps),
+    ] {
+        if let Some(name) = name.as_deref().filter(|name| !known.contains(name)) {
+            return Err(error(kind, unknown(kind, name, known.iter().copied())));
+        }
+    }
+    for (field, text) in [("log", &condition.log), ("matches", &condition.matches)] {
+        text.as_deref()
+            .map(pattern)
+            .transpose()
+            .map_err(|reason| error(field, reason))?;
+    }
+    let inner = below(path, kind);
+    validate_list(scenario, steps, &condition.all, &inner)?;
+    validate_list(scenario, steps, &condition.any, &inner)?;
+    condition
+        .not
+        .iter()
+        .try_for_each(|one| validate_condition(scenario, steps, one, &inner))
+}
+
+/// Ordered so that "all" is the minimum and "any" the maximum.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Truth {
+    False,
+    Undecided,
+    True,
+}
+
+struct StoredTry<'a> {
+    run: &'a LoadedRun,
+    verdict: Option<&'a VerdictFile>,
+    log: StepLog,
+    signatures: &'a [String],
+}
+
+/// `signatures` are the ids of the run's signatures.
+#[must_use]
+pub fn judge(scenario: &Scenario, run: &LoadedRun, signatures: &[String]) -> TryOutcome {
+    judge_with(scenario, run, run.verdict.as_ref(), signatures)
+}
+
+/// Like [`judge`], with a verdict that is not stored yet.
+#[must_use]
+pub fn judge_with(
+    scenario: &Scenario,
+    run: &LoadedRun,
+    verdict: Option<&VerdictFile>,
+    signatures: &[String],
+) -> TryOutcome {
+    let log = match StepLog::read(&run.folder) {
+        Ok(None) if scenario.has_steps() => {
+            return TryOutcome::unknown("the run ended before its steps did");
+        }
+        Ok(log) => log.unwrap_or_default(),
+        Err(error) => return TryOutcome::unknown(harness_lab::remedy::chain(&error)),
+    };
+    let stored = StoredTry {
+        run,
+        verdict,
+        log,
+        signatures,
+    };
+    let (failure, evidence) = match &stored.log.stopped {
+        Some(step) if stored.log.assertion_failed => (Truth::True, step.clone()),
+        _ => stored.any(scenario.reproduced().0),
+    };
+    let gap = stored.gap().filter(|_| failure != Truth::True);
+    if let Some(why) = gap.or_else(|| stored.missed_fault()) {
+        return TryOutcome::unknown(why);
+    }
+    let (outcome, why) = match (failure, stored.any(&scenario.false_alarm().0.when)) {
+        (_, (Truth::True, alarm)) => (Reproduction::FalseAlarm, alarm),
+        (Truth::False, _) if evidence.is_empty() => (
+            Reproduction::NotReproduced,
+            "every assertion held".to_owned(),
+        ),
+        (Truth::False, _) => (Reproduction::NotReproduced, evidence),
+        (Truth::Undecided, _) => (Reproduction::Unknown, evidence),
+        (Truth::True, (Truth::Undecided, why)) => (
+            Reproduction::Unknown,
+            format!("it may be a false alarm: {why}"),
+        ),
+        (Truth::True, (Truth::False, _)) => (Reproduction::Reproduced, evidence),
+    };
+    TryOutcome { outcome, why }
+}
+
+impl StoredTry<'_> {
+    fn result(&self, checker: &str) -> Option<&CheckResult> {
+        self.verdict?
+            .results
+            .iter()
+            .find(|result| result.checker == checker)
+    }
+
+    /// Why the absence of the failure would prove nothing.
+    fn gap(&self) -> Option<String> {
+        let meta = &self.run.meta;
+        if meta.interrupted {
+            return Some("the run was interrupted".to_owned());
+        }
+        if let Some(why) = self.log.stopped.as_ref().or(meta.harness_failures.first()) {
+            return Some(why.clone());
+        }
+        match self.result(COMPLETENESS) {
+            Some(result) => (result.verdict == Verdict::Unknown).then(|| result.summary.clone()),
+            None => Some("the run was not judged".to_owned()),
+        }
+    }
+
+    /// Describes a step or lane none of whose faults took effect.
+    fn missed_fault(&self) -> Option<String> {
+        let effective = self.run.faults.iter().filter(|fault| fault.took_effect());
+        let hit: BTreeSet<u32> = effective.filter_map(|fault| fault.planned).collect();
+        for RequiredFault {
+            line,
+            fault,
+            planned,
+        } in &self.log.faults
+        {
+            // A failed assertion does not depend on the steps after it.
+            let is_excused = planned.is_empty() && self.log.assertion_failed;
+            if !is_excused && !planned.iter().any(|id| hit.contains(id)) {
+                let mut records = self.run.faults.iter();
+                let record =
+                    records.find(|record| record.planned.is_some_and(|id| planned.contains(&id)));
+                let why = record
+                    .and_then(|record| record.problems.first())
+                    .or(self.log.stopped.as_ref());
+                let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+                return Some(format!("line {line}: {fault} never took effect{why}"));
+            }
+        }
+        let plan = &self.run.plan.faults;
+        let lanes: BTreeSet<u32> = plan
+            .iter()
+            .filter(|fault| hit.contains(&fault.id))
+            .map(|fault| fault.lane)
+            .collect();
+        let missed = plan.iter().find(|fault| !lanes.contains(&fault.lane))?;
+        Some(format!(
+            "{}:{} never took effect",
+            missed.kind, missed.target
+        ))
+    }
+
+    fn any(&self, conditions: &[Condition]) -> (Truth, String) {
+        self.combine(conditions, Truth::False, Ord::max)
+    }
+
+    /// The combined value, with the reasons of the conditions that have it.
+    fn combine(
+        &self,
+        conditions: &[Condition],
+        empty: Truth,
+        merge: fn(Truth, Truth) -> Truth,
+    ) -> (Truth, String) {
+        let each: Vec<_> = conditions
+            .iter()
+            .map(|condition| self.evaluate(condition))
+            .collect();
+        let truth = each.iter().map(|(truth, _)| *truth).fold(empty, merge);
+        let reasons: Vec<String> = each
+            .into_iter()
+            .filter(|(one, _)| *one == truth)
+            .map(|(_, why)| why)
+            .collect();
+        (truth, reasons.join("; "))
+    }
+
+    fn evaluate(&self, condition: &Condition) -> (Truth, String) {
+        let wanted = condition
+            .matches
+            .as_deref()
+            .and_then(|text| pattern(text).ok());
+        let matches = |text: &str| {
+            wanted
+                .as_ref()
+                .is_none_or(|wanted| wanted.is_match(text.as_bytes()))
+        };
+        if let Some(name) = condition.invariant.as_ref().or(condition.checker.as_ref()) {
+            self.checker(name, condition.witness.as_deref(), matches)
+        } else if let Some(name) = &condition.step {
+            self.step(name, condition.outcome.unwrap_or(Expected::Ok), matches)
+        } else if let Some(text) = &condition.log {
+            self.log_line(text)
+        } else if let Some(id) = &condition.signature {
+            match self.signatures.contains(id) {
+                true => (Truth::True, format!("signature {id}")),
+                false => (Truth::False, format!("no signature {id}")),
+            }
+        } else if let Some(inner) = &condition.not {
+            match self.evaluate(inner) {
+                (Truth::True, why) => (Truth::False, why),
+                (Truth::False, why) => (Truth::True, why),
+                undecided => undecided,
+            }
+        } else if condition.all.is_empty() {
+            self.any(&condition.any)
+        } else {
+            self.combine(&condition.all, Truth::True, Ord::min)
+        }
+    }
+
+    fn checker(
+        &self,
+        name: &str,
+        kind: Option<&str>,
+        matches: impl Fn(&str) -> bool,
+    ) -> (Truth, String) {
+        let Some(result) = self.result(name) else {
+            return (Truth::Undecided, format!("{name} did not judge this run"));
+        };
+        let is_meant = (kind.is_none() && matches(&result.summary))
+            || result.witnesses.iter().any(|witness| {
+                kind.is_none_or(|kind| kind == witness.kind)
+                    && (matches(&witness.title) || matches(&witness.story))
+            });
+        let summary = &result.summary;
+        match result.verdict {
+            Verdict::Invalid if is_meant => (Truth::True, format!("{name}: {summary}")),
+            Verdict::Invalid => (
+                Truth::False,
+                format!("{name} found something else: {summary}"),
+            ),
+            Verdict::Unknown => (Truth::Undecided, format!("{name} is unknown: {summary}")),
+            verdict => (Truth::False, format!("{name} is {}", verdict.as_str())),
+        }
+    }
+
+    fn step(
+        &self,
+        name: &str,
+        expected: Expected,
+        matches: impl Fn(&str) -> bool,
+    ) -> (Truth, String) {
+        let mut result = (Truth::Undecided, format!("the step {name} was not done"));
+        for record in &self.log.steps {
+            let Some(outcome) = record
+                .outcome
+                .filter(|_| record.name.as_deref() == Some(name))
+            else {
+                continue;
+            };
+            let why = format!("{name}: {} ({})", outcome.as_str(), record.answer);
+            if expected.accepts(outcome) && matches(&record.answer) {
+                return (Truth::True, why);
+            }
+            result = (Truth::False, why);
+        }
+        result
+    }
+
+    fn log_line(&self, text: &str) -> (Truth, String) {
+        let (Ok(wanted), false) = (pattern(text), self.run.logs.is_empty()) else {
+            return (Truth::Undecided, "the run has no logs".to_owned());
+        };
+        for log in &self.run.logs {
+            if let Some(found) = wanted.find(&log.bytes) {
+                let rest = log.bytes[found.start()..].iter().copied();
+                let line: Vec<u8> = rest
+                    .take_while(|byte| *byte != b'\n')
+                    .take(QUOTED_BYTES)
+                    .collect();
+                return (
+                    Truth::True,
+                    format!("{} logged {}", log.node, String::from_utf8_lossy(&line)),
+                );
+            }
+        }
+        (Truth::False, format!("no log matches {text}"))
+    }
+}
