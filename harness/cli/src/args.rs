@@ -16,6 +16,7 @@ pub mod explain;
 pub mod export;
 pub mod issue;
 mod lab;
+mod list;
 pub mod prune;
 pub mod replay;
 mod run_help;
@@ -28,6 +29,7 @@ mod trace;
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
 pub use lab::{ImageCommand, LabArgs, LabChoice, LabCommand};
+pub use list::ListArgs;
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
 
@@ -211,7 +213,7 @@ pub struct CheckArgs {
 
 #[derive(Args, Debug)]
 pub struct ReportArgs {
-    /// A run: its folder, its id, or latest
+    /// A run: its folder, a unique part of its id, or latest
     #[arg(default_value = "latest")]
     pub run: String,
     /// Output file [default: report.html in the run's folder]
@@ -231,26 +233,8 @@ pub struct ReportArgs {
 }
 
 #[derive(Args, Debug)]
-pub struct ListArgs {
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
-    /// List at most N runs
-    #[arg(long, short = 'n', value_name = "N", default_value_t = 20)]
-    pub limit: usize,
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
-}
-
-#[derive(Args, Debug)]
 pub struct ShowArgs {
-    /// A run: its folder, its id, or latest
+    /// A run: its folder, a unique part of its id, or latest
     #[arg(default_value = "latest")]
     pub run: String,
     /// Folder that contains runs/

@@ -1,6 +1,7 @@
 //! Entry point: parses the arguments, runs one command, and maps its result to an exit code.
 
 mod args;
+mod catalog;
 mod commands;
 mod elevate;
 mod failure;

@@ -21,6 +21,7 @@ pub mod junit;
 pub mod model;
 pub mod number;
 pub mod plot;
+pub mod runs;
 pub mod signature;
 pub mod summary;
 pub mod sweep;

@@ -86,6 +86,28 @@ pub fn make_folder(path: &Path, owner: Option<FileOwner>) -> io::Result<()> {
     }
 }
 
+/// Everything below `folder` except folders, sorted by relative path. Links are listed, not followed.
+///
+/// # Errors
+/// On an I/O error, unless a file only vanished meanwhile.
+pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
+    let mut found = Vec::new();
+    let mut open = vec![PathBuf::new()];
+    while let Some(inner) = open.pop() {
+        for entry in fs::read_dir(folder.join(&inner))? {
+            let entry = entry?;
+            let name = inner.join(entry.file_name());
+            match entry.metadata() {
+                Ok(metadata) if metadata.is_dir() => open.push(name),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                metadata => found.push((name, metadata?)),
+            }
+        }
+    }
+    found.sort_by(|(a, _), (b, _)| a.cmp(b));
+    Ok(found)
+}
+
 /// Syncs a folder, so that names in it are on the disk.
 ///
 /// # Errors

@@ -39,6 +39,7 @@ pub const LATEST: &str = "latest";
 const NAME_TRIES: usize = 16;
 /// Maximum length of a folder name; file systems allow 255.
 const NAME_LIMIT_BYTES: usize = 120;
+const CANDIDATES_SHOWN: usize = 5;
 /// Hexadecimal digits of an id after its time.
 const SUFFIX_DIGITS: usize = 4;
 const SUFFIX_MASK: u64 = (1 << (4 * SUFFIX_DIGITS)) - 1;
@@ -58,7 +59,7 @@ pub enum StoreError {
     #[error("no run {which:?} in {}", root.display())]
     NotFound { which: String, root: PathBuf },
     /// Several runs match.
-    #[error("{which:?} may be {}", .candidates.join(" or "))]
+    #[error("{which:?} may be {}; give more of the id", first_candidates(.candidates))]
     Ambiguous {
         which: String,
         /// The matching ids.
@@ -67,6 +68,13 @@ pub enum StoreError {
     /// Every name tried already exists.
     #[error("found no free name for a run in {}", path.display())]
     NoName { path: PathBuf },
+}
+
+fn first_candidates(ids: &[String]) -> String {
+    match ids.split_at_checked(CANDIDATES_SHOWN) {
+        Some((first, more @ [_, ..])) => format!("{} or {} more", first.join(", "), more.len()),
+        _ => ids.join(" or "),
+    }
 }
 
 pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
@@ -160,7 +168,8 @@ impl RunStore {
         Err(StoreError::NoName { path: parent })
     }
 
-    /// Finds a run by path, id, id prefix, or `latest`.
+    /// Finds a run by path, `latest`, or a part of its id. The whole id is tried first, then its start, its
+    /// last digits, and any part.
     ///
     /// # Errors
     /// If there is none, or several.
@@ -183,7 +192,15 @@ impl RunStore {
             return Ok(self.at(path));
         }
         let mut found: Vec<RunFolder> = self.folders()?;
-        found.retain(|run| run.id.starts_with(which));
+        let rank = |run: &RunFolder| {
+            let is_suffix = run.id.rsplit('-').next() == Some(which);
+            [run.id.starts_with(which), is_suffix, run.id.contains(which)]
+                .iter()
+                .position(|fits| *fits)
+        };
+        let best = found.iter().filter_map(rank).min();
+        found.retain(|run| best.is_some() && rank(run) == best);
+        found.sort_by(|a, b| b.id.cmp(&a.id));
         if let Some(at) = found.iter().position(|run| run.id == which) {
             found = vec![found.swap_remove(at)];
         }
@@ -217,7 +234,30 @@ impl RunStore {
         }
     }
 
-    fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
+    /// Points `latest` to the newest run if its own was removed, or deletes it if there is none.
+    ///
+    /// # Errors
+    /// On an I/O error.
+    pub fn repair_latest(&self) -> Result<(), StoreError> {
+        let link = self.root.join(LATEST);
+        if link.exists() || !link.is_symlink() {
+            return Ok(());
+        }
+        let folders = self.folders()?;
+        let runs = folders.iter().filter(|run| is_run(&run.path));
+        let newest = runs.max_by_key(|run| &run.id);
+        match newest.and_then(|run| run.path.strip_prefix(&self.root).ok()) {
+            Some(target) => files::link_atomic(target, &link, self.owner),
+            None => fs::remove_file(&link),
+        }
+        .map_err(failed("replace", &link))
+    }
+
+    /// The folders of all runs, in no order.
+    ///
+    /// # Errors
+    /// If the store exists but cannot be read.
+    pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
         let mut found = Vec::new();
         for kind in subfolders(&self.root).map_err(failed("read", &self.root))? {
             for path in subfolders(&kind).map_err(failed("read", &kind))? {
@@ -248,7 +288,9 @@ fn is_run(path: &Path) -> bool {
     path.is_dir() && (path.join("meta.json").is_file() || path.join("history.jsonl").is_file())
 }
 
-fn entry(folder: RunFolder) -> RunEntry {
+/// Reads what a list shows of one run.
+#[must_use]
+pub fn entry(folder: RunFolder) -> RunEntry {
     let running = folder.process().is_some();
     let mut remarks = Vec::new();
     let mut note = |error: Option<StoreError>| {

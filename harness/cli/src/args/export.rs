@@ -1,4 +1,27 @@
 //! Arguments of `harness export`.
 
+use std::path::PathBuf;
+
 #[derive(clap::Args, Debug)]
-pub struct ExportArgs {}
+pub struct ExportArgs {
+    /// A run: its folder, a unique part of its id, or latest
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// The archive to write, or a folder for it [default: ID.tar.gz]
+    #[arg(long, short, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Also remove this text, for secrets that are not recognized; can be repeated
+    #[arg(long, value_name = "TEXT")]
+    pub redact: Vec<String>,
+    /// Folder that contains runs/
+    #[arg(
+        long,
+        env = "HARNESS_RESULTS",
+        value_name = "DIR",
+        default_value = "results"
+    )]
+    pub results: PathBuf,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}

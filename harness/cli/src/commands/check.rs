@@ -101,6 +101,13 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
             }
         }
     }
+    if command.judging.checker.is_none() && !args.dry_run {
+        let runs = args
+            .targets
+            .iter()
+            .filter_map(|target| command.store.open(target).ok());
+        crate::catalog::refresh_indexes_of(runs);
+    }
     if args.json {
         let all = if command.many {
             Value::from(rendered)

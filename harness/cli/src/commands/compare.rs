@@ -1,9 +1,36 @@
-//! `harness compare`.
+//! `harness compare`: what differs between two stored runs.
 
 use harness_core::exit::Exit;
+use harness_report::runs::compare::{ComparedRun, RunComparison};
 
-use crate::{args::compare::CompareArgs, failure::Failure};
+use super::{export::write_for_user, results};
+use crate::{args::compare::CompareArgs, failure::Failure, options::CHECK_MEMORY_MIB, terminal};
 
-pub fn compare(_: CompareArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+/// Exits with 0 whatever differs, because it checks nothing.
+pub fn compare(args: CompareArgs) -> Result<Exit, Failure> {
+    let store = results::store(&args.results);
+    // One after the other, so that only one history is in memory.
+    let side = |which: &str| -> Result<ComparedRun, Failure> {
+        let run = results::load(&store, which, CHECK_MEMORY_MIB, "harness compare")?;
+        let verdict = results::stored_verdict(&run)?;
+        Ok(results::with_model(&run, &verdict, |model| {
+            ComparedRun::new(model, &run.meta)
+        }))
+    };
+    let comparison = RunComparison::new(side(&args.a)?, side(&args.b)?);
+    if let Some(path) = &args.output {
+        let page = comparison
+            .page()
+            .map_err(|error| Failure::because("the page cannot be made", &error))?;
+        write_for_user(path, page.as_bytes())?;
+        terminal::eprint(&format!("wrote {}", path.display()));
+    }
+    match args.json {
+        true => crate::json::print(serde_json::json!(comparison)),
+        false => comparison
+            .lines()
+            .iter()
+            .for_each(|line| terminal::print(line)),
+    }
+    Ok(Exit::Valid)
 }

@@ -128,7 +128,10 @@ fn complete(line: &str) -> Exit {
         (_, Some("checker")) => CHECKERS.iter().for_each(|it| offer(it.name)),
         (_, Some("nemesis")) => nemesis_items(item).iter().for_each(|it| offer(it)),
         ("faults", None) => faults::ALL.iter().for_each(|it| offer(it.name)),
-        ("show" | "report" | "check", None) => {
+        (
+            "show" | "report" | "check" | "compare" | "export" | "issue" | "replay" | "shrink",
+            None,
+        ) => {
             run_ids(&words).iter().for_each(|id| offer(id));
             return Exit::Unknown;
         }

@@ -1,9 +1,263 @@
-//! `harness export`.
+//! `harness export`: one archive for a bug report.
+//!
+//! Every file of the run is copied through [`secrets`], unless there is a reason to leave it out. The reports
+//! are then made again from the copy, so they cannot show anything that was removed.
 
-use harness_core::exit::Exit;
+mod secrets;
 
-use crate::{args::export::ExportArgs, failure::Failure};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
-pub fn export(_: ExportArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+use flate2::{Compression, write::GzEncoder};
+use harness_checkers::registry;
+use harness_core::{exit::Exit, membership::invariants::Invariant};
+use harness_report::{
+    number,
+    runs::issue::{IssueInput, IssueText},
+    text,
+};
+use harness_run::{
+    files::{self, FileOwner},
+    load::LoadedRun,
+    map::Mapped,
+    running,
+};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::{convert, results, run::relocated_as};
+use crate::{
+    args::export::ExportArgs, failure::Failure, options::CHECK_MEMORY_MIB, signatures, terminal,
+};
+use secrets::Secrets;
+
+const README: &str = "README.md";
+/// Files that are written anew, or mean nothing elsewhere.
+const NOT_COPIED: [&str; 5] = [
+    results::PAGE,
+    "summary.md",
+    "junit.xml",
+    README,
+    running::FILE,
+];
+
+pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
+    let copy = SharedCopy::new(&args.results, &args.run, &args.redact)?;
+    let default_name = PathBuf::from(format!("{}.tar.gz", copy.name));
+    let path = match args.output {
+        Some(folder) if folder.is_dir() => folder.join(default_name),
+        other => other.unwrap_or(default_name),
+    };
+    let archive = copy.pack().map_err(temporary_failure)?;
+    write_for_user(&path, &archive)?;
+    if args.json {
+        crate::json::print(json!({
+            "run": copy.name,
+            "archive": path.to_string_lossy(),
+            "size_bytes": archive.len(),
+            "redacted": copy.changes.redacted,
+            "left_out": copy.changes.left_out,
+        }));
+        return Ok(Exit::Valid);
+    }
+    for line in copy.changes.lines() {
+        terminal::eprint(&line);
+    }
+    terminal::eprint(&format!(
+        "{}; start with {}/{README} in it",
+        number::bytes(archive.len() as u64),
+        copy.name
+    ));
+    terminal::print(&path.display().to_string());
+    Ok(Exit::Valid)
+}
+
+/// Writes an output file, which under sudo belongs to the invoking user.
+pub fn write_for_user(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    convert::write_file(path, bytes)?;
+    match FileOwner::from_sudo().filter(|_| path.is_file() && !path.is_symlink()) {
+        Some(owner) => owner
+            .chown(path)
+            .map_err(|error| Failure::because(&path.display().to_string(), &error)),
+        None => Ok(()),
+    }
+}
+
+fn temporary_failure(error: io::Error) -> Failure {
+    Failure::harness(format!(
+        "cannot copy the run to {}: {error}; name another folder in TMPDIR",
+        std::env::temp_dir().display()
+    ))
+}
+
+/// How a copy differs from its run.
+#[derive(Default)]
+struct CopyChanges {
+    redacted: Vec<String>,
+    /// The reason, by file.
+    left_out: BTreeMap<String, &'static str>,
+}
+
+impl CopyChanges {
+    fn lines(&self) -> Vec<String> {
+        let mut lines = vec![match self.redacted.is_empty() {
+            true => "no secrets were found".to_owned(),
+            false => format!(
+                "secrets were replaced by {} in {}",
+                secrets::PLACEHOLDER,
+                self.redacted.join(", ")
+            ),
+        }];
+        lines.extend(
+            self.left_out
+                .iter()
+                .map(|(file, why)| format!("left out {file}: {why}")),
+        );
+        lines
+    }
+}
+
+/// A temporary copy of a run without secrets, with its reports.
+pub struct SharedCopy {
+    parent: TempDir,
+    /// The name of the copy's folder.
+    name: String,
+    started_s: u64,
+    changes: CopyChanges,
+    pub issue: IssueText,
+}
+
+impl SharedCopy {
+    pub fn new(results: &Path, which: &str, further_secrets: &[String]) -> Result<Self, Failure> {
+        let store = results::store(results);
+        let load = |which: &str| results::load(&store, which, CHECK_MEMORY_MIB, "this command");
+        // Loading the original first makes errors name its files.
+        let original = load(which)?;
+        results::stored_verdict(&original)?;
+        let name = folder_name(&original);
+        let parent = tempfile::tempdir().map_err(temporary_failure)?;
+        let folder = parent.path().join(&name);
+        let changes = copy_redacted(original.folder.folder(), &folder, further_secrets)?;
+        drop(original);
+
+        let run = load(&folder.to_string_lossy()).map_err(|failure| {
+            Failure::usage(format!("the run cannot be read without its secrets: {failure}; give --redact only text that the files' format does not use"))
+        })?;
+        let verdict = results::stored_verdict(&run)?;
+        let repeat = relocated_as(&run.meta, Path::new(&name));
+        let command = signatures::command_line(&signatures::without_defaults(&run.meta, &repeat));
+        let issue = results::with_model_as(&run, &verdict, &name, repeat, |model| {
+            results::write_results(&run, None, model)?;
+            Ok::<_, Failure>(IssueText::new(&IssueInput {
+                model,
+                meta: &run.meta,
+                verdict: &verdict,
+                faults: &run.faults,
+                command: &command,
+                rule,
+            }))
+        })?;
+        let mut readme = issue.document()
+            + "\n## This archive\n\n- `report.html` opens in a browser and needs no other file\n";
+        for line in changes.lines() {
+            readme += &format!("- {}\n", text::markdown(&line));
+        }
+        fs::write(folder.join(README), readme).map_err(temporary_failure)?;
+        Ok(Self {
+            parent,
+            name,
+            started_s: run.meta.started_wall_ns / number::NS_PER_S,
+            changes,
+            issue,
+        })
+    }
+
+    /// The same run gives the same bytes, without the user's name or id.
+    fn pack(&self) -> io::Result<Vec<u8>> {
+        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
+        for (name, metadata) in files::tree(self.parent.path())? {
+            let mut header = tar::Header::new_gnu();
+            header.set_metadata_in_mode(&metadata, tar::HeaderMode::Deterministic);
+            header.set_mtime(self.started_s);
+            archive.append_data(
+                &mut header,
+                &name,
+                fs::File::open(self.parent.path().join(&name))?,
+            )?;
+        }
+        archive.into_inner()?.finish()
+    }
+}
+
+/// The run's id, unless `meta.json` holds one that is not a plain file name.
+fn folder_name(run: &LoadedRun) -> String {
+    let (id, plain) = (&run.meta.id, text::slug(&run.meta.id));
+    if plain.eq_ignore_ascii_case(id) {
+        id.clone()
+    } else {
+        plain
+    }
+}
+
+fn rule(checker: &str) -> Option<&'static str> {
+    let invariant = Invariant::named(checker).map(|invariant| invariant.says);
+    invariant.or_else(|| registry::info(checker).map(|info| info.about))
+}
+
+fn copy_redacted(
+    from: &Path,
+    to: &Path,
+    further_secrets: &[String],
+) -> Result<CopyChanges, Failure> {
+    let unreadable = |path: &Path, error: io::Error| {
+        Failure::usage(format!("{}: {error}; make it readable", path.display()))
+    };
+    let mut changes = CopyChanges::default();
+    let mut sources = Vec::new();
+    for (name, metadata) in files::tree(from).map_err(|error| unreadable(from, error))? {
+        if let Some(store) = name
+            .ancestors()
+            .skip(1)
+            .find(|folder| folder.ends_with("runs"))
+        {
+            changes
+                .left_out
+                .insert(store.display().to_string(), "these are other runs");
+        } else if !metadata.is_file() {
+            changes
+                .left_out
+                .insert(name.display().to_string(), "it is a link or a special file");
+        } else if !NOT_COPIED.iter().any(|file| name == Path::new(file)) {
+            let path = from.join(&name);
+            sources.push((
+                name,
+                Mapped::open(&path).map_err(|error| unreadable(&path, error))?,
+            ));
+        }
+    }
+    let contents = sources
+        .iter()
+        .map(|(name, bytes)| (name.as_path(), &bytes[..]));
+    let secrets = Secrets::find(contents, further_secrets)
+        .map_err(|error| Failure::because("the secrets cannot be searched for", &error))?;
+    for (name, bytes) in &sources {
+        let Some(clean) = secrets.redact_file(name, bytes) else {
+            changes.left_out.insert(
+                name.display().to_string(),
+                "secrets cannot be removed from this kind of file",
+            );
+            continue;
+        };
+        if clean[..] != bytes[..] {
+            changes.redacted.push(name.display().to_string());
+        }
+        let path = to.join(name);
+        fs::create_dir_all(path.parent().unwrap_or(to))
+            .and_then(|()| fs::write(&path, clean))
+            .map_err(temporary_failure)?;
+    }
+    Ok(changes)
 }

@@ -1,9 +1,20 @@
-//! `harness issue`.
+//! `harness issue`: the text of a bug report, without secrets.
 
 use harness_core::exit::Exit;
 
-use crate::{args::issue::IssueArgs, failure::Failure};
+use super::export::SharedCopy;
+use crate::{args::issue::IssueArgs, failure::Failure, terminal};
 
-pub fn issue(_: IssueArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+pub fn issue(args: IssueArgs) -> Result<Exit, Failure> {
+    let issue = SharedCopy::new(&args.results, &args.run, &args.redact)?.issue;
+    if issue.signatures.is_empty() {
+        terminal::eprint(
+            "warning: this run has no finding; harness list --failed shows those that do",
+        );
+    }
+    match args.json {
+        true => crate::json::print(serde_json::json!(issue)),
+        false => terminal::print_lines(&issue.document()),
+    }
+    Ok(Exit::Valid)
 }

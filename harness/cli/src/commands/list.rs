@@ -1,67 +1,190 @@
 //! `harness list` and `harness show`.
 
-use harness_core::exit::Exit;
-use serde_json::json;
+use std::time::Duration;
+
+use harness_core::{exit::Exit, length, verdict::Verdict};
+use harness_report::{
+    number::{self, NS_PER_S},
+    runs::index::IndexedRun,
+    text, wall,
+};
+use harness_run::clock;
+use harness_workloads::{systems, workload};
+use serde_json::{Value, json};
 
 use super::results;
 use crate::{
     args::{ListArgs, ShowArgs},
-    failure::{Failure, chain},
+    catalog::{self, Catalog},
+    failure::Failure,
     options::CHECK_MEMORY_MIB,
     terminal,
 };
 
+/// Longer names do not widen their column.
+const NAME_COLUMN_CHARS: usize = 32;
+/// With less room than this in a terminal, a finding gets its own line.
+const FINDING_CHARS_MIN: usize = 40;
+
 /// Lists stored runs, including broken ones, newest first.
 pub fn list(args: ListArgs) -> Result<Exit, Failure> {
-    let mut entries = results::store(&args.results)
-        .list()
-        .map_err(|error| Failure::usage(chain(&error)))?;
-    entries.truncate(args.limit);
-    if args.json {
-        let all: Vec<_> = entries
-            .iter()
-            .map(|entry| {
-                json!({
-                    "id": entry.folder.id(),
-                    "name": entry.name,
-                    "folder": results::display_path(entry.folder.folder()),
-                    "verdict": entry.verdict,
-                    "running": entry.running,
-                    "seed": entry.meta.as_ref().map(|meta| format!("{:#x}", meta.seed)),
-                    "simulated": entry.meta.as_ref().map(|meta| meta.simulated),
-                    "remarks": entry.remarks,
-                })
-            })
-            .collect();
-        crate::json::print(serde_json::Value::from(all));
-        return Ok(Exit::Valid);
+    let now_s = clock::wall_ns() / NS_PER_S;
+    let since_s = args
+        .since
+        .as_deref()
+        .map(|text| parse_since(text, now_s))
+        .transpose()?;
+    if args.write_index {
+        terminal::eprint(&format!(
+            "wrote {}",
+            catalog::write_index(&args.results)?.display()
+        ));
     }
-    if entries.is_empty() {
+    let mut runs = Catalog::open(&args.results).runs()?;
+    check_names(&args, &runs)?;
+    let stored = runs.len();
+    runs.retain(|run| run.started_s >= since_s && matches(&args, run));
+    let matching = runs.len();
+    runs.truncate(args.limit);
+    if args.json {
+        let described = runs.into_iter().map(|run| {
+            let folder = results::display_path(&args.results.join(&run.folder));
+            json!(IndexedRun {
+                folder: folder.display().to_string(),
+                ..run
+            })
+        });
+        crate::json::print(described.collect::<Value>());
+    } else if stored == 0 {
         terminal::eprint(&format!(
             "no runs in {}; harness run makes one",
             args.results.join("runs").display()
         ));
+    } else if matching == 0 {
+        terminal::eprint(&format!(
+            "no match among {}",
+            number::counted(stored as u64, "run")
+        ));
+    } else {
+        print_runs(&runs, now_s);
     }
-    for entry in &entries {
-        let word = match entry.verdict {
-            Some(verdict) => format!("{} {}", verdict.glyph(), verdict.as_str()),
-            None if entry.running => "… running".to_owned(),
-            None => "- not judged".to_owned(),
-        };
-        let simulated = entry.meta.as_ref().is_some_and(|meta| meta.simulated);
-        terminal::print(&format!(
-            "{word:<12} {}  {}{}{}",
-            entry.folder.id(),
-            entry.name,
-            if simulated { "  SIMULATION" } else { "" },
-            entry
-                .remarks
-                .iter()
-                .map(|remark| format!("  ({remark})"))
-                .collect::<String>()
+    if matching > args.limit {
+        terminal::eprint(&format!(
+            "the newest {} of {matching}; -n {matching} lists all",
+            args.limit
         ));
     }
     Ok(Exit::Valid)
+}
+
+/// Seconds since 1970.
+fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
+    let ago = length::parse(text).map(|time| now_s.saturating_sub(time.as_secs()));
+    // A date may lack the time, or its seconds.
+    let date = || {
+        ["", ":00", "T00:00:00"]
+            .iter()
+            .find_map(|rest| wall::stamp_in(format!("{text}{rest}").as_bytes()))
+    };
+    ago.or_else(|| Some(date()? / NS_PER_S)).ok_or_else(|| {
+        Failure::usage(format!("since: {text:?} is neither a duration nor a date; write 12h, 7d, 2026-12-24 or 2026-12-24T18:00"))
+    })
+}
+
+/// Rejects a misspelt system or workload, whose empty list would read as "nothing failed".
+fn check_names(args: &ListArgs, runs: &[IndexedRun]) -> Result<(), Failure> {
+    let mut systems: Vec<&str> = systems::ALL.iter().map(|system| system.name).collect();
+    let mut workloads: Vec<&str> = workload::ALL.iter().map(|workload| workload.name).collect();
+    systems.extend(runs.iter().filter_map(|run| run.system.as_deref()));
+    workloads.extend(runs.iter().filter_map(|run| run.workload.as_deref()));
+    for (option, given, mut names) in [
+        ("system", &args.system, systems),
+        ("workload", &args.workload, workloads),
+    ] {
+        if let Some(given) = given.as_deref().filter(|given| !names.contains(given)) {
+            names.sort_unstable();
+            names.dedup();
+            return Err(Failure::usage(format!(
+                "{option}: no run can have {given:?}; choose from {}",
+                names.join(", ")
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Glyph and word.
+fn state(run: &IndexedRun) -> (&'static str, &'static str) {
+    match run.verdict {
+        Some(verdict) => (verdict.glyph(), verdict.as_str()),
+        None if run.running => ("…", "running"),
+        None => ("-", "not judged"),
+    }
+}
+
+fn matches(args: &ListArgs, run: &IndexedRun) -> bool {
+    let has_signature = |wanted: &String| {
+        let wanted = wanted.to_lowercase();
+        run.signatures.iter().any(|signature| {
+            signature.id.starts_with(&wanted)
+                || signature.words.to_lowercase().contains(&wanted)
+                || signature.symptoms.contains(&wanted)
+        })
+    };
+    (!args.failed || run.verdict == Some(Verdict::Invalid))
+        && (args.verdict.is_empty() || args.verdict.contains(&state(run).1.replace(' ', "-")))
+        && (args.system.is_none() || args.system == run.system)
+        && (args.workload.is_none() || args.workload == run.workload)
+        && args.signature.as_ref().is_none_or(has_signature)
+}
+
+fn age(time: Duration) -> String {
+    match time.as_secs() / 60 {
+        minutes @ ..100 => format!("{minutes} min ago"),
+        minutes @ 100..2880 => format!("{} h ago", minutes / 60),
+        minutes => format!("{} d ago", minutes / 1440),
+    }
+}
+
+fn print_runs(runs: &[IndexedRun], now_s: u64) {
+    let widths = runs.iter().map(|run| run.name.chars().count());
+    let names = widths
+        .filter(|width| *width <= NAME_COLUMN_CHARS)
+        .max()
+        .unwrap_or(0);
+    for run in runs {
+        let (glyph, word) = state(run);
+        let age = run
+            .started_s
+            .map(|start_s| age(Duration::from_secs(now_s.saturating_sub(start_s))));
+        let mark = if run.simulated == Some(true) {
+            "  SIMULATION"
+        } else {
+            ""
+        };
+        let head = format!(
+            "{glyph} {word:<10} {}  {:<names$}{mark}  {:>10}",
+            run.id,
+            run.name,
+            age.unwrap_or_default()
+        );
+        let mut parts = Vec::from_iter(run.signatures.first().map(|first| first.id.clone()));
+        parts
+            .extend((run.signatures.len() > 1).then(|| format!("(+{})", run.signatures.len() - 1)));
+        parts.extend(run.finding.clone());
+        parts.extend(run.phase.iter().map(|phase| format!("phase: {phase}")));
+        parts.extend(run.remarks.iter().map(|remark| format!("({remark})")));
+        let finding = parts.join(" ");
+        let room = terminal::stdout_columns()
+            .unwrap_or(usize::MAX)
+            .saturating_sub(head.chars().count() + 2);
+        if room >= FINDING_CHARS_MIN.min(finding.chars().count()) {
+            terminal::print(format!("{head}  {}", text::clip(&finding, room)).trim_end());
+        } else {
+            terminal::print(&head);
+            terminal::print(&format!("    {finding}"));
+        }
+    }
 }
 
 /// Prints a stored run's results as `run` did. Exits with 0 for any verdict, because it checks nothing.

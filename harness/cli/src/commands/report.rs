@@ -19,6 +19,7 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
         let written = match &args.output {
             None => {
                 results::write_results(&run, None, model)?;
+                crate::catalog::refresh_indexes_of([run.folder.clone()]);
                 run.folder.path(results::PAGE)
             }
             Some(path) => {

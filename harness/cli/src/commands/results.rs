@@ -192,8 +192,21 @@ pub fn with_model<T>(
     verdict: &VerdictFile,
     use_it: impl FnOnce(&mut Model) -> T,
 ) -> T {
-    let logs = run.log_texts();
     let folder = display_path(run.folder.folder()).display().to_string();
+    // The run's folder may have been moved.
+    let repeat = relocated(&run.meta, run.folder.folder());
+    with_model_as(run, verdict, &folder, repeat, use_it)
+}
+
+/// As [`with_model`], with the folder and the repeat arguments that the output is to show.
+pub fn with_model_as<T>(
+    run: &LoadedRun,
+    verdict: &VerdictFile,
+    folder: &str,
+    repeat: Vec<String>,
+    use_it: impl FnOnce(&mut Model) -> T,
+) -> T {
+    let logs = run.log_texts();
     let files = files_of(run.folder.folder());
     let files: Vec<RunFile<'_>> = files
         .iter()
@@ -202,9 +215,8 @@ pub fn with_model<T>(
             size_bytes: *size_bytes,
         })
         .collect();
-    // The run's folder may have been moved.
     let meta = Meta {
-        repeat: relocated(&run.meta, run.folder.folder()),
+        repeat,
         ..run.meta.clone()
     };
     let mut model = Model::new(&ReportInput {
@@ -215,7 +227,7 @@ pub fn with_model<T>(
         views: &run.views,
         verdict,
         logs: &logs,
-        folder: &folder,
+        folder,
         files: &files,
     });
     if !run.history_fits {

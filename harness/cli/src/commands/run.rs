@@ -28,7 +28,7 @@ mod repeat;
 mod scenario;
 mod total;
 
-pub use repeat::relocated;
+pub use repeat::{relocated, relocated_as};
 pub use scenario::{PlannedTry, plan_try, suite_has_system};
 
 use end::RunEnd;
@@ -241,6 +241,9 @@ impl RunCommand {
                     ends.push(end);
                 }
                 Err(failed) => failure = Some(failed),
+            }
+            if self.config.results.is_dir() {
+                crate::catalog::refresh_index(&self.config.results);
             }
             let is_over = matches!(worst, Exit::LabDirty | Exit::HarnessFailure);
             if failure.is_some() || is_over || cancel.is_raised() {

@@ -1,9 +1,288 @@
-//! `harness serve`.
+//! `harness serve`: the results folder over HTTP, on loopback.
+//!
+//! Rules:
+//! - it only reads, and only regular files whose real path is inside the results folder;
+//! - it answers only requests addressed to a loopback name, so that a web site cannot reach it by its own name;
+//! - what a node wrote is sent as plain text, never as a page.
+
+use std::{
+    convert::Infallible,
+    fs, io,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use harness_core::exit::Exit;
+use harness_report::{html, model::headline::Alarm};
+use harness_run::{
+    check::{LimitedBudget, Limits, merge},
+    load::LoadedRun,
+    map::Mapped,
+    memory::MIB,
+    store::RunFolder,
+};
+use http_body_util::Full;
+use hyper::{
+    Method, Request, Response, StatusCode,
+    body::{Bytes, Incoming},
+    header::{self, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use tokio::{net::TcpListener, sync::Semaphore};
 
-use crate::{args::serve::ServeArgs, failure::Failure};
+use super::results;
+use crate::{
+    args::serve::ServeArgs,
+    catalog::{self, Catalog},
+    failure::{Failure, chain},
+    options::CHECK_MEMORY_MIB,
+    terminal,
+};
 
-pub fn serve(_: ServeArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+const CONNECTIONS_MAX: usize = 128;
+/// For one request and its answer.
+const CONNECTION_TIME: Duration = Duration::from_secs(120);
+/// How often the page of a running run reloads, in seconds.
+const RELOAD_S: &str = "5";
+const HTML: &str = "text/html; charset=utf-8";
+const JSON: &str = "application/json";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+type Reply = Response<Full<Bytes>>;
+
+struct Site {
+    /// The real path of the results folder.
+    root: PathBuf,
+    catalog: Mutex<Catalog>,
+}
+
+pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
+    let root = fs::read_dir(&args.results).and_then(|_| fs::canonicalize(&args.results));
+    let root = root.map_err(|error| {
+        Failure::usage(format!(
+            "{}: {error}; name the folder that contains runs/ with --results DIR",
+            args.results.display()
+        ))
+    })?;
+    let site = Arc::new(Site {
+        catalog: Mutex::new(Catalog::open(&root)),
+        root,
+    });
+    super::runtime()?.block_on(async {
+        let refused = |error: io::Error| Failure::usage(format!("port: cannot listen on {}: {error}; --port 0 takes a free one", args.port));
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(refused)?;
+        let url = format!("http://{}/", listener.local_addr().map_err(refused)?);
+        terminal::eprint(&format!("serving {} until Ctrl-C", args.results.display()));
+        match args.json {
+            true => crate::json::print(serde_json::json!({"url": url})),
+            false => terminal::print(&url),
+        }
+        tokio::select! {
+            error = accept_all(listener, site) => Err(Failure::because("cannot accept connections", &error)),
+            _ = tokio::signal::ctrl_c() => Ok(Exit::Interrupted),
+        }
+    })
+}
+
+async fn accept_all(listener: TcpListener, site: Arc<Site>) -> io::Error {
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        let slot = Arc::clone(&slots).acquire_owned().await;
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
+            Err(error) => return error,
+        };
+        let site = Arc::clone(&site);
+        tokio::spawn(async move {
+            let service = service_fn(move |request: Request<Incoming>| {
+                let reply = tokio::task::block_in_place(|| site.answer(&request));
+                std::future::ready(Ok::<_, Infallible>(reply))
+            });
+            let connection = http1::Builder::new()
+                .keep_alive(false)
+                .serve_connection(TokioIo::new(stream), service);
+            // A browser that goes away is not an error of the server.
+            let _ = tokio::time::timeout(CONNECTION_TIME, connection).await;
+            drop(slot);
+        });
+    }
+}
+
+fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
+    let mut reply = Response::new(Full::new(body.into()));
+    *reply.status_mut() = status;
+    for (name, value) in [
+        (header::CONTENT_TYPE, content_type),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+        (header::ALLOW, "GET, HEAD"),
+    ] {
+        reply
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+    }
+    reply
+}
+
+/// Any port is accepted, because an SSH tunnel may have another.
+fn is_loopback(host: &str) -> bool {
+    let with_port = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok());
+    matches!(
+        with_port.map_or(host, |(name, _)| name),
+        "127.0.0.1" | "localhost" | "[::1]"
+    )
+}
+
+/// Decodes the path of an address. `None` if it is malformed, or a part of it starts with a dot.
+fn relative_path(encoded: &str) -> Option<PathBuf> {
+    let mut pieces = encoded.split('%');
+    let mut bytes = pieces.next()?.as_bytes().to_vec();
+    for piece in pieces {
+        let (digits, rest) = piece.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    let path = String::from_utf8(bytes).ok()?;
+    let parts = path.split('/').filter(|part| !part.is_empty());
+    parts
+        .map(|part| (!part.starts_with('.')).then_some(part))
+        .collect()
+}
+
+/// Lets a response own a mapped file, so that a long history is not copied into memory.
+struct MappedBody(Mapped);
+
+impl AsRef<[u8]> for MappedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Site {
+    fn answer(&self, request: &Request<Incoming>) -> Reply {
+        let host = request
+            .headers()
+            .get(header::HOST)
+            .and_then(|host| host.to_str().ok());
+        if !host.is_some_and(is_loopback) {
+            return reply(
+                StatusCode::FORBIDDEN,
+                TEXT,
+                "use the address that harness serve printed\n",
+            );
+        }
+        if ![Method::GET, Method::HEAD].contains(request.method()) {
+            return reply(
+                StatusCode::METHOD_NOT_ALLOWED,
+                TEXT,
+                "results can only be read\n",
+            );
+        }
+        match relative_path(request.uri().path()).map_or(Ok(None), |path| self.resource(&path)) {
+            Ok(Some(found)) => found,
+            Ok(None) => reply(
+                StatusCode::NOT_FOUND,
+                TEXT,
+                "there is no such file in the results\n",
+            ),
+            Err(error) => reply(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                TEXT,
+                chain(&*error) + "\n",
+            ),
+        }
+    }
+
+    fn resource(&self, path: &Path) -> anyhow::Result<Option<Reply>> {
+        let index = || {
+            self.catalog
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .index()
+        };
+        match path.to_str() {
+            Some("" | catalog::PAGE) => {
+                return Ok(Some(reply(StatusCode::OK, HTML, index()?.page(true)?)));
+            }
+            Some("index.json") => {
+                return Ok(Some(reply(
+                    StatusCode::OK,
+                    JSON,
+                    serde_json::to_vec(&index()?)?,
+                )));
+            }
+            _ => {}
+        }
+        if let Some(file) = self.inside(path).filter(|file| file.is_file()) {
+            let content_type = match path.extension().and_then(|end| end.to_str()) {
+                _ if path.iter().any(|part| part == "logs") => TEXT,
+                Some("html") => HTML,
+                Some("json") => JSON,
+                Some("png") => "image/png",
+                Some("gz") => "application/gzip",
+                _ => TEXT,
+            };
+            let body = Bytes::from_owner(MappedBody(Mapped::open(&file)?));
+            return Ok(Some(reply(StatusCode::OK, content_type, body)));
+        }
+        let folder = path.parent().filter(|_| path.ends_with(results::PAGE));
+        let folder = folder.and_then(|folder| self.inside(folder));
+        match folder.filter(|folder| folder.join("meta.json").is_file()) {
+            Some(folder) if self.has_all_files_of(&folder)? => {
+                report_so_far(RunFolder::at(&folder)).map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn inside(&self, path: &Path) -> Option<PathBuf> {
+        fs::canonicalize(self.root.join(path))
+            .ok()
+            .filter(|real| real.starts_with(&self.root))
+    }
+
+    /// A report quotes the files of its run, so none of them may link to the outside.
+    fn has_all_files_of(&self, folder: &Path) -> io::Result<bool> {
+        let files = harness_run::files::tree(folder)?;
+        Ok(files.iter().all(|(name, metadata)| {
+            metadata.is_file() || self.inside(&folder.join(name)).is_some()
+        }))
+    }
+}
+
+/// Draws a run that has no page yet. Nothing is judged or stored.
+fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
+    let running = folder.process().is_some();
+    let budget = LimitedBudget::start(Limits {
+        time: CONNECTION_TIME,
+        memory_bytes: CHECK_MEMORY_MIB * MIB,
+        memory_set_by: "harness serve",
+    });
+    let run = LoadedRun::load_within(folder, &budget)?;
+    let verdict = run.verdict.clone().unwrap_or_else(|| merge(Vec::new()));
+    let page = results::with_model(&run, &verdict, |model| {
+        if running {
+            let phase = run.meta.phases.last().map_or("form", |phase| &phase.name);
+            model.alarms.push(Alarm {
+                kind: "incomplete",
+                word: "RUNNING",
+                text: format!("Phase: {phase}. The verdict comes at the end; this page reloads every {RELOAD_S} s."),
+            });
+        }
+        html::render(model)
+    })?;
+    let mut reply = reply(StatusCode::OK, HTML, page);
+    if running {
+        reply
+            .headers_mut()
+            .insert(header::REFRESH, HeaderValue::from_static(RELOAD_S));
+    }
+    Ok(reply)
 }

@@ -120,6 +120,11 @@ fn arguments(
 /// directory, which ends with the run's id.
 pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    relocated_as(meta, &folder)
+}
+
+/// As [`relocated`], but a relative `folder` stays relative.
+pub fn relocated_as(meta: &Meta, folder: &Path) -> Vec<String> {
     let relocate = |argument: &String| {
         let (mark, path) = match argument.strip_prefix('@') {
             Some(path) => ("@", path),

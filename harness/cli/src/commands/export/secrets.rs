@@ -1,0 +1,373 @@
+//! Removes secrets from the files of a run, and leaves the files usable.
+//!
+//! A secret is recognized in three ways:
+//! - by name: the value of a field, variable or flag whose name ends in `password`, `token` and the like;
+//! - by form: private keys, join tokens, credentials in an address or a header;
+//! - by value: what the configuration holds under such a name is removed wherever else it occurs.
+//!
+//! JSON and YAML are parsed, including YAML inside a string such as a preseed, so that they stay well formed.
+//! A password that could be an ordinary word (`raft`, `test`) is removed by value only from logs and messages,
+//! since elsewhere that word is data which the checkers need.
+
+use std::{borrow::Cow, collections::BTreeSet, path::Path};
+
+use harness_core::text;
+use regex::bytes::Regex;
+use serde_yaml::Value;
+
+pub const PLACEHOLDER: &str = "REDACTED";
+
+/// The end of a secret's name. A bare `key` is a path or a register, and a `host_key` is public.
+const NAME: &str = r"(?i:password|passwd|passphrase|[._-]pass|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption)[._-]?key)";
+/// Fields of the run's files that hold free text.
+const PROSE_FIELDS: [&str; 12] = [
+    "message",
+    "error",
+    "text",
+    "story",
+    "summary",
+    "reason",
+    "why",
+    "what",
+    "detail",
+    "script",
+    "words",
+    "harness_failures",
+];
+/// Files of observations. A `token` there is a digest or a lock's counter, which checkers compare.
+const OBSERVATIONS: [&str; 3] = ["history.jsonl", "views.jsonl", "verdict.json"];
+/// Shorter values are removed only by name.
+const WORD_BYTES_MIN: usize = 3;
+/// From this length, a value that is not just lower-case letters cannot be mistaken for data.
+const DISTINCT_BYTES_MIN: usize = 8;
+/// Excerpts are cut at this length or earlier, possibly inside a secret.
+const EXCERPT_CHARS_MAX: usize = 240;
+const BRACKETS_MAX: usize = 64;
+/// Gzip, xz, zstd and zip.
+const COMPRESSED: [&[u8]; 4] = [b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"PK\x03\x04"];
+
+pub struct Secrets {
+    name: Regex,
+    /// Each match is replaced, except for its groups `before` and `after`.
+    patterns: Vec<Regex>,
+    /// Values that could be ordinary words.
+    words: Option<Regex>,
+}
+
+#[derive(Clone, Copy)]
+struct FieldContext {
+    configuration: bool,
+    prose: bool,
+    secret: bool,
+}
+
+impl FieldContext {
+    fn of_file(name: &Path) -> Self {
+        let is_log = name.starts_with("logs");
+        Self {
+            configuration: !OBSERVATIONS.iter().any(|file| name == Path::new(file)),
+            prose: is_log,
+            secret: false,
+        }
+    }
+}
+
+fn extension(name: &Path) -> &str {
+    name.extension()
+        .and_then(|end| end.to_str())
+        .unwrap_or_default()
+}
+
+/// A YAML mapping or list.
+fn parse_yaml(text: &str) -> Option<Value> {
+    if text::deep_brackets(text, BRACKETS_MAX).is_some() {
+        return None;
+    }
+    serde_yaml::from_str(text)
+        .ok()
+        .filter(|value: &Value| value.is_mapping() || value.is_sequence())
+}
+
+/// Matches any of the texts, the longest first.
+fn any_of(mut texts: Vec<String>) -> Option<String> {
+    texts.sort_by_key(|text| std::cmp::Reverse(text.len()));
+    let escaped: Vec<_> = texts.iter().map(|text| regex::escape(text)).collect();
+    (!escaped.is_empty()).then(|| escaped.join("|"))
+}
+
+/// A value as it is, quoted for JSON or a shell, encoded in an address, and cut off by an excerpt.
+fn spellings(value: &str) -> BTreeSet<String> {
+    let quoted = serde_json::Value::from(value).to_string();
+    let quoted = &quoted[1..quoted.len() - 1];
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    let cuts = value
+        .char_indices()
+        .take(EXCERPT_CHARS_MAX)
+        .skip(WORD_BYTES_MIN + 1);
+    cuts.map(|(at, _)| format!("{}…", &value[..at]))
+        .chain([
+            value.to_owned(),
+            quoted.to_owned(),
+            // Go's JSON encoder.
+            quoted
+                .replace('&', "\\u0026")
+                .replace('<', "\\u003c")
+                .replace('>', "\\u003e"),
+            value.replace('\'', r"'\''"),
+            value.bytes().map(encode).collect(),
+        ])
+        .collect()
+}
+
+impl Secrets {
+    /// Learns the secret values from the configuration among `files`.
+    pub fn find<'a>(
+        files: impl Iterator<Item = (&'a Path, &'a [u8])>,
+        further: &[String],
+    ) -> Result<Self, regex::Error> {
+        let assigned =
+            format!(r#"(?:{NAME}\\*["']?[ \t]*[:=][ \t]*|--[\w.-]*{NAME}[ \t]+|[._]{NAME}[ \t]+)"#);
+        let patterns = [
+            // An excerpt may lack the end of a key.
+            r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:(?s:.)*?-----END [A-Z ]*PRIVATE KEY-----|(?:(?:\s|\\+n|\xE2\x8F\x8E)+[A-Za-z0-9+/=]{16,})*)".to_owned(),
+            // JSON in base64: join tokens and web tokens.
+            r"eyJ[\w+/-]{16,}(?:\.[\w-]+)*=*".to_owned(),
+            r"(?P<before>://[^\s/:@]+:)[^\s/]+(?P<after>@)".to_owned(),
+            r"(?P<before>Bearer |Authorization: Basic )[\w.+/=~-]{8,}".to_owned(),
+            format!(r#"(?P<before>{assigned}\\+")[^"\n]*?[^"\\\n](?P<after>\\+")"#),
+            format!(r#"(?P<before>{assigned}")(?:[^"\\\n]|\\.)+"#),
+            format!(r"(?P<before>{assigned}')[^'\n]+"),
+            format!(r#"(?P<before>{assigned})[^\s"'\\,&{{}}\[\]|>=][^\s"'\\,&}}\]]*"#),
+        ];
+        let patterns = patterns
+            .iter()
+            .map(|pattern| Regex::new(&format!("(?-u){pattern}")));
+        let mut secrets = Self {
+            name: Regex::new(&format!(r"(?-u)^[\w.-]*{NAME}$"))?,
+            patterns: patterns.collect::<Result<_, _>>()?,
+            words: None,
+        };
+        let mut values = BTreeSet::new();
+        for (name, bytes) in files {
+            let context = FieldContext::of_file(name);
+            if context.configuration && !context.prose {
+                secrets.redact(name, bytes, &mut values);
+            }
+        }
+        values.retain(|value| value.len() >= WORD_BYTES_MIN && value != PLACEHOLDER);
+        let (words, mut distinct): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| {
+            value.len() < DISTINCT_BYTES_MIN
+                || (value.len() < 2 * DISTINCT_BYTES_MIN
+                    && value.bytes().all(|byte| byte.is_ascii_lowercase()))
+        });
+        distinct.extend(further.iter().filter(|text| !text.is_empty()).cloned());
+        if let Some(words) = any_of(words) {
+            secrets.words = Some(Regex::new(&format!(
+                r"(?-u:\b{{start-half}})(?:{words})(?-u:\b{{end-half}})"
+            ))?);
+        }
+        // Values go first, the longest in front: a shorter match would leave the rest of one behind.
+        distinct.sort_by_key(String::len);
+        for pattern in distinct
+            .iter()
+            .filter_map(|value| any_of(Vec::from_iter(spellings(value))))
+        {
+            secrets.patterns.insert(0, Regex::new(&pattern)?);
+        }
+        Ok(secrets)
+    }
+
+    /// The file without secrets, byte for byte the same if it has none. `None` if its format could hide one.
+    pub fn redact_file<'a>(&self, name: &Path, bytes: &'a [u8]) -> Option<Cow<'a, [u8]>> {
+        self.redact(name, bytes, &mut BTreeSet::new())
+    }
+
+    /// Adds the values that were removed by name to `found`.
+    fn redact<'a>(
+        &self,
+        name: &Path,
+        bytes: &'a [u8],
+        found: &mut BTreeSet<String>,
+    ) -> Option<Cow<'a, [u8]>> {
+        let context = FieldContext::of_file(name);
+        match extension(name) {
+            "html" => None,
+            _ if COMPRESSED.iter().any(|magic| bytes.starts_with(magic)) => None,
+            "json" => Some(self.redact_json(bytes, context, found)),
+            "jsonl" => {
+                let mut clean = Vec::with_capacity(bytes.len());
+                for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+                    clean.extend_from_slice(&self.redact_json(line, context, found));
+                }
+                Some(clean.into())
+            }
+            "yaml" | "yml" => {
+                let text = text::decode(bytes).ok()?;
+                let clean = self.redact_yaml(&text, context, found);
+                let clean = clean.unwrap_or_else(|| self.redact_string(&text, true));
+                Some(if clean == text {
+                    bytes.into()
+                } else {
+                    clean.into_bytes().into()
+                })
+            }
+            // A log can have holes after a crash; any other file with zeros is binary.
+            _ if !context.prose && bytes.contains(&0) => None,
+            _ => Some(self.redact_text(bytes, true)),
+        }
+    }
+
+    fn redact_json<'a>(
+        &self,
+        bytes: &'a [u8],
+        context: FieldContext,
+        found: &mut BTreeSet<String>,
+    ) -> Cow<'a, [u8]> {
+        let mut patterns = self.patterns.iter().chain(&self.words);
+        // Most lines of a long history need no parsing.
+        if !context.configuration
+            && !bytes.contains(&b'\\')
+            && !patterns.any(|pattern| pattern.is_match(bytes))
+        {
+            return bytes.into();
+        }
+        // YAML's value type keeps the order of fields.
+        let Ok(mut value) = serde_json::from_slice::<Value>(bytes) else {
+            return self.redact_text(bytes, true);
+        };
+        if !self.redact_value(&mut value, context, found) {
+            return bytes.into();
+        }
+        let encoded = match bytes.trim_ascii().contains(&b'\n') {
+            true => serde_json::to_string_pretty(&value),
+            false => serde_json::to_string(&value),
+        };
+        (encoded.unwrap_or_default() + "\n").into_bytes().into()
+    }
+
+    /// `None` if the text is not YAML. A text with a secret loses its comments, which may hold another.
+    fn redact_yaml(
+        &self,
+        text: &str,
+        context: FieldContext,
+        found: &mut BTreeSet<String>,
+    ) -> Option<String> {
+        let mut value = parse_yaml(text)?;
+        let comments = text
+            .lines()
+            .filter_map(|line| Some(line.split_once('#')?.1));
+        let in_comment = comments
+            .into_iter()
+            .any(|comment| self.redact_string(comment, true) != comment);
+        match self.redact_value(&mut value, context, found) || in_comment {
+            true => serde_yaml::to_string(&value).ok(),
+            false => Some(text.to_owned()),
+        }
+    }
+
+    fn is_name(&self, value: &Value) -> bool {
+        value
+            .as_str()
+            .is_some_and(|name| self.name.is_match(name.as_bytes()))
+    }
+
+    /// Returns whether anything changed.
+    fn redact_value(
+        &self,
+        value: &mut Value,
+        context: FieldContext,
+        found: &mut BTreeSet<String>,
+    ) -> bool {
+        let mut changed = false;
+        match value {
+            Value::Mapping(fields) => {
+                // As in LXD's `member_config`: `{key: ….password, value: …}`.
+                let names_secret = ["key", "name"]
+                    .iter()
+                    .any(|field| fields.get(field).is_some_and(|name| self.is_name(name)));
+                for (name, field) in fields {
+                    let named = self.is_name(name) || (names_secret && name == "value");
+                    let inner = FieldContext {
+                        secret: context.secret || (context.configuration && named),
+                        prose: context.prose || PROSE_FIELDS.iter().any(|prose| name == prose),
+                        ..context
+                    };
+                    changed |= self.redact_value(field, inner, found);
+                }
+            }
+            Value::Sequence(items) => {
+                let mut after_flag = false;
+                for item in items {
+                    let secret = context.secret || after_flag;
+                    after_flag = self.is_name(item)
+                        && item.as_str().is_some_and(|word| word.starts_with('-'));
+                    changed |= self.redact_value(item, FieldContext { secret, ..context }, found);
+                }
+            }
+            Value::Tagged(tagged) => changed = self.redact_value(&mut tagged.value, context, found),
+            Value::Number(number) if context.secret => {
+                *value = number.to_string().into();
+                changed = self.redact_value(value, context, found);
+            }
+            Value::String(text) if !text.is_empty() => {
+                let clean = self.redact_scalar(text, context, found);
+                changed = clean != *text;
+                *text = clean;
+            }
+            _ => {}
+        }
+        changed
+    }
+
+    fn redact_scalar(
+        &self,
+        text: &str,
+        context: FieldContext,
+        found: &mut BTreeSet<String>,
+    ) -> String {
+        if context.secret {
+            // Keys are found by their form.
+            if !text.contains("-----BEGIN") {
+                found.insert(text.trim().to_owned());
+            }
+            return PLACEHOLDER.to_owned();
+        }
+        if context.configuration && !context.prose {
+            if let Some((name, value)) = text.split_once('=')
+                && self.name.is_match(name.as_bytes())
+            {
+                found.insert(value.to_owned());
+                return format!("{name}={PLACEHOLDER}");
+            }
+            // Keys are not redacted, so a sentence that happens to be YAML is also treated as text.
+            if text.contains(':')
+                && let Some(clean) = self.redact_yaml(text, context, found)
+            {
+                return self.redact_string(&clean, false);
+            }
+        }
+        self.redact_string(text, context.prose)
+    }
+
+    fn redact_string(&self, text: &str, prose: bool) -> String {
+        String::from_utf8_lossy(&self.redact_text(text.as_bytes(), prose)).into_owned()
+    }
+
+    fn redact_text<'a>(&self, bytes: &'a [u8], prose: bool) -> Cow<'a, [u8]> {
+        let replacement = format!("${{before}}{PLACEHOLDER}${{after}}");
+        let mut clean = Cow::Borrowed(bytes);
+        for pattern in self
+            .patterns
+            .iter()
+            .chain(self.words.iter().filter(|_| prose))
+        {
+            if let Cow::Owned(replaced) = pattern.replace_all(&clean, replacement.as_bytes()) {
+                clean = Cow::Owned(replaced);
+            }
+        }
+        clean
+    }
+}

@@ -1,0 +1,220 @@
+//! `export`, `issue` and `serve`.
+
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    net::TcpStream,
+    process::{Child, Stdio},
+};
+
+use super::*;
+
+/// Part of every planted secret, except one that is also the name of a source of membership.
+const MARK: &str = "Zq7";
+
+fn plant_secrets(run: &Path) {
+    let options = json!({
+        "bootstrap": "config:\n  core.trust_password: 'Zq7 \"quoted\" <Zq7>'\n  loki.auth.password: raft\n",
+        "join": "cluster: { member_config: [{ key: powerflex.user.password, value: Zq7-member }] }",
+        "environment": {"API_TOKEN": "Zq7-environment", "https_proxy": "http://me:Zq7p@proxy.invalid"},
+        "arguments": ["--group", "root", "--password", "Zq7-argument"],
+    });
+    let file = run.join("lxd-options.yaml");
+    write(
+        &file,
+        serde_yaml::to_string(&options).unwrap() + "# formerly Zq7-comment\n",
+    );
+    edit(&run.join("meta.json"), |meta| {
+        meta["config"]["lxd"] = options.clone();
+        meta["repeat"]
+            .as_array_mut()
+            .unwrap()
+            .extend([json!("--lxd-options"), json!(file)]);
+    });
+    let ledger = read(&run.join("ledger.jsonl"))
+        .replace("env LXD_DIR", "env API_TOKEN=Zq7-environment LXD_DIR");
+    let header = json!({"format_version": 1, "config": {"lxd": options}});
+    write(
+        &run.join("ledger.jsonl"),
+        format!("{header}\n{}", ledger.split_once('\n').unwrap().1),
+    );
+    for name in ["history.jsonl", "verdict.json"] {
+        write(
+            &run.join(name),
+            read(&run.join(name))
+                .replace("unexpected EOF", r#"Zq7 \"quoted\" <Zq7> and Zq7-envi…"#),
+        );
+    }
+    let key = "-----BEGIN EC PRIVATE KEY-----\nZq7AAAAAAAAAAAAAAAAAAAAAAAA\nZq7=\n-----END EC PRIVATE KEY-----\n";
+    write(&run.join("client.key"), key);
+    let log = r#"level=error msg="tried raft and Zq7-member" body="{\"secret\":\"Zq7 x\"}" url=/1.0?secret=Zq7a&b=1
+joining with eyJzZXJ2ZXJfbmFtZSI6Im40IiwiZq7In0= as Zq7-by-hand {"password": "Zq7 \" Zq7"}
+"#;
+    write(
+        &run.join("logs/n4/lxd.log"),
+        format!("{log}{key}last line\n"),
+    );
+    write(&run.join("report.html"), MARK);
+    write(&run.join("dump.db"), "\0Zq7");
+    symlink(run.join("report.html"), run.join("link")).unwrap();
+}
+
+#[test]
+fn an_export_has_no_secret_and_works_elsewhere() {
+    let (folder, elsewhere) = (Folder::with_runs(), Folder::new());
+    let run = folder.at(GHOST);
+    plant_secrets(&run);
+    write(&run.join("lanes.yaml"), "# kept as it is\nlanes: []\n");
+    let exported = folder.answer("export 0263 --redact Zq7-by-hand");
+    assert_eq!(
+        Vec::from_iter(exported["left_out"].as_object().unwrap().keys()),
+        ["dump.db", "link"]
+    );
+    let archive = fs::File::open(folder.at(exported["archive"].as_str().unwrap())).unwrap();
+    tar::Archive::new(flate2::read::GzDecoder::new(archive))
+        .unpack(elsewhere.path())
+        .unwrap();
+    let id = exported["run"].as_str().unwrap();
+    let unpacked = elsewhere.at(id);
+    for (name, _) in harness_run::files::tree(&unpacked).unwrap() {
+        let text = read(&unpacked.join(&name));
+        let leak = text
+            .lines()
+            .find(|line| line.contains(MARK) && !line.contains("sha256-"));
+        assert_eq!(leak, None, "{}", name.display());
+    }
+    let log = read(&unpacked.join("logs/n4/lxd.log"));
+    assert!(
+        log.contains("tried REDACTED and") && log.ends_with("last line\n"),
+        "{log}"
+    );
+    assert!(!read(&unpacked.join("lxd-options.yaml")).contains("raft"));
+    assert!(read(&unpacked.join("report.html")).contains("cluster.Join"));
+    assert!(read(&run.join("meta.json")).contains(MARK));
+    for name in ["plan.json", "lanes.yaml"] {
+        assert_eq!(read(&unpacked.join(name)), read(&run.join(name)));
+    }
+
+    drop(folder);
+    let judged = stdout(&elsewhere.command(&format!("check {id}"), 1));
+    assert!(
+        judged.contains(GHOST_ID) && judged.matches("signature ").count() == 1,
+        "{judged}"
+    );
+    let readme = read(&unpacked.join("README.md"));
+    let repeat = readme
+        .lines()
+        .find_map(|line| line.strip_prefix("    harness run "));
+    elsewhere.command(&format!("run --dry-run {}", repeat.unwrap()), 0);
+}
+
+#[test]
+fn an_issue_has_versions_actions_expectation_witness_and_command() {
+    let folder = Folder::with_runs();
+    plant_secrets(&folder.at(GHOST));
+    let text = stdout(&folder.command("issue 0263", 0));
+    for part in [
+        "- libraft2: 0.15.0-1",
+        "kill subject: n4 at cluster.Join; healed at",
+        "**Expected:** Database, truststore and raft",
+        "**Witness:** n4 is in database",
+        "--lxd-options 20261218T020739Z-0263/lxd-options.yaml",
+    ] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+    assert!(
+        !text.contains(MARK) && !text.contains("--workload membership"),
+        "{text}"
+    );
+}
+
+struct Server {
+    process: Child,
+    address: String,
+}
+
+impl Server {
+    fn start(results: &Path) -> Self {
+        let mut command = harness();
+        command
+            .args(["serve", "--port", "0", "--results"])
+            .arg(results);
+        let process = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        let mut server = Self {
+            process,
+            address: String::new(),
+        };
+        let url = BufReader::new(server.process.stdout.take().unwrap())
+            .lines()
+            .next();
+        server.address = url.unwrap().unwrap().split('/').nth(2).unwrap().to_owned();
+        server
+    }
+
+    fn request(&self, line: &str, host: &str) -> String {
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        write!(stream, "{line} HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        answer
+    }
+
+    fn get(&self, path: &str) -> String {
+        self.request(&format!("GET /{path}"), &self.address)
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn serve_follows_a_run_and_stays_inside_the_results() {
+    let (folder, outside) = (Folder::with_runs(), Folder::new());
+    let server = Server::start(folder.path());
+    assert!(server.address.starts_with("127.0.0.1:"));
+    assert!(server.get("").contains(GHOST_ID));
+    assert!(!server.get("index.json").contains(r#""running":true"#));
+    fs::remove_file(folder.at(VALID).join("verdict.json")).unwrap();
+    let _running = mark_running(&folder.at(VALID));
+    assert!(server.get("index.json").contains(r#""running":true"#));
+    let page = server.get(&format!("{VALID}/report.html"));
+    assert!(page.contains("refresh: 5") && page.contains("RUNNING"));
+
+    write(&folder.at(CRASH).join("logs/n1/x.html"), "from a node");
+    let log = server.get(&format!("{}/logs/n1/x.html", CRASH.replace('+', "%2B")));
+    assert!(
+        log.contains("text/plain") && log.ends_with("from a node"),
+        "{log}"
+    );
+
+    write(&outside.at("file"), MARK);
+    symlink(outside.path(), folder.at(GHOST).join("logs")).unwrap();
+    let sibling = outside.path().file_name().unwrap().display();
+    for path in [
+        format!("../{sibling}/file"),
+        format!("%2e%2e%2f{sibling}/file"),
+        outside.at("file").display().to_string(),
+        format!("{GHOST}/logs/file"),
+        format!("{GHOST}/report.html"),
+        "%".to_owned(),
+    ] {
+        assert!(server.get(&path).starts_with("HTTP/1.1 404"), "{path}");
+    }
+    assert!(
+        server
+            .request("GET /", "other.invalid")
+            .starts_with("HTTP/1.1 403")
+    );
+    assert!(
+        server
+            .request("DELETE /", "localhost")
+            .starts_with("HTTP/1.1 405")
+    );
+}

@@ -1,0 +1,117 @@
+//! One defect has one signature, in every run.
+
+use harness_checkers::registry;
+use harness_core::{
+    history::History,
+    meta::{Meta, NodeMeta, ProcessExit},
+    verdict::{CheckInput, LogText, Unlimited},
+};
+use harness_report::signature::signatures;
+use harness_run::{check::merge, load::LoadedRun, store::RunFolder};
+
+use super::*;
+
+#[test]
+fn the_join_ghost_has_one_id_across_seeds_members_and_wordings() {
+    let folder = Folder::with_runs();
+    copy(&golden("killed-joiner"), &folder.at("other"));
+    let text = stdout(&folder.command("check other", 1));
+    assert!(text.contains(&format!("signature {GHOST_ID}  three-source-agreement: member left pending in database+truststore, at cluster.Join\n")), "{text}");
+    for run in ["0263", "other"] {
+        let found = &folder.answer(&format!("show {run}"))["signatures"];
+        assert_eq!(column(found, "id"), [GHOST_ID]);
+        assert_eq!(found[0]["symptoms"][0], "no-pending");
+    }
+    assert_eq!(folder.answer("show 5a3b")["signatures"], json!([]));
+}
+
+#[test]
+fn unrelated_faults_change_no_id_and_unrelated_failures_stay_visible() {
+    let load = |run| {
+        LoadedRun::load_without_history(RunFolder::at(&golden("released").join(run))).unwrap()
+    };
+    let (mut ghost, crash) = (load(GHOST), load(CRASH));
+    let mut bystanders = ghost.faults.clone();
+    for trigger in bystanders
+        .iter_mut()
+        .filter_map(|fault| fault.triggered.as_mut())
+    {
+        trigger.what = "aaa.Other entered, 1st time, pid 7 on n6".to_owned();
+    }
+    ghost
+        .faults
+        .splice(..0, bystanders.into_iter().chain(crash.faults));
+    let mut verdict = ghost.verdict.unwrap();
+    verdict.results.extend(crash.verdict.unwrap().results);
+    let found = signatures(&ghost.meta, &verdict, &ghost.faults);
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert_eq!((&*found[0].id, &*found[1].checker), (GHOST_ID, "crashes"));
+}
+
+/// The words of the signatures of a node that logs `text` and then ends.
+fn after_logging(text: &str, signal: Option<i32>, code: Option<i32>) -> Vec<String> {
+    let exit = ProcessExit {
+        pid: 7,
+        code,
+        signal,
+        core: false,
+        wall_ns: 0,
+        expected: false,
+    };
+    let node = NodeMeta {
+        name: "n2".to_owned(),
+        exits: vec![exit],
+        ..NodeMeta::default()
+    };
+    let (meta, history) = (
+        Meta {
+            nodes: vec![node],
+            ..Meta::default()
+        },
+        History::default(),
+    );
+    let logs = [LogText {
+        node: "n2",
+        path: "out.log",
+        bytes: text.as_bytes(),
+    }];
+    let input = CheckInput {
+        logs: &logs,
+        ..CheckInput::of_history(&history, &meta)
+    };
+    let results = ["crashes", "logs"].map(|name| {
+        registry::checker(name, &Value::Null)
+            .unwrap()
+            .check(&input, &Unlimited)
+    });
+    column(
+        &json!(signatures(&meta, &merge(results.into()), &[])),
+        "words",
+    )
+}
+
+#[test]
+fn a_crash_is_named_by_its_last_message_without_what_varies() {
+    let assertion = "demo: src/replication.c:1402: applyChange: Assertion `entry->type == RAFT_CHANGE' failed.\n";
+    let named = "logs: assertion `entry->type == RAFT_CHANGE' failed in applyChange";
+    assert_eq!(after_logging(assertion, Some(6), None), [named]);
+    let other_build = assertion.replace("1402", "977") + "SIGABRT: abort\nPC=0x7f m=3\n";
+    assert_eq!(after_logging(&other_build, None, Some(2)), [named]);
+    assert_eq!(
+        after_logging(assertion, Some(11), None),
+        ["crashes: process died of SIGSEGV", named]
+    );
+    let segment = "Error: start: closed segment 0000000000000090-0000000000000099 is past last snapshot snapshot-1-64-123";
+    assert_eq!(
+        after_logging(segment, None, Some(1)),
+        ["logs: restart-failure: closed segment … is past last snapshot …"]
+    );
+    let survived = "2026/12/01 04:00:00 http: panic serving 10.0.0.3:5112: runtime error: index out of range [4]";
+    assert_eq!(
+        after_logging(survived, None, Some(2)),
+        [
+            "crashes: process exited with code 2",
+            "logs: panic: runtime error: index out of range …"
+        ]
+    );
+}

@@ -1,0 +1,219 @@
+//! The text of a bug report, as GitHub's Markdown, for a reader who does not know the harness.
+
+use harness_core::{
+    fault::FaultRecord,
+    meta::Meta,
+    verdict::{Verdict, VerdictFile},
+};
+use serde::Serialize;
+
+use crate::{
+    Model, number,
+    signature::{Signature, with_witnesses},
+    text::{self, markdown},
+};
+
+const TITLE_CHARS: usize = 200;
+const FAULTS_LISTED: usize = 12;
+const STORY_CHARS: usize = 2000;
+
+pub struct IssueInput<'a> {
+    pub model: &'a Model,
+    pub meta: &'a Meta,
+    pub verdict: &'a VerdictFile,
+    pub faults: &'a [FaultRecord],
+    /// The shortest command that repeats the run.
+    pub command: &'a str,
+    /// What a checker or invariant requires, by its name.
+    pub rule: fn(&str) -> Option<&'static str>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct IssueText {
+    /// Plain text.
+    pub title: String,
+    pub body: String,
+    pub command: String,
+    pub signatures: Vec<Signature>,
+}
+
+impl IssueText {
+    #[must_use]
+    pub fn new(input: &IssueInput<'_>) -> Self {
+        let model = input.model;
+        let subject = match model.signatures.first() {
+            Some(signature) => signature.words.clone(),
+            None => format!("{} run of {}", model.headline.word, model.headline.workload),
+        };
+        let mark = if model.simulated { "SIMULATION: " } else { "" };
+        let alarms = model.alarms.iter();
+        let mut paragraphs: Vec<_> = alarms
+            .map(|alarm| format!("> **{}** {}", alarm.word, markdown(&alarm.text)))
+            .collect();
+        for (heading, section) in [
+            ("Versions", input.versions()),
+            ("What was done", input.actions()),
+            ("Expected and seen", input.findings()),
+            ("How to repeat it", input.commands()),
+        ] {
+            paragraphs.push(format!("## {heading}"));
+            paragraphs.extend(section.into_iter().filter(|text| !text.is_empty()));
+        }
+        Self {
+            title: text::clip(
+                &format!("{mark}{}: {subject}", model.headline.system),
+                TITLE_CHARS,
+            ),
+            body: paragraphs.join("\n\n") + "\n",
+            command: input.command.to_owned(),
+            signatures: model.signatures.clone(),
+        }
+    }
+
+    /// Title and body as one document.
+    #[must_use]
+    pub fn document(&self) -> String {
+        format!("# {}\n\n{}", markdown(&self.title), self.body)
+    }
+}
+
+fn bullets(items: impl IntoIterator<Item = String>) -> String {
+    let lines: Vec<_> = items
+        .into_iter()
+        .map(|item| format!("- {}", markdown(&item)))
+        .collect();
+    lines.join("\n")
+}
+
+impl IssueInput<'_> {
+    fn versions(&self) -> Vec<String> {
+        let meta = self.meta;
+        let commit = meta.git_commit.as_deref().unwrap_or_default();
+        let harness = format!("{} {commit}", meta.harness_version);
+        let packages = meta
+            .system_versions
+            .iter()
+            .map(|(name, version)| (name.as_str(), version.as_str()));
+        let all = packages.chain([
+            ("Debian suite", meta.suite.as_str()),
+            ("kernel", meta.nodes.first().map_or("", |node| &node.kernel)),
+            ("provider of the nodes", meta.provider.as_str()),
+            ("harness", harness.trim_end()),
+        ]);
+        let known = all.filter(|(_, version)| !version.is_empty());
+        vec![bullets(
+            known.map(|(name, version)| format!("{name}: {version}")),
+        )]
+    }
+
+    fn actions(&self) -> Vec<String> {
+        let headline = &self.model.headline;
+        let operations = self.model.tally.kinds.iter().map(|kind| {
+            let [ok, fail, info] =
+                [kind.counts.ok, kind.counts.fail, kind.counts.info].map(number::count);
+            format!("{}: {ok} ok, {fail} fail, {info} info", kind.name)
+        });
+        let observed = self.faults.iter().filter_map(|fault| {
+            let healed = fault.healed_ns.map_or_else(
+                || "not healed".to_owned(),
+                |ns| format!("healed at {}", number::instant(ns)),
+            );
+            Some(format!(
+                "at {}: {}; {healed}",
+                number::instant(fault.observed_ns?),
+                fault.label
+            ))
+        });
+        let mut faults: Vec<_> = observed.collect();
+        let introduction = match faults.len() {
+            0 => "No fault was observed.".to_owned(),
+            count => format!(
+                "{} took effect:",
+                number::counted(count as u64, "injected fault")
+            ),
+        };
+        if let more @ 1.. = faults.len().saturating_sub(FAULTS_LISTED) {
+            faults.truncate(FAULTS_LISTED);
+            faults.push(format!("and {more} more, in report.html"));
+        }
+        vec![
+            markdown(&format!(
+                "The workload {} ran for {} on {}, starting {}. An operation is ok if it took effect, fail if it did not, and info if that is unknown.",
+                headline.workload, headline.duration, headline.nodes, headline.started
+            )),
+            bullets(operations),
+            introduction,
+            bullets(faults),
+        ]
+    }
+
+    fn findings(&self) -> Vec<String> {
+        let labelled = |label: &str, words: &str| {
+            format!("**{label}:** {}", markdown(&text::clip(words, STORY_CHARS)))
+        };
+        let summary = |name: &str| {
+            let result = self
+                .verdict
+                .results
+                .iter()
+                .find(|result| result.checker == name);
+            result.map_or("", |result| &result.summary)
+        };
+        let mut paragraphs = Vec::new();
+        for (signature, witness) in with_witnesses(self.meta, self.verdict, self.faults) {
+            paragraphs.push(format!(
+                "### {} (signature {})",
+                markdown(&signature.words),
+                signature.id
+            ));
+            let rule = (self.rule)(&signature.checker);
+            paragraphs.extend(
+                rule.map(|rule| labelled("Expected", &text::full_stop(text::capital(rule)))),
+            );
+            paragraphs.push(labelled(
+                "Seen",
+                witness.map_or(summary(&signature.checker), |witness| &witness.title),
+            ));
+            if let Some(witness) = witness {
+                paragraphs.push(labelled("Witness", &witness.story));
+                let edges = witness.edges.iter();
+                paragraphs.push(bullets(edges.map(|edge| {
+                    format!("operation {} before {}: {}", edge.from, edge.to, edge.words)
+                })));
+                paragraphs.extend(
+                    witness
+                        .explanation
+                        .iter()
+                        .map(|known| labelled("Known behaviour", known)),
+                );
+            }
+            if !signature.symptoms.is_empty() {
+                paragraphs.push("**Also violated:**".to_owned());
+                paragraphs.push(bullets(
+                    signature
+                        .symptoms
+                        .iter()
+                        .map(|name| format!("{name}: {}", summary(name))),
+                ));
+            }
+        }
+        if paragraphs.is_empty() {
+            paragraphs.push("No checker found a violation.".to_owned());
+            let unknown = self.model.with_verdict(Verdict::Unknown);
+            paragraphs.push(bullets(unknown.map(|check| {
+                format!("{} could not decide: {}", check.name, check.summary)
+            })));
+        }
+        paragraphs
+    }
+
+    fn commands(&self) -> Vec<String> {
+        let folder = text::shell_word(&self.model.headline.folder);
+        vec![
+            "On a fresh cluster. The seed repeats the plan, not the timing, so it may take several tries:".to_owned(),
+            format!("    {}", self.command),
+            "The archive that `harness export` writes has the logs, the history, `report.html` and the input files. Where it was unpacked:".to_owned(),
+            format!("    harness check {folder}     # judges the recorded run again, without a cluster\n    harness replay {folder}    # runs it again with the recorded faults"),
+        ]
+    }
+}
