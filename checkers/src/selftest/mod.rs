@@ -92,6 +92,20 @@ pub fn untried() -> Vec<&'static str> {
     untried.map(|info| info.name).collect()
 }
 
+/// The kinds of witnesses that one history of each planted bug yields.
+#[must_use]
+pub fn witness_kinds() -> std::collections::BTreeSet<String> {
+    let mut witnesses = Vec::new();
+    for family in families() {
+        let first = |bug| (0..SEEDS_PER_HISTORY).find_map(|seed| (family.make)(seed, Some(bug)));
+        for run in (0..family.bugs.len()).filter_map(first) {
+            let results = results(&family, &run).into_iter().flatten();
+            witnesses.extend(results.flat_map(|result| result.witnesses));
+        }
+    }
+    witnesses.into_iter().map(|witness| witness.kind).collect()
+}
+
 /// Judges `clean` histories per family and `with_bug` per bug. Calls `after` with each line, in order.
 pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&SelftestLine)) -> Vec<SelftestLine> {
     let families = families();

@@ -139,6 +139,32 @@ pub(super) enum Anomaly {
 }
 
 impl Anomaly {
+    pub fn all() -> Vec<Self> {
+        let mut all = vec![
+            Self::DuplicateElements,
+            Self::UnwrittenRead,
+            Self::IncompatibleOrder,
+            Self::CyclicVersions,
+            Self::G1a,
+            Self::DirtyUpdate,
+            Self::G1b,
+            Self::FutureRead,
+            Self::Internal,
+            Self::LostUpdate,
+        ];
+        for order in Order::ALL {
+            all.extend(CycleClass::ALL.map(|class| Self::Cycle(order, class)));
+            all.extend([
+                Self::FracturedRead(order),
+                Self::CausalityViolation(order),
+                Self::NoViewOrder(order),
+                Self::NoSnapshotOrder(order),
+                Self::NoSerialOrder(order),
+            ]);
+        }
+        all
+    }
+
     /// As in Elle's results.
     pub fn name(self) -> String {
         let (order, cycle) = match self {

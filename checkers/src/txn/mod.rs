@@ -96,6 +96,14 @@ pub fn models() -> Vec<&'static str> {
     model::names().collect()
 }
 
+/// The name of each anomaly, with the weakest models that forbid it.
+#[must_use]
+pub fn anomalies() -> Vec<(String, Vec<&'static str>)> {
+    let all = anomaly::Anomaly::all().into_iter();
+    all.map(|one| (one.name(), model::ruled_out(&[one]).0))
+        .collect()
+}
+
 #[derive(Clone, Debug)]
 pub struct Transactional {
     name: &'static str,

@@ -2,42 +2,50 @@
 (() => {
 const root = document.documentElement;
 const all = (selector, from = document) => [...from.querySelectorAll(selector)];
-const data = JSON.parse(document.getElementById("data").textContent);
+const byId = id => document.getElementById(id);
+const data = JSON.parse(byId("data").textContent);
 root.classList.add("scripted");
 const theme = new URLSearchParams(location.search).get("theme");
 if (theme === "light" || theme === "dark") root.dataset.theme = theme;
 
-/* Copy buttons. If clipboard access is denied, the command is selected instead. */
-for (const button of all("[data-copy]")) {
-  const source = document.getElementById(button.dataset.copy);
+/* Copy buttons. If clipboard access is denied, `otherwise` runs and returns the button's text. */
+function copies(button, text, otherwise) {
+  const label = button.textContent;
   button.addEventListener("click", async () => {
     try {
-      await navigator.clipboard.writeText(source.textContent.trim());
+      await navigator.clipboard.writeText(text());
       button.textContent = "Copied";
     } catch {
-      getSelection().selectAllChildren(source);
-      button.textContent = "Selected";
+      button.textContent = otherwise();
     }
-    setTimeout(() => { button.textContent = "Copy"; }, 1500);
+    setTimeout(() => { button.textContent = label; }, 1500);
   });
 }
+for (const button of all("[data-copy]")) {
+  const source = byId(button.dataset.copy);
+  copies(button, () => source.textContent.trim(), () => { getSelection().selectAllChildren(source); return "Selected"; });
+}
 
-/* Expand a collapsed section when a link points into it, and all of them for printing. */
-const reveal = () => {
-  const target = location.hash.length > 1 && document.getElementById(decodeURIComponent(location.hash.slice(1)));
-  if (!target) return;
-  let folded = target.closest("details");
-  while (folded) { folded.open = true; folded = folded.parentElement.closest("details"); }
-  target.scrollIntoView({ block: "start" });
-};
-addEventListener("hashchange", reveal);
-if (location.hash) reveal();
+/* A narrow screen shows table rows as cards, in which each cell needs the headings of its column. */
+for (const table of all(".scroll table")) {
+  const [top, below] = table.tHead.rows, lower = [...below?.cells ?? []];
+  const words = cell => [...cell.childNodes].map(node => node.textContent).join(" ").trim();
+  const columns = [...top.cells].flatMap(cell => !below || cell.rowSpan > 1 ? [{ label: words(cell) }]
+    : lower.splice(0, cell.colSpan).map((own, index) => ({ label: words(own), ...!index && { group: words(cell) } })));
+  for (const cell of all("tbody td:not([colspan])", table)) {
+    const { label, group } = columns[cell.cellIndex] ?? {};
+    if (label) cell.dataset.label = group ? `${group}: ${label}` : label;
+  }
+  table.classList.add("cards");
+}
+
+/* Expand all collapsed sections for printing. */
 let folded = [];
 addEventListener("beforeprint", () => { folded = all("details:not([open])"); for (const d of folded) d.open = true; });
 addEventListener("afterprint", () => { for (const d of folded) d.open = false; });
 
 /* Zoom: one window of time for all panels. Times are microseconds since the run started. */
-const chart = document.getElementById("chart");
+const chart = byId("chart");
 const svgNs = "http:/" + "/www.w3.org/2000/svg";
 const full = [0, data.end_us];
 let view = [...full];
@@ -78,7 +86,8 @@ function drawTicks() {
     }
   }
 }
-function show(from, to) {
+function show(from, to) { draw(from, to); remember("time"); }
+function draw(from, to) {
   let span = Math.min(Math.max(to - from, minimumUs), full[1]);
   const middle = (from + to) / 2;
   from = Math.min(Math.max(middle - span / 2, 0), full[1] - span);
@@ -111,12 +120,12 @@ function act(what) {
 for (const button of all("[data-zoom]")) button.addEventListener("click", () => act(button.dataset.zoom));
 for (const button of all("[data-zoom-to]")) button.addEventListener("click", () => {
   const [a, b] = button.dataset.zoomTo.split(",").map(Number), room = Math.max((b - a) * .5, full[1] / 100);
-  show(a - room, b + room);
-  document.getElementById("time").scrollIntoView();
+  draw(a - room, b + room);
+  go("time");
 });
 
 /* The pointer: drag to zoom in, hover for a tooltip. */
-const tip = document.getElementById("tip");
+const tip = byId("tip");
 const plotBox = () => axis.getBoundingClientRect();
 const timeAt = event => { const box = plotBox(); return view[0] + (event.clientX - box.left) / box.width * (view[1] - view[0]); };
 let dragged = null;
@@ -211,27 +220,120 @@ chart.addEventListener("pointermove", event => {
   tip.style.top = (py + 14) + "px";
 });
 
-/* Filters. */
-for (const box of all("[data-outcome]")) box.addEventListener("change", () => {
-  hidden[box.dataset.outcome] = !box.checked;
-  chart.classList.toggle("hide-" + box.dataset.outcome, !box.checked);
-});
-for (const box of all("input[data-kind]")) box.addEventListener("change", () => {
-  const kind = +box.dataset.kind;
-  if (box.checked) hidden.kinds.delete(kind); else hidden.kinds.add(kind);
-  for (const path of all(`path[data-k="${kind}"]`, chart)) path.style.display = box.checked ? "" : "none";
-});
-const filter = document.getElementById("op-filter");
-if (filter) {
-  const rows = all("#op-table tbody tr").map(row => ({ row, text: ("process " + row.cells[1].textContent + " " + row.textContent).toLowerCase() }));
-  filter.addEventListener("input", () => {
-    const words = filter.value.toLowerCase().trim();
-    let shown = 0;
-    for (const { row, text } of rows) { row.hidden = !text.includes(words); shown += !row.hidden; }
-    document.getElementById("op-count").textContent = words ? `${shown} of ${rows.length}` : "";
-  });
+/* Filters. Each function applies the current values of its controls. */
+const outcomeBoxes = all("[data-outcome]"), kindBoxes = all("input[data-kind]");
+const fields = { checker: byId("checker-filter"), verdict: byId("verdict-filter"), op: byId("op-filter") };
+function filterChart() {
+  for (const box of outcomeBoxes) {
+    hidden[box.dataset.outcome] = !box.checked;
+    chart.classList.toggle("hide-" + box.dataset.outcome, !box.checked);
+  }
+  hidden.kinds = new Set(kindBoxes.filter(box => !box.checked).map(box => +box.dataset.kind));
+  for (const path of all("path[data-k]", chart)) path.style.display = hidden.kinds.has(+path.dataset.k) ? "none" : "";
 }
-show(...full);
+const operations = all("#op-table tbody tr").map(row => ({ row, text: ("process " + row.cells[1].textContent + " " + row.textContent).toLowerCase() }));
+function filterOperations() {
+  if (!fields.op) return;
+  const words = fields.op.value.toLowerCase().trim();
+  let shown = 0;
+  for (const { row, text } of operations) { row.hidden = !text.includes(words); shown += !row.hidden; }
+  byId("op-count").textContent = words ? `${shown} of ${operations.length}` : "";
+}
+const checkers = all("[data-verdict]").map(row => {
+  const parts = all(`[data-checker="${row.dataset.checker}"]`);
+  const texts = [row, ...parts.flatMap(part => all("h4, .story, .notes", part))];
+  return { parts, verdict: row.dataset.verdict, text: texts.map(part => part.textContent).join(" ").toLowerCase() };
+});
+function filterCheckers() {
+  if (!fields.checker) return;
+  const words = fields.checker.value.toLowerCase().match(/\S+/g) ?? [], verdicts = fields.verdict.value;
+  const active = words.length > 0 || verdicts !== "";
+  let shown = 0;
+  for (const { parts, verdict, text } of checkers) {
+    const matches = words.every(word => text.includes(word)) && (!verdicts || verdicts.split(",").includes(verdict));
+    for (const part of parts) part.hidden = !matches;
+    shown += matches;
+  }
+  for (const group of all(".checks tbody, .checks tr:has(.folded)")) group.hidden = !group.querySelector("[data-verdict]:not([hidden])");
+  if (active) for (const list of all(".checks details")) list.open = true;
+  byId("checker-count").textContent = active ? `${shown} of ${checkers.length}` : "";
+}
+function filter() { filterChart(); filterCheckers(); filterOperations(); }
+const presentFields = Object.entries(fields).filter(([, field]) => field);
+for (const control of [...outcomeBoxes, ...kindBoxes, ...presentFields.map(([, field]) => field)]) {
+  control.addEventListener("input", () => { filter(); remember(control.closest("section").id); });
+}
+
+/* The address holds the view: #ANCHOR?t=FROM-TO&hide=OUTCOME&hide-kind=KIND&checker=…&verdict=…&op=… */
+function fragment(anchor) {
+  const state = new URLSearchParams();
+  if (view[1] - view[0] < full[1]) {
+    const digits = view[1] - view[0] < 1e6 ? 6 : 3;
+    state.set("t", view.map(us => +(us / 1e6).toFixed(digits)).join("-"));
+  }
+  for (const box of outcomeBoxes) if (!box.checked) state.append("hide", box.dataset.outcome);
+  for (const box of kindBoxes) if (!box.checked) state.append("hide-kind", box.value);
+  for (const [name, field] of presentFields) if (field.value) state.set(name, field.value);
+  return "#" + anchor + (state.size ? "?" + state : "");
+}
+/* Delayed, because browsers drop rapid changes of the address, as from a mouse wheel. */
+let remembering = 0;
+const replaceAddress = anchor => history.replaceState(null, "", fragment(anchor));
+function remember(anchor) {
+  clearTimeout(remembering);
+  remembering = setTimeout(replaceAddress, 60, anchor);
+}
+function go(anchor) {
+  clearTimeout(remembering);
+  if (location.hash === fragment(anchor)) reveal(anchor); else location.hash = fragment(anchor);
+}
+function restore() {
+  const [, anchor, query] = location.hash.match(/^#?([^?]*)(.*)$/), state = new URLSearchParams(query);
+  for (const box of outcomeBoxes) box.checked = !state.getAll("hide").includes(box.dataset.outcome);
+  for (const box of kindBoxes) box.checked = !state.getAll("hide-kind").includes(box.value);
+  for (const [name, field] of presentFields) field.value = state.get(name) ?? "";
+  if (fields.verdict?.selectedIndex < 0) fields.verdict.value = "";
+  filter();
+  const [from, to = from + 1e6] = (state.get("t") ?? "").split("-").map(seconds => parseFloat(seconds) * 1e6);
+  draw(...Number.isFinite(from + to) && from < to ? [from, to] : full);
+  reveal(anchor);
+}
+/* Scrolls to an element, after clearing a filter that hides it and expanding the sections around it. */
+function reveal(anchor) {
+  document.querySelector(".target")?.classList.remove("target");
+  const target = anchor && byId(anchor);
+  if (!target) return;
+  if (target.closest("[hidden]")) {
+    for (const [, field] of presentFields) if (field.closest("section").contains(target)) field.value = "";
+    filter();
+    replaceAddress(anchor);
+  }
+  for (let folded = target.closest("details"); folded; folded = folded.parentElement.closest("details")) folded.open = true;
+  target.classList.add("target");
+  if (target.tabIndex < 0) target.tabIndex = -1;
+  target.focus({ preventScroll: true });
+  target.scrollIntoView({ block: "start" });
+}
+addEventListener("hashchange", restore);
+addEventListener("click", event => {
+  const link = event.target.closest('a[href^="#"]');
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  go(link.getAttribute("href").slice(1));
+});
+copies(byId("copy-link"), () => { replaceAddress("time"); return location.href; }, () => "Copy it from the address bar");
+
+/* Mark the link of the section that is in view. Of two sections side by side, the first counts. */
+const nav = document.querySelector(".sections"), sectionLinks = all("a", nav);
+function markSection() {
+  const edge = nav.getBoundingClientRect().bottom + 60;
+  const current = sectionLinks.find(link => byId(link.hash.slice(1)).getBoundingClientRect().bottom > edge);
+  for (const link of sectionLinks) link.ariaCurrent = link === current ? "location" : null;
+}
+addEventListener("scroll", markSection, { passive: true });
+
+restore();
+markSection();
 let resizing = 0;
 addEventListener("resize", () => { cancelAnimationFrame(resizing); resizing = requestAnimationFrame(drawTicks); });
 })();

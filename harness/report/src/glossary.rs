@@ -1,5 +1,9 @@
 //! One-sentence definitions of terms, shown as tooltips and in the glossary at the end of the page.
 
+mod findings;
+
+pub use findings::{FINDINGS, findings};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Term {
     pub word: &'static str,
@@ -160,6 +164,11 @@ pub const TERMS: &[Term] = &[
         "The maximum error of the measured clock offset: half of the shortest round trip to the node.",
     ),
     term(
+        "signature",
+        "term-signature",
+        "An identifier of a failure that does not depend on node names, times or the seed, so that runs which failed the same way share it.",
+    ),
+    term(
         "seed",
         "term-seed",
         "The number from which all random choices are drawn; it repeats the plan, not the order in which things happen to interleave.",
@@ -282,6 +291,7 @@ pub fn find(word: &str) -> Option<&'static Term> {
     TERMS
         .iter()
         .chain(ANOMALIES)
+        .chain(findings())
         .find(|term| term.word == word || term.word.replace('-', " ") == wanted)
 }
 
@@ -291,7 +301,7 @@ mod tests {
 
     #[test]
     fn each_term_is_one_sentence_and_found() {
-        for term in TERMS.iter().chain(ANOMALIES) {
+        for term in TERMS.iter().chain(ANOMALIES).chain(findings()) {
             assert!(term.help.ends_with('.'), "{}", term.word);
             assert_eq!(find(term.word), Some(term));
         }

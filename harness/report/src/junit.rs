@@ -50,6 +50,9 @@ fn properties(model: &Model) -> Vec<(&'static str, String)> {
             .iter()
             .map(|command| (command.verb, command.line.clone())),
     );
+    properties.extend(model.scenario.iter().map(|one| ("scenario", one.line())));
+    let signatures = model.signatures.iter();
+    properties.extend(signatures.map(|one| ("signature", format!("{} {}", one.id, one.words))));
     properties
 }
 
@@ -82,6 +85,12 @@ fn case(check: &CheckView, model: &Model) -> TestCase {
             .iter()
             .map(|note| format!("{}: {}: {}", note.word(), note.kind, note.text)),
     );
+    // Most CI systems show a failure's text, but not the suite's properties.
+    let signatures = model
+        .signatures
+        .iter()
+        .filter(|one| one.checker == check.name);
+    body.extend(signatures.map(|one| format!("Signature {}: {}", one.id, one.words)));
     let mut case = TestCase::new(
         check.name.clone(),
         status(check.verdict, &check.summary, &body.join("\n")),

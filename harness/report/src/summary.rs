@@ -17,6 +17,8 @@ use crate::{
 pub const LINE_LIMIT: usize = 39;
 /// Checkers that are named, at most.
 const CHECKS: usize = 8;
+/// Signatures that are named, at most.
+const SIGNATURES: usize = 5;
 /// Faults that are named, at most.
 const FAULTS: usize = 6;
 
@@ -44,6 +46,9 @@ pub fn render(model: &Model) -> String {
         ));
         lines.push(String::new());
     }
+    if let Some(scenario) = &model.scenario {
+        lines.push(format!("- **Scenario.** {}", markdown(&scenario.line())));
+    }
     for sentence in &model.sentences {
         let around = sentence.around.as_deref().unwrap_or_default();
         let known = sentence
@@ -64,6 +69,7 @@ pub fn render(model: &Model) -> String {
         ));
     }
     lines.push(String::new());
+    lines.extend(signatures(model));
     lines.extend(checkers(model));
     let counts = model.tally.counts;
     let operations = match model.history_read {
@@ -80,11 +86,26 @@ pub fn render(model: &Model) -> String {
         model.faults.line()
     ));
     lines.extend(faults(model));
+    // The commands always fit; the list of faults gives way.
+    let commands = commands(model);
+    lines.truncate(LINE_LIMIT.saturating_sub(commands.len() + 1));
     lines.push(String::new());
-    lines.extend(commands(model));
-    debug_assert!(lines.len() <= LINE_LIMIT, "{} lines", lines.len());
-    lines.truncate(LINE_LIMIT);
+    lines.extend(commands);
     lines.join("\n") + "\n"
+}
+
+fn signatures(model: &Model) -> Vec<String> {
+    let shown = model.signatures.iter().take(SIGNATURES);
+    let mut named: Vec<String> = shown
+        .map(|one| format!("`{}` {}", one.id, markdown(&text::clip(&one.words, 160))))
+        .collect();
+    if let more @ 1.. = model.signatures.len() - named.len() {
+        named.push(format!("and {more} more"));
+    }
+    match named.as_slice() {
+        [] => Vec::new(),
+        named => vec![format!("Signatures: {}", named.join(" · ")), String::new()],
+    }
 }
 
 /// Lists invalid and unknown checkers by name, and counts the others.

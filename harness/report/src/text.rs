@@ -13,6 +13,8 @@ use serde_json::Value;
 
 /// Longest text of one value in a table or a timeline, in characters.
 pub const VALUE_CHARS: usize = 160;
+/// Longest error message in a sentence at the top of a report.
+pub const ERROR_CHARS: usize = 60;
 
 /// Replaces line ends and tabs with spaces, and other control characters with `�`.
 #[must_use]
@@ -36,6 +38,29 @@ pub fn clip(text: &str, limit_chars: usize) -> String {
             let kept: String = line.chars().take(limit_chars.saturating_sub(1)).collect();
             format!("{}…", kept.trim_end())
         }
+    }
+}
+
+/// Shortens a chain of errors (`a: b: c`) to its last links, which name the cause.
+#[must_use]
+pub fn root_cause(message: &str, limit_chars: usize) -> String {
+    let mut rest = message.trim().lines().next().unwrap_or_default();
+    while rest.chars().count() > limit_chars
+        && let Some((_, cause)) = rest.split_once(": ")
+    {
+        rest = cause;
+    }
+    clip(rest, limit_chars)
+}
+
+/// Shortens the error in `what happened: error` to its [`root_cause`], if the text is too long for a headline.
+#[must_use]
+pub fn brief(text: &str) -> String {
+    match text.split_once(": ") {
+        Some((what, error)) if text.chars().count() > VALUE_CHARS && error.contains(": ") => {
+            format!("{what}: {}", root_cause(error, ERROR_CHARS))
+        }
+        _ => text.to_owned(),
     }
 }
 

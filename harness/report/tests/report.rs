@@ -16,6 +16,8 @@ mod synthetic;
 
 #[path = "cases/membership.rs"]
 mod membership;
+#[path = "cases/top.rs"]
+mod top;
 
 fn model(run: &synthetic::SyntheticRun) -> Model {
     run.with(Model::new)

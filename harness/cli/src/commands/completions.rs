@@ -125,6 +125,9 @@ fn complete(line: &str) -> Exit {
             .iter()
             .for_each(|(_, name)| offer(name)),
         (_, Some("workload")) => workload::ALL.iter().for_each(|it| offer(it.name)),
+        ("explain", None) => super::explain::topics()
+            .iter()
+            .for_each(|it| offer(&it.name)),
         (_, Some("checker")) => CHECKERS.iter().for_each(|it| offer(it.name)),
         (_, Some("nemesis")) => nemesis_items(item).iter().for_each(|it| offer(it)),
         ("faults", None) => faults::ALL.iter().for_each(|it| offer(it.name)),

@@ -1,9 +1,245 @@
-//! `harness explain`.
+//! `harness explain`: looks up a name in the catalogues of invariants, exit codes, faults, anomalies,
+//! checkers and terms. It needs no lab and no run.
 
-use harness_core::exit::Exit;
+use std::collections::BTreeMap;
 
-use crate::{args::explain::ExplainArgs, failure::Failure};
+use harness_checkers::{CHECKERS, logs::patterns::PATTERNS, registry, txn};
+use harness_core::{exit::Exit, membership::invariants::INVARIANTS, suggest, verdict::Severity};
+use harness_nemesis::{catalog, faults};
+use harness_report::{
+    glossary::{self, FINDINGS},
+    text::{capital, full_stop},
+};
+use serde_json::{Value, json};
 
-pub fn explain(_: ExplainArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+use super::faults::{PIPE_COLUMNS, row};
+use crate::{args::explain::ExplainArgs, failure::Failure, terminal};
+
+/// Maximum number of names suggested for an unknown one.
+const SUGGESTION_LIMIT: usize = 6;
+
+/// Each exit code with its meaning and what to do next.
+const EXITS: [(Exit, &str, &str); 7] = [
+    (
+        Exit::Valid,
+        "Valid: no checker found a violation, or the command succeeded. For a scenario: not reproduced.",
+        "harness show prints what the run exercised; a valid run does not prove the system correct",
+    ),
+    (
+        Exit::Invalid,
+        "Invalid: a checker found a violation. For a scenario: reproduced.",
+        "harness show prints the findings, the path of the report and the command that repeats the run",
+    ),
+    (
+        Exit::Unknown,
+        "Unknown: no violation was found, but a checker could not decide. Also a failed check of harness doctor, or a node that is down in harness lab status.",
+        "harness show prints what was missing, and the report says how to get it",
+    ),
+    (
+        Exit::LabDirty,
+        "Faults are left on the nodes.",
+        "harness lab heal",
+    ),
+    (
+        Exit::Interrupted,
+        "Interrupted by a signal, after healing.",
+        "harness check latest judges what was recorded until then",
+    ),
+    (
+        Exit::Usage,
+        "Bad usage or configuration.",
+        "the message names the option or the file and line; harness run --dry-run shows where each value comes from",
+    ),
+    (
+        Exit::HarnessFailure,
+        "The harness failed, or the cluster could not be formed. This is no verdict on the system.",
+        "harness doctor shows what the machines lack; the nodes' logs are under logs/ in the run's folder",
+    ),
+];
+
+pub(super) struct Topic {
+    kind: &'static str,
+    pub name: String,
+    meaning: String,
+    /// Keys as in `--json`, with their texts.
+    details: Vec<(&'static str, String)>,
+}
+
+impl Topic {
+    fn new(kind: &'static str, name: impl ToString, meaning: &str) -> Self {
+        Self {
+            kind,
+            name: name.to_string(),
+            meaning: full_stop(capital(meaning)),
+            details: Vec::new(),
+        }
+    }
+
+    /// Adds a detail unless it is empty.
+    fn with(mut self, key: &'static str, text: impl Into<String>) -> Self {
+        let text = text.into();
+        if !text.is_empty() {
+            self.details.push((key, text));
+        }
+        self
+    }
+
+    fn to_json(&self) -> Value {
+        let details: BTreeMap<_, _> = self.details.iter().cloned().collect();
+        json!({ "kind": self.kind, "name": self.name, "meaning": self.meaning, "details": details })
+    }
+
+    fn page(&self, columns: usize) -> String {
+        let mut page = format!("{} ({}):\n", self.name, self.kind.replace('-', " "));
+        page += &row("meaning", &self.meaning, columns);
+        for (key, text) in &self.details {
+            page += &row(&key.replace('_', " "), text, columns);
+        }
+        page
+    }
+}
+
+pub fn explain(args: ExplainArgs) -> Result<Exit, Failure> {
+    let all = topics();
+    let found = match args.name.as_slice() {
+        [] => all.iter().collect(),
+        words => look_up(&all, &words.join(" "))?,
+    };
+    let columns = terminal::stdout_columns().unwrap_or(PIPE_COLUMNS);
+    if args.json {
+        crate::json::print(found.iter().map(|topic| topic.to_json()).collect());
+    } else if args.name.is_empty() {
+        terminal::print("harness explain NAME explains any of these:");
+        for group in all.chunk_by(|one, next| one.kind == next.kind) {
+            let names = list(group.iter().map(|topic| topic.name.as_str()));
+            terminal::print("");
+            terminal::print_lines(&row(&group[0].kind.replace('-', " "), &names, columns));
+        }
+    } else {
+        let pages: Vec<String> = found.iter().map(|topic| topic.page(columns)).collect();
+        terminal::print_lines(&pages.join("\n"));
+    }
+    Ok(Exit::Valid)
+}
+
+/// Every topic of that name: `linearizable` is a checker and a term.
+fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure> {
+    let normal = typed.trim().to_lowercase().replace([' ', '_'], "-");
+    // Accept an item of `--nemesis`, and `exit code 2`.
+    let name = normal.split([':', '/', '@']).next().unwrap_or_default();
+    let name = name.trim_start_matches("exit-").trim_start_matches("code-");
+    let names = [name, registry::resolve(name).0];
+    let is_named = |topic: &&Topic| {
+        names
+            .iter()
+            .any(|name| topic.name.eq_ignore_ascii_case(name))
+    };
+    let found: Vec<&Topic> = all.iter().filter(is_named).collect();
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    if name.parse::<i64>().is_ok() {
+        let codes = EXITS.map(|(exit, ..)| exit.code().to_string()).join(", ");
+        return Err(Failure::usage(format!(
+            "{name} is not one of the harness's own exit codes ({codes}); harness lab exec passes on that of its \
+             command, or 124 after a timeout, and a shell reports 128 + N for a process killed by signal N"
+        )));
+    }
+    let known = all.iter().map(|topic| topic.name.as_str());
+    let nearest = suggest::nearest(name, known.clone());
+    let longer = known.filter(|known| {
+        name.len() > 1 && Some(*known) != nearest && known.to_lowercase().contains(name)
+    });
+    let hint = match list(nearest.into_iter().chain(longer).take(SUGGESTION_LIMIT)).as_str() {
+        "" => String::new(),
+        similar => format!(" did you mean {similar}?"),
+    };
+    Err(Failure::usage(format!(
+        "nothing is called {typed:?};{hint} harness explain lists all names"
+    )))
+}
+
+fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    names.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// All topics, grouped by kind.
+pub(super) fn topics() -> Vec<Topic> {
+    let mut all = Vec::new();
+    all.extend(INVARIANTS.iter().map(|invariant| {
+        let group = invariant.group;
+        Topic::new("invariant", invariant.name, invariant.says)
+            .with("group", format!("{}: {}", group.name(), group.help()))
+            .with("witnesses", witnesses_of(invariant.name))
+            .with(
+                "command",
+                format!("harness check --checker {} latest", invariant.name),
+            )
+    }));
+    all.extend(EXITS.iter().map(|(exit, meaning, next)| {
+        Topic::new("exit-code", exit.code(), meaning).with("next_step", *next)
+    }));
+    all.extend(faults::ALL.iter().map(|fault| {
+        Topic::new("fault", fault.name, fault.summary)
+            .with("evidence", fault.evidence)
+            .with("heal", fault.heal)
+            .with(
+                "options",
+                list(fault.options.iter().map(|option| option.name)),
+            )
+            .with(
+                "targets",
+                list(catalog::targets(fault).iter().map(|target| target.word)),
+            )
+            .with("command", format!("harness faults {}", fault.name))
+    }));
+    all.extend(anomalies());
+    all.extend(CHECKERS.iter().map(|info| {
+        Topic::new("checker", info.name, info.about)
+            .with("models", list((info.models)()))
+            .with("options", list((info.options)()))
+            .with(
+                "command",
+                format!("harness check --checker {} latest", info.name),
+            )
+    }));
+    let terms = glossary::TERMS.iter();
+    all.extend(terms.map(|term| Topic::new("term", term.word.replace(' ', "-"), term.help)));
+    all
+}
+
+fn witnesses_of(checker: &str) -> String {
+    let own = FINDINGS.iter().filter(|(_, by)| by.contains(&checker));
+    let described = own.map(|(term, _)| format!("{}: {}", term.word, term.help));
+    described.collect::<Vec<_>>().join(" ")
+}
+
+fn anomalies() -> impl Iterator<Item = Topic> {
+    let transactional = txn::anomalies().into_iter().filter_map(|(name, models)| {
+        let order = match name.rsplit('-').next() {
+            Some("process") => "it shows only if each process's transactions must keep their order",
+            Some("realtime") => {
+                "it shows only if a transaction must follow all that ended before it began"
+            }
+            _ => "",
+        };
+        let topic = Topic::new("anomaly", &name, glossary::find(&name)?.help);
+        let stronger = (!models.is_empty()).then_some("and every stronger model");
+        let models = list(models.into_iter().chain(stronger));
+        Some(topic.with("order", order).with("forbidden_by", models))
+    });
+    let others = FINDINGS.iter().map(|(term, checkers)| {
+        Topic::new("anomaly", term.word, term.help).with("found_by", checkers.join(", "))
+    });
+    let logged = PATTERNS.iter().map(|pattern| {
+        let effect = match pattern.severity {
+            Severity::Error => "invalid",
+            _ => "a warning only",
+        };
+        Topic::new("anomaly", pattern.kind, pattern.title)
+            .with("found_by", "logs")
+            .with("verdict", format!("{effect}: {}", pattern.why))
+            .with("pattern", pattern.regex)
+    });
+    transactional.chain(others).chain(logged)
 }

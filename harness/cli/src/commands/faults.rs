@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Text width when stdout is not a terminal.
-const PIPE_COLUMNS: usize = 110;
+pub(super) const PIPE_COLUMNS: usize = 110;
 /// Width of the column of names and labels.
 const LABEL_COLUMNS: usize = 18;
 
@@ -199,7 +199,7 @@ fn to_json(fault: &Fault, support: &LabSupport) -> Value {
 }
 
 /// A label, and text that is wrapped in a column beside it.
-fn row(label: &str, text: &str, columns: usize) -> String {
+pub(super) fn row(label: &str, text: &str, columns: usize) -> String {
     let (mut rows, mut line) = (String::new(), format!("  {label:LABEL_COLUMNS$}"));
     for (index, word) in text.split(' ').enumerate() {
         if index > 0 && line.chars().count() + word.chars().count() >= columns {

@@ -20,7 +20,7 @@ use crate::{
         Model,
         block::{self, CheckBlock},
         fault::{FaultRow, FaultRowState, TriggerView},
-        headline::SIMULATION,
+        headline::{self, SIMULATION, SuggestedCommand},
         log::ExcerptLine,
         membership::{
             cell::ColumnState,
@@ -43,6 +43,8 @@ use crate::{
 const CSS: &str = include_str!("../../assets/report.css");
 /// Maximum number of intervals per source in the text below the lanes.
 const LANE_WORDS: usize = 40;
+/// Limit for each text of a scenario.
+const PROSE_CHARS: usize = 1200;
 const JS: &str = include_str!("../../assets/report.js");
 
 #[derive(Template)]
@@ -58,6 +60,7 @@ struct Page<'a> {
     rows: Vec<ChartRow>,
     blocks: Vec<CheckBlock<'a>>,
     convergence: Vec<Convergence>,
+    next_steps: Vec<SuggestedCommand>,
     simulation: &'static str,
     terms: Vec<&'static glossary::Term>,
 }
@@ -76,6 +79,7 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
         blocks: block::blocks(&model.checks),
         convergence: statements::convergence(&model.checks),
         hatches,
+        next_steps: headline::next_steps(model),
         simulation: SIMULATION,
         terms: terms(model),
     };
@@ -85,7 +89,10 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
 /// The terms for this page's glossary.
 fn terms(model: &Model) -> Vec<&'static glossary::Term> {
     let occurs = |term: &&glossary::Term| model.witnesses().any(|one| one.term == Some(*term));
-    let anomalies = glossary::ANOMALIES.iter().filter(occurs);
+    let anomalies = glossary::ANOMALIES
+        .iter()
+        .chain(glossary::findings())
+        .filter(occurs);
     glossary::TERMS.iter().chain(anomalies).collect()
 }
 
@@ -116,6 +123,10 @@ impl Page<'_> {
             ),
             None => escape(shown),
         }
+    }
+
+    fn prose(&self, text: &str) -> String {
+        crate::text::clip(text, PROSE_CHARS)
     }
 
     fn glyph(&self, verdict: &Verdict) -> &'static str {

@@ -1,6 +1,7 @@
 //! Sentences on what a run exercised: operations, joins and removes, faults that took effect, and checkers.
 
 use harness_core::{
+    format::MISMATCH,
     history::Outcome,
     verdict::{Severity, Verdict},
 };
@@ -36,6 +37,25 @@ pub(super) struct StoryInput<'a> {
     pub nodes: &'a [NodeRow],
 }
 
+/// Error kinds of operations that a correct system must refuse, with the reason.
+const EXPECTED_FAILURES: [(&str, &str); 2] = [
+    (
+        "no-cover",
+        "the account had too little money for the transfer",
+    ),
+    (MISMATCH, "the compare-and-set found another value"),
+];
+
+/// Says how many of the failed operations are no sign of trouble. Empty, or ends in a space.
+fn expected_failures(tally: &OperationTally) -> String {
+    let sentences = EXPECTED_FAILURES.iter().filter_map(|(kind, why)| {
+        let rows = tally.errors.iter().filter(|row| row.kind == *kind);
+        let count: u64 = rows.map(|row| row.count).sum();
+        (count > 0).then(|| format!("{} failed by design: {why}. ", number::count(count)))
+    });
+    sentences.collect()
+}
+
 /// Summarises operations by kind and outcome.
 pub(super) fn exercised(scene: &StoryInput<'_>) -> Sentence {
     let counts = scene.tally.counts;
@@ -56,6 +76,7 @@ pub(super) fn exercised(scene: &StoryInput<'_>) -> Sentence {
     } else {
         format!("By kind: {}.", kinds.join(", "))
     };
+    text.insert_str(0, &expected_failures(scene.tally));
     if let Some(latency) = scene.tally.latency {
         text.push_str(&format!(
             " Latency of ok operations: p50 {}, p99 {}, maximum {}.",

@@ -9,6 +9,8 @@ use harness_core::{fault::FaultRecord, meta::PlannedFault};
 use super::ReportInput;
 use crate::{number, text};
 
+/// A fault that was observed later than this after its injection is dated by the observation alone.
+const OBSERVATION_LAG_NS: u64 = number::NS_PER_S;
 /// Maximum number of faults in the table and the plots.
 pub const ROW_LIMIT: usize = 500;
 /// Pieces of evidence shown for one fault.
@@ -111,6 +113,22 @@ impl FaultRow {
     pub fn active_interval(&self, end_ns: u64) -> Option<(u64, u64)> {
         let start = self.observed_ns?;
         Some((start, self.healed_ns.unwrap_or(end_ns).max(start)))
+    }
+
+    /// When it took effect, if that was before `end_ns`. An operation that a fault ends can return before
+    /// the fault is observed; the time of the trigger or of the request then counts.
+    #[must_use]
+    pub fn effect_before(&self, end_ns: u64) -> Option<u64> {
+        let injected_ns = match &self.waited {
+            Some(TriggerView::Fired(fired)) => Some(fired.at_ns.saturating_add(fired.delay_ns)),
+            _ => self.asked_ns,
+        };
+        let observed_ns = self.observed_ns?;
+        let prompt_ns =
+            injected_ns.filter(|at_ns| observed_ns.saturating_sub(*at_ns) <= OBSERVATION_LAG_NS);
+        std::iter::once(observed_ns)
+            .chain(prompt_ns)
+            .find(|at_ns| *at_ns <= end_ns)
     }
 }
 
@@ -218,7 +236,13 @@ impl FaultTable {
     /// Names the faults active in the interval (`during fault 2 (…)`), or the time since the last heal.
     #[must_use]
     pub fn around(&self, start_ns: u64, end_ns: u64) -> Option<String> {
-        let during: Vec<_> = self
+        self.around_nodes(start_ns, end_ns, &[])
+    }
+
+    /// Like [`Self::around`]; of several active faults, names one that was injected into these nodes.
+    #[must_use]
+    pub fn around_nodes(&self, start_ns: u64, end_ns: u64, nodes: &[String]) -> Option<String> {
+        let mut during: Vec<_> = self
             .rows
             .iter()
             .filter(|row| {
@@ -226,6 +250,7 @@ impl FaultTable {
                     .is_some_and(|(from, to)| from <= end_ns && start_ns < to)
             })
             .collect();
+        during.sort_by_key(|row| !row.nodes.iter().any(|node| nodes.contains(node)));
         match during.as_slice() {
             [] => {
                 let last = self

@@ -6,7 +6,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{ReportInput, fault::FaultTable};
+use super::{Model, ReportInput, fault::FaultTable};
 use crate::{number, text, wall};
 
 /// The warning in every output of a simulated run.
@@ -250,6 +250,13 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
         });
     }
     let folder = text::shell_word(input.folder);
+    if !input.meta.repeat.is_empty() && input.verdict.verdict == Verdict::Invalid {
+        commands.push(SuggestedCommand {
+            purpose: "Replay the recorded faults; --repeat N shows how often the failure returns",
+            verb: "replay",
+            line: format!("harness replay {folder}"),
+        });
+    }
     let line = if is_run(input.meta) {
         format!("harness check {folder}")
     } else {
@@ -276,4 +283,37 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
         );
     }
     commands
+}
+
+/// Commands that only the page offers: finding, comparing and sharing the run.
+pub(crate) fn next_steps(model: &Model) -> Vec<SuggestedCommand> {
+    let folder = text::shell_word(&model.headline.folder);
+    let results = match model.headline.folder.rsplit_once("/runs/") {
+        None | Some(("results", _)) => String::new(),
+        Some((results, _)) => format!(" --results {}", text::shell_word(results)),
+    };
+    let step = |purpose, verb, arguments: &str| SuggestedCommand {
+        purpose,
+        verb,
+        line: format!("harness {verb} {arguments}"),
+    };
+    let mut steps = Vec::new();
+    if let Some(first) = model.signatures.first() {
+        let same = format!("--signature {}{results}", first.id);
+        steps.extend([
+            step("List the runs that failed the same way", "list", &same),
+            step("Reduce it to a smaller scenario", "shrink", &folder),
+            step("Write the text of a bug report", "issue", &folder),
+        ]);
+    }
+    let both = format!("{folder} latest{results}");
+    steps.extend([
+        step("Pack it into one archive", "export", &folder),
+        step(
+            "Compare it with the newest run, or name another",
+            "compare",
+            &both,
+        ),
+    ]);
+    steps
 }

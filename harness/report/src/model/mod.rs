@@ -17,6 +17,7 @@ pub mod near;
 pub mod node;
 pub mod operation;
 pub mod rest;
+pub mod scenario;
 pub mod sentence;
 pub mod series;
 pub mod story;
@@ -105,6 +106,8 @@ pub struct Model {
     /// Remarks about log files that are not shown.
     pub log_remarks: Vec<String>,
     pub rest: rest::RunDetails,
+    /// Set by the caller if the run is a try of a scenario.
+    pub scenario: Option<scenario::ScenarioView>,
 }
 
 impl Model {
@@ -159,6 +162,7 @@ impl Model {
             nodes,
             log_remarks,
             rest: rest::RunDetails::new(input),
+            scenario: None,
         }
     }
 

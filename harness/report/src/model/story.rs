@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     number,
-    text::{capital, full_stop},
+    text::{brief, capital, full_stop},
 };
 
 /// Sentences, at most.
@@ -77,7 +77,7 @@ fn invalid(scene: &StoryInput<'_>) -> Vec<Sentence> {
                 let mut sentence = Sentence::new(
                     Verdict::Invalid,
                     witness.title.clone(),
-                    witness.story.clone(),
+                    witness.brief.clone(),
                 )
                 .proof(&witness.anchor, link);
                 // Do not repeat a fault that the story already names.
@@ -93,12 +93,7 @@ fn invalid(scene: &StoryInput<'_>) -> Vec<Sentence> {
                     .filter(|_| !names_fault)
                     .map(capital)
                     .map(full_stop);
-                // Give each explanation once here; every witness repeats it in its own section.
-                let same_explanation =
-                    |earlier: &Sentence| earlier.explanation == witness.explanation;
-                if !sentences.iter().any(same_explanation) {
-                    sentence.explanation = witness.explanation.clone();
-                }
+                sentence.explanation = witness.explanation.clone();
                 sentences.push(sentence);
             } else if round == 0 {
                 let lead = format!("{} found a violation", check.name);
@@ -108,6 +103,13 @@ fn invalid(scene: &StoryInput<'_>) -> Vec<Sentence> {
                 );
             }
         }
+    }
+    // Give each explanation once here; every witness repeats it in its own section.
+    let mut given = BTreeSet::new();
+    for sentence in &mut sentences {
+        sentence
+            .explanation
+            .take_if(|known| !given.insert(known.clone()));
     }
     sentences
 }
@@ -134,7 +136,7 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
         } else {
             let text = format!(
                 "{} {}",
-                full_stop(capital(check.reason())),
+                full_stop(capital(&brief(check.reason()))),
                 remedy_for(check, scene.input.folder)
             );
             sentences.push(
@@ -159,12 +161,16 @@ fn incomplete(check: &CheckView) -> Sentence {
         .filter(|note| note.severity == Severity::Error);
     let rest: Vec<String> = errors
         .skip(1)
-        .map(|note| full_stop(capital(&note.text)))
+        .map(|note| full_stop(capital(&brief(&note.text))))
         .collect();
     let advice = "The verdict covers only what was recorded; repeat the run for a complete result.";
     let text = format!("{} {advice}", rest.join(" "));
-    Sentence::new(Verdict::Unknown, capital(check.reason()), text.trim())
-        .proof(&check.anchor, format!("checker {}", check.name))
+    Sentence::new(
+        Verdict::Unknown,
+        capital(&brief(check.reason())),
+        text.trim(),
+    )
+    .proof(&check.anchor, format!("checker {}", check.name))
 }
 
 /// One sentence for all invariants that are unknown for the same reason.
@@ -182,7 +188,7 @@ fn unjudged(reason: &str, checks: &[&CheckView], folder: &str) -> Option<Sentenc
     };
     let text = format!(
         "{}{list} {}",
-        full_stop(capital(reason)),
+        full_stop(capital(&brief(reason))),
         remedy_for(first, folder)
     );
     let link = format!("checker {}", first.name);
@@ -199,7 +205,7 @@ fn faults_without_effect(faults: &FaultTable) -> Option<Sentence> {
     let why = first
         .problems
         .first()
-        .map_or_else(|| first.state.words().to_owned(), Clone::clone);
+        .map_or_else(|| first.state.words().to_owned(), |problem| brief(problem));
     let lead = format!(
         "{} of {} never took effect",
         number::count(faults.ineffective),

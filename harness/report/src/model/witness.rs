@@ -69,6 +69,8 @@ pub struct WitnessView {
     /// A headline of a few words.
     pub title: String,
     pub story: String,
+    /// The story with long error messages shortened, for the top of the report.
+    pub brief: String,
     /// Known behaviour that explains it.
     pub explanation: Option<String>,
     /// The active faults: `during fault 2 (…)`.
@@ -135,11 +137,12 @@ pub(super) fn view(
         kind,
         title: text::clip(&witness.title, 200),
         story: text::clip(&witness.story, 900),
+        brief: text::clip(&brief_story(history, witness), 900),
         explanation: witness
             .explanation
             .as_ref()
             .map(|explanation| text::clip(&without_crash_ids(explanation), 900)),
-        around: faults.around(witness.start_ns, witness.end_ns),
+        around: faults.around_nodes(witness.start_ns, witness.end_ns, &witness.nodes),
         start_ns: witness.start_ns,
         end_ns: witness.end_ns,
         nodes: witness
@@ -157,6 +160,38 @@ pub(super) fn view(
             .saturating_sub(named.len()),
         operations,
     }
+}
+
+/// Replaces each long error of the witness's operations with its root cause.
+fn brief_story(history: &History, witness: &Witness) -> String {
+    let errors = witness.operations.iter().filter_map(|index| {
+        let position = operation::position_of(history, *index)?;
+        history.operations[position].error.as_ref()
+    });
+    let mut story = witness.story.clone();
+    for error in errors {
+        // Checkers quote a message on one line, and may cut its end.
+        let quoted = error.message.trim().replace('\n', "\\n").replace('\t', " ");
+        let Some((head_bytes, _)) = quoted.char_indices().nth(text::ERROR_CHARS) else {
+            continue;
+        };
+        let Some(start) = story.find(&quoted[..head_bytes]) else {
+            continue;
+        };
+        let pairs = story[start..].chars().zip(quoted.chars());
+        let same = pairs.take_while(|(ours, theirs)| ours == theirs);
+        let same_bytes: usize = same.map(|(character, _)| character.len_utf8()).sum();
+        let rest = &story[start + same_bytes..];
+        // Another operation's message may only begin like this one.
+        if let Some(rest) = rest
+            .strip_prefix('…')
+            .or((same_bytes == quoted.len()).then_some(rest))
+        {
+            let cause = text::root_cause(&error.message, text::ERROR_CHARS);
+            story = format!("{}{cause}{rest}", &story[..start]);
+        }
+    }
+    story
 }
 
 fn reasons(witness: &Witness, operations: &[DrawnOperation]) -> Vec<DrawnEdge> {

@@ -233,6 +233,7 @@ mod tests {
             kind: "G-single".to_owned(),
             term: None,
             title: String::new(),
+            brief: String::new(),
             story: String::new(),
             explanation: None,
             around: None,

@@ -21,8 +21,6 @@ use crate::{
 
 /// Maximum number of witness links after the first.
 const MORE_LIMIT: usize = 7;
-/// Limit for the error message of a refusal.
-const REASON_CHARS: usize = 160;
 /// Witness kinds about which sources list a member. One sentence, derived from its lane, covers them all.
 const PRESENCE_KINDS: [&str; 10] = [
     "half-a-member",
@@ -76,7 +74,7 @@ pub(in crate::model) fn about(
         (Some((_, witness)), Some(lane)) => {
             parts.extend(describe_presence(lane, witness.start_ns, witness.end_ns))
         }
-        _ => parts.push(first.story.clone()),
+        _ => parts.push(first.brief.clone()),
     }
     if placed.is_some() {
         parts.extend(describe_cause(
@@ -226,20 +224,22 @@ fn describe_cause(changes: &[&ChangeView], faults: &FaultTable, name: &str) -> O
     let end_ns = change.end_ns.or(change.given_up_ns).unwrap_or(u64::MAX);
     let meanwhile = || {
         faults.rows.iter().filter(|row| {
-            row.active_interval(u64::MAX)
-                .is_some_and(|(from, to)| from <= end_ns && to >= change.start_ns)
+            row.effect_before(end_ns).is_some()
+                && row
+                    .healed_ns
+                    .is_none_or(|healed_ns| healed_ns >= change.start_ns)
         })
     };
     let fault = meanwhile()
         .find(|row| row.nodes.iter().any(|node| node == name))
         .or_else(|| meanwhile().next());
-    let opening = match fault.and_then(|row| Some((row, row.observed_ns?))) {
+    let opening = match fault.and_then(|row| Some((row, row.effect_before(end_ns)?))) {
         None => "This followed".to_owned(),
-        Some((row, observed_ns)) if observed_ns >= change.start_ns => format!(
+        Some((row, effect_ns)) if effect_ns >= change.start_ns => format!(
             "Fault {} ({}) took effect {} into",
             row.id,
             row.label,
-            number::duration(observed_ns - change.start_ns)
+            number::duration(effect_ns - change.start_ns)
         ),
         Some((row, _)) => format!("Fault {} ({}) was active during", row.id, row.label),
     };
@@ -277,7 +277,7 @@ fn refusal(membership: &MembershipView, witness: &WitnessView) -> Option<String>
         .error
         .as_ref()
         .map_or_else(String::new, |(_, message)| {
-            format!(": {}", text::clip(message, REASON_CHARS))
+            format!(": {}", text::root_cause(message, text::ERROR_CHARS))
         });
     Some(format!(
         "{doing} {how}{because} (operation {}).",

@@ -1,0 +1,71 @@
+//! Kinds of witnesses that are neither general terms, transaction anomalies nor log patterns.
+
+use super::{Term, term};
+
+macro_rules! findings {
+    ($($kind:literal, $checkers:expr, $help:literal;)*) => {
+        /// Each kind with the checkers that report it. A page lists only those of its witnesses.
+        pub const FINDINGS: &[(Term, &[&str])] = &[$((term($kind, concat!("term-", $kind), $help), &$checkers),)*];
+    };
+}
+
+findings! {
+    "not-linearizable", ["linearizable", "fifo-queue"], "No order of the operations respects both real time and the model.";
+    "lost-write", ["linearizable"], "An acknowledged write is missing from later reads.";
+    "failed-write-read", ["linearizable"], "A read returned the value of a write that had failed.";
+    "cas-should-have-failed", ["linearizable"], "A compare-and-set succeeded against a value that had been overwritten.";
+    "stale", ["set-full"], "A read missed an element that was known to be in the set and appeared again later.";
+    "failed-present", ["set-full"], "The set holds an element whose add had failed.";
+    "unexpected", ["set-full", "total-queue"], "An element appeared that was never added.";
+    "duplicated", ["set-full", "total-queue", "unique-ids"], "An element or identifier appeared more often than it should.";
+    "wrong-total", ["bank"], "The balances of one read do not add up to the total.";
+    "negative", ["bank"], "A balance fell below zero.";
+    "missing-account", ["bank"], "A read lacks an account.";
+    "unexpected-account", ["bank"], "A read has an account that was never created.";
+    "null-balance", ["bank"], "An account has no balance.";
+    "out-of-bounds", ["counter"], "A read is lower or higher than the adds allow.";
+    "two-owners", ["lock"], "Two processes held a lock at once.";
+    "not-owner", ["lock"], "A process released a lock that it did not hold.";
+    "aborted-read", ["weak-isolation"], "A transaction read a write of a transaction that failed (G1a).";
+    "intermediate-read", ["weak-isolation"], "A transaction read a value that its writer overwrote before committing (G1b).";
+    "initial-value-too-late", ["weak-isolation"], "A transaction read a key's initial value although it must have seen a write to it.";
+    "causality-cycle", ["weak-isolation"], "Session order and reads form a cycle, so a transaction depends on itself.";
+    "commit-order-cycle", ["weak-isolation"], "The reads force each of several transactions to commit before another, in a cycle.";
+    "not-recovered", ["availability"], "A node accepted no write within the recovery timeout after the last heal.";
+    "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
+    "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";
+    "exit", ["crashes"], "A process ended abnormally although the harness had not stopped it.";
+    "core-dump", ["crashes"], "A process left a core dump on a node.";
+    "diverged-table", ["replica-divergence"], "A table differs between nodes that applied the same log.";
+    "corrupt-database", ["replica-divergence"], "A node's copy of the database fails SQLite's integrity check.";
+    "half-a-member", ["three-source-agreement"], "Some sources list a member and others do not.";
+    "ghost", ["no-ghost"], "A source lists a member that was removed or never joined.";
+    "joined-and-gone", ["ok-join-durable"], "A source lacks a member whose join succeeded.";
+    "remains-of-a-join", ["fail-join-clean"], "A source lists a member whose join was refused.";
+    "half-a-join", ["info-join-atomic"], "A join of unknown outcome took effect in some sources only.";
+    "removed-and-there", ["ok-remove-complete"], "A source lists a member whose removal succeeded.";
+    "harmed-by-a-refused-remove", ["fail-remove-intact"], "A source lacks a member whose removal was refused.";
+    "half-a-remove", ["info-remove-atomic"], "A remove of unknown outcome took effect in some sources only.";
+    "token-used-twice", ["token-single-use"], "One join token admitted several members.";
+    "no-legal-order", ["linearizable-membership"], "No order of the joins and removes explains the lists of members.";
+    "resurrected", ["no-resurrection"], "A removed member came back without joining.";
+    "quorum-given-away", ["quorum-safety"], "An accepted change left fewer running voters than a majority.";
+    "two-leaders", ["one-leader-per-term"], "Two nodes led in the same raft term.";
+    "many-changes", ["single-change"], "One entry of raft's log changed several members.";
+    "two-configurations", ["config-prefix"], "Nodes hold different configurations at one index of raft's log.";
+    "not-unique", ["id-unique", "identity-agreement"], "Two members share a value that should identify one, such as a raft id.";
+    "mixed-identity", ["identity-agreement"], "Sources disagree about a member's name, address, certificate or raft id.";
+    "roles-differ", ["role-agreement"], "Sources give one member different roles.";
+    "voter-count", ["voter-target"], "The cluster settled with more or fewer voters than its target.";
+    "still-inside", ["removed-is-out"], "A removed node can still read or write.";
+    "no-progress", ["progress-after-heal"], "A live member accepts no write after healing.";
+    "not-restored", ["restart-one-restores"], "Starting one of two stopped members did not restore service.";
+    "change-refused", ["membership-progress"], "A join or remove did not succeed in the healed cluster.";
+    "way-out-refused", ["membership-progress"], "A half-joined member can be neither joined again without a wipe nor removed by force.";
+    "never-converged", ["convergence-time"], "The sources did not agree again after a join, remove or heal.";
+    "hung", ["no-hang"], "An operation timed out while no fault was active.";
+}
+
+pub fn findings() -> impl Iterator<Item = &'static Term> {
+    FINDINGS.iter().map(|(term, _)| term)
+}

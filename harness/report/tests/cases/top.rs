@@ -1,0 +1,99 @@
+//! The top of the report: short errors, causes, signatures, commands and the scenario.
+
+use harness_core::{event::OpError, history::Outcome};
+use harness_report::{
+    html, junit,
+    model::scenario::{ScenarioStepRow, ScenarioView},
+    summary,
+};
+
+use crate::{model, synthetic, well_formed};
+
+fn error(kind: &str, message: &str) -> OpError {
+    OpError {
+        kind: kind.into(),
+        message: message.into(),
+    }
+}
+
+#[test]
+fn a_long_error_is_quoted_in_the_witness_only() {
+    let message = "Failed to join cluster: Failed request to add member: Failed to begin transaction: no available dqlite leader server found";
+    for quoted in [message.to_owned(), format!("{}…", &message[..90])] {
+        let mut run = synthetic::invalid();
+        let results = run.verdict.results.iter_mut();
+        let witness = results
+            .flat_map(|result| &mut result.witnesses)
+            .next()
+            .unwrap();
+        witness.story = format!("It failed: {quoted}; no fault was active.");
+        let mut operations = run.history.operations.iter_mut();
+        let operation = operations
+            .find(|one| one.index == witness.operations[0])
+            .unwrap();
+        operation.error = Some(error("refused", message).into());
+        let model = model(&run);
+        assert_eq!(
+            model.sentences[0].text,
+            "It failed: no available dqlite leader server found; no fault was active."
+        );
+        assert!(model.witnesses().next().unwrap().story.contains(&quoted));
+    }
+}
+
+#[test]
+fn transfers_without_cover_fail_by_design() {
+    let mut run = synthetic::valid();
+    for operation in &mut run.history.operations[..3] {
+        operation.outcome = Outcome::Fail;
+        operation.error = Some(error("no-cover", "account 1 has 0").into());
+    }
+    assert!(summary::render(&model(&run)).contains(" 3 failed by design: the account"));
+}
+
+#[test]
+fn a_fault_observed_just_after_an_operation_ended_can_be_its_cause() {
+    let mut fault = model(&synthetic::invalid()).faults.rows.remove(0);
+    (fault.waited, fault.asked_ns, fault.observed_ns) = (None, Some(100), Some(200));
+    let times = [50, 150, 250].map(|end_ns| fault.effect_before(end_ns));
+    assert_eq!(times, [None, Some(100), Some(200)]);
+    fault.observed_ns = None;
+    assert_eq!(fault.effect_before(250), None);
+}
+
+#[test]
+fn every_file_has_signature_replay_and_scenario() {
+    let mut model = model(&synthetic::invalid());
+    let markup = "<img src=x>\u{1b}";
+    model.scenario = Some(ScenarioView {
+        title: format!("Leader {markup} removed"),
+        outcome: "false alarm".to_owned(),
+        why: markup.to_owned(),
+        facts: vec![("summary", markup.to_owned())],
+        steps: vec![ScenarioStepRow {
+            line: 7,
+            step: "remove leader".to_owned(),
+            start_ns: 1,
+            end_ns: 2,
+            outcome: None,
+            answer: markup.to_owned(),
+        }],
+    });
+    let page = html::render(&model).unwrap();
+    well_formed(&page);
+    assert!(page.contains("remove leader"));
+    for text in [
+        page,
+        summary::render(&model),
+        junit::render(&model).unwrap(),
+    ] {
+        for expected in [
+            model.signatures[0].id.as_str(),
+            "harness replay ",
+            "false alarm",
+        ] {
+            assert!(text.contains(expected), "{expected}");
+        }
+        assert!(!text.contains("<img") && !text.contains('\u{1b}'));
+    }
+}
