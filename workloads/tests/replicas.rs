@@ -150,7 +150,8 @@ async fn a_difference_names_nodes_table_and_rows() {
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_file_is_corrupt() {
-    let damages: [fn(&mut Dump); 4] = [
+    let damages: [fn(&mut Dump); 5] = [
+        |dump| dump.wal[8..12].fill(0xff),
         |dump| dump.database[PAGE_BYTES..2 * PAGE_BYTES].fill(0xff),
         |dump| dump.database.truncate(2 * PAGE_BYTES),
         |dump| {
@@ -196,6 +197,18 @@ async fn late_writes_and_row_order_are_no_divergence() {
         assert_eq!(result.verdict, Verdict::Valid, "{result:?}");
         assert_eq!(result.figures["compared_count"], 3);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_in_the_write_ahead_log_is_not_mistaken_for_lag() {
+    let damage = |dump: &mut Dump| {
+        let at = dump.wal.windows(4).rposition(|bytes| bytes == b"bob\x14");
+        dump.wal[at.unwrap() + 3] = 99;
+    };
+    let there_and_back = format!("{CHANGE}; UPDATE accounts SET balance = 20 WHERE id = 2");
+    let result = judge(Behaviour::Damaged(damage), &there_and_back).await;
+    assert_eq!(result.verdict, Verdict::Invalid, "{result:?}");
+    assert!(result.witnesses[0].story.contains("balance=99"));
 }
 
 #[test]

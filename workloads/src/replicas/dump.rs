@@ -12,6 +12,10 @@ pub(super) const MARKER_TABLE: &str = "harness_markers";
 const EXAMPLE_LIMIT: usize = 3;
 /// How much of each end of a long row is stored.
 const ROW_END_CHARS: usize = 50;
+// Sizes in SQLite's file format.
+const WAL_HEADER_BYTES: usize = 32;
+const FRAME_HEADER_BYTES: usize = 24;
+const PAGE_LIMIT_BYTES: usize = 65_536;
 
 /// The files of a database. Both are empty if it does not exist.
 #[derive(Clone, Debug, Default)]
@@ -32,19 +36,63 @@ pub(super) struct Contents {
 }
 
 impl Dump {
+    /// The database with the committed frames of its log applied; `None` if the log is malformed.
+    ///
+    /// A running node reads its frames without verifying their checksums. SQLite's recovery would stop at a
+    /// damaged frame, and the copy would pass for an intact one that lags.
+    fn checkpointed(&self) -> Option<Vec<u8>> {
+        let mut database = self.database.clone();
+        let Some((header, frames @ [_, ..])) = self.wal.split_at_checked(WAL_HEADER_BYTES) else {
+            return Some(database);
+        };
+        let word = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .fold(0, |word, byte| word << 8 | usize::from(*byte))
+        };
+        let (page_bytes, salt) = (word(&header[8..12]), &header[16..24]);
+        if !page_bytes.is_power_of_two() || page_bytes > PAGE_LIMIT_BYTES {
+            return None;
+        }
+        let limit_bytes = database.len() + frames.len() + PAGE_LIMIT_BYTES;
+        let mut transaction = Vec::new();
+        let frames = frames.chunks_exact(FRAME_HEADER_BYTES + page_bytes);
+        // Frames with another salt are left over from before a checkpoint.
+        for frame in frames.take_while(|frame| &frame[8..16] == salt) {
+            transaction.push((
+                word(&frame[..4]).checked_sub(1)?,
+                &frame[FRAME_HEADER_BYTES..],
+            ));
+            // Only the last frame of a transaction has the size of the database.
+            match word(&frame[4..8]).checked_mul(page_bytes)? {
+                0 => continue,
+                size_bytes if size_bytes > limit_bytes => return None,
+                size_bytes => database.resize(size_bytes, 0),
+            }
+            for (index, content) in transaction.drain(..) {
+                if let Some(page) = database.chunks_exact_mut(page_bytes).nth(index) {
+                    page.copy_from_slice(content);
+                }
+            }
+        }
+        Some(database)
+    }
+
     /// A damaged database is a result. An error is the controller's own, such as a full disk.
     pub(super) fn read(&self) -> std::io::Result<Contents> {
-        // SQLite replays a write-ahead log only from a file.
+        let Some(database) = self.checkpointed() else {
+            return Ok(Contents::corrupt(
+                "the write-ahead log is malformed".to_owned(),
+            ));
+        };
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("dump");
-        fs::write(&path, &self.database)?;
-        fs::write(folder.path().join("dump-wal"), &self.wal)?;
+        fs::write(&path, database)?;
         let read = Connection::open(path).and_then(|connection| contents(&connection));
         read.or_else(|error| match error.sqlite_error_code() {
-            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => Ok(Contents {
-                corruption: vec![error.to_string()],
-                ..Contents::default()
-            }),
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
+                Ok(Contents::corrupt(error.to_string()))
+            }
             _ => Err(std::io::Error::other(error)),
         })
     }
@@ -126,6 +174,13 @@ fn example(row: &str, count: u64) -> String {
 }
 
 impl Contents {
+    fn corrupt(finding: String) -> Self {
+        Self {
+            corruption: vec![finding],
+            ..Self::default()
+        }
+    }
+
     /// Digests each table, with examples of the rows that one of `peers` lacks or has less often.
     pub fn digests(&self, peers: &[&Self]) -> BTreeMap<String, TableDigest> {
         let digest = |(name, rows): (&String, &Rows)| {
