@@ -32,6 +32,8 @@ use crate::{
     terminal,
 };
 
+mod scenario;
+
 /// File name of the HTML report.
 pub const PAGE: &str = "report.html";
 /// Output width when stdout is not a terminal: unlimited.
@@ -230,6 +232,9 @@ pub fn with_model_as<T>(
         folder,
         files: &files,
     });
+    model.scenario = scenario::tried(run, verdict, &model);
+    let shrunk = scenario::shrunk(run, &model);
+    model.commands.extend(shrunk);
     if !run.history_fits {
         model = model.without_history();
     }
