@@ -189,7 +189,11 @@ pub(super) fn topics() -> Vec<Topic> {
             )
             .with(
                 "targets",
-                list(catalog::targets(fault).iter().map(|target| target.word)),
+                list(
+                    catalog::targets(fault)
+                        .iter()
+                        .map(|target| target.word.as_str()),
+                ),
             )
             .with("command", format!("harness faults {}", fault.name))
     }));
