@@ -88,9 +88,14 @@ pub async fn describe(nodes: &[Node], system: &Arc<dyn System>) -> (Vec<NodeMeta
     }
     let mut described: Vec<NodeMeta> = nodes.iter().map(empty).collect();
     let mut remarks = Vec::new();
-    while let Some(Ok((index, (meta, mut node_remarks)))) = tasks.join_next().await {
-        described[index] = meta;
-        remarks.append(&mut node_remarks);
+    while let Some(joined) = tasks.join_next().await {
+        match joined {
+            Ok((index, (meta, mut node_remarks))) => {
+                described[index] = meta;
+                remarks.append(&mut node_remarks);
+            }
+            Err(error) => remarks.push(format!("failed to describe a node: {error}")),
+        }
     }
     (described, remarks)
 }
