@@ -51,6 +51,8 @@ use super::{
     trigger::TriggerSpec,
 };
 
+pub mod recorded;
+
 const MAX_NAME_CHARS: usize = 40;
 
 /// The lanes of a file, with its source text for error messages.
@@ -107,6 +109,8 @@ pub struct NamedLane {
     pub count: Option<u64>,
     /// Ends a fault before its duration is over.
     pub end: Option<LaneDependency>,
+    /// The faults of its `schedule`; if there are none, they are drawn.
+    pub listed: Vec<recorded::ListedFault>,
 }
 
 /// When a lane's first fault starts.
@@ -150,6 +154,7 @@ struct RawLane {
     interval: Option<String>,
     count: Option<u64>,
     end: Option<RawWith>,
+    schedule: Option<Vec<recorded::RawListedFault>>,
 }
 
 enum RawStart {
@@ -306,6 +311,7 @@ impl LaneReader<'_> {
         let end = raw.end.as_ref().map(|end| self.with("end", end));
         Ok(NamedLane {
             name: name.clone(),
+            listed: self.listed(raw, &lane)?,
             lane,
             start,
             duration_ms,
@@ -422,7 +428,11 @@ pub fn schedule_lanes(
         };
         parse::check_nodes(std::slice::from_ref(&lane.lane), nodes)
             .map_err(|error| wrong("target", error.to_string()))?;
-        let of_lane = faults_of(seed, at, lane, nodes.len(), load_ms);
+        let of_lane = match lane.listed.is_empty() {
+            true => faults_of(seed, at, lane, nodes.len(), load_ms),
+            false => recorded::planned(at, lane, nodes, load_ms)
+                .map_err(|reason| wrong("schedule", reason))?,
+        };
         if of_lane.is_empty() {
             return Err(wrong(
                 "start",
