@@ -46,6 +46,7 @@ pub struct RunConfig {
     /// None for as many operations as possible.
     pub rate: Option<f64>,
     pub concurrency: Concurrency,
+    pub skipped_operations: Vec<String>,
     pub op_timeout: Duration,
     pub recovery_timeout: Duration,
     pub fault_on: Duration,
@@ -72,6 +73,12 @@ impl RunConfig {
         if system.simulated {
             refuse_lab(&mut values)?;
         }
+        if values.switch("saved-cluster") && configured.on(&[]).save_restore().is_none() {
+            return Err(Failure::usage(format!(
+                "saved-cluster: a cluster of {} cannot be saved and restored; leave it out",
+                system.name
+            )));
+        }
         let text = |name| values.text(name).unwrap_or_default();
         let time = |name| positive_time(name, text(name));
         let (fault_on, fault_off) = parse_interval(text("interval"))?;
@@ -79,6 +86,7 @@ impl RunConfig {
         Ok(Self {
             system,
             configured,
+            skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
             workload,
             nemesis: text("nemesis").to_owned(),
             nodes: nodes(&values)?,
@@ -105,6 +113,20 @@ impl RunConfig {
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         self.sample_interval
             .unwrap_or_else(|| self.system.sample_interval(nodes))
+    }
+
+    /// Whether the system's clusters can be saved and restored.
+    #[must_use]
+    pub fn can_restore(&self) -> bool {
+        self.configured.on(&[]).save_restore().is_some()
+    }
+
+    /// With `--saved-cluster`, the settings that the saved cluster must have.
+    #[must_use]
+    pub fn saved_cluster(&self) -> Option<String> {
+        self.values
+            .switch("saved-cluster")
+            .then(|| self.configured.stored.to_string())
     }
 
     /// Appends how to add nodes to an error about too few of them.
@@ -192,6 +214,25 @@ fn nodes(values: &Values) -> Result<Option<usize>, Failure> {
         ))),
         nodes => Ok(nodes),
     }
+}
+
+fn skipped_operations(list: &str, workload: &dyn Workload) -> Result<Vec<String>, OptionError> {
+    let offered = workload.descriptor().operations;
+    let kinds: Vec<&str> = list.split_terminator(',').map(str::trim).collect();
+    let problem = match kinds.iter().find(|kind| !offered.contains(kind)) {
+        Some(kind) => format!(
+            "the workload {} has no operation {kind:?}; it has",
+            workload.name()
+        ),
+        None if offered.iter().all(|kind| kinds.contains(kind)) => {
+            "no operation is left; keep one of".to_owned()
+        }
+        None => return Ok(kinds.into_iter().map(str::to_owned).collect()),
+    };
+    Err(OptionError::new(
+        "skip-operations",
+        format!("{problem} {}", offered.join(", ")),
+    ))
 }
 
 fn time_limit(text: &str) -> Result<Duration, Failure> {

@@ -291,6 +291,8 @@ impl Bench {
             meta: Meta {
                 workload: workload.name().to_owned(),
                 workload_options: options,
+                skipped_operations: Vec::new(),
+                saved_cluster: None,
                 time_limit_s: LOAD.as_secs_f64(),
                 nemesis: vec!["none".to_owned()],
                 ..Meta::default()

@@ -17,6 +17,8 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "repeat",
             "rate",
             "concurrency",
+            "skip-operations",
+            "saved-cluster",
             "op-timeout",
             "config",
             "scenario",

@@ -306,6 +306,8 @@ impl RunCommand {
             seed,
             concurrency: self.config.concurrency.clients(nodes.len()),
             rate: self.config.rate,
+            skipped_operations: self.config.skipped_operations.clone(),
+            saved_cluster: self.config.saved_cluster(),
             time_limit: self.config.time_limit,
             op_timeout: self.config.op_timeout,
             recovery_timeout: self.config.recovery_timeout,

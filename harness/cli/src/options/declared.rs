@@ -56,6 +56,16 @@ pub const COMMON: &[OptionSpec] = &[
     )
     .default("2n"),
     OptionSpec::new(
+        "skip-operations",
+        Type::List,
+        "Kinds of operations that the load leaves out, such as read,remove",
+    ),
+    OptionSpec::new(
+        "saved-cluster",
+        Type::Switch,
+        "Restore the cluster from copies on the nodes instead of forming it; the first run saves them",
+    ),
+    OptionSpec::new(
         "op-timeout",
         Type::Text("TIME"),
         "Timeout for each operation",

@@ -1,18 +1,20 @@
 //! The `form` phase.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::meta::NodeMeta;
-use tokio::task::JoinSet;
 
 use super::{ActiveRun, ConductError, membership::MembershipRun};
-use crate::collect;
+use crate::{
+    collect,
+    saved::{self, SavedCluster},
+};
+
+/// How long the membership gets to reach every node of a cluster that is to be saved.
+const HEARTBEATS_BEFORE_SAVING: u32 = 2;
 
 impl ActiveRun<'_> {
-    /// Wipes the nodes, forms the cluster and creates the workload's data.
+    /// Wipes the nodes, forms or restores the cluster and creates the workload's data.
     pub(super) async fn form(&mut self) -> Result<(), ConductError> {
         let (system, nodes) = (&self.setting.system, &self.setting.nodes);
         let members = self
@@ -20,23 +22,42 @@ impl ActiveRun<'_> {
             .as_ref()
             .map_or(nodes.len(), MembershipRun::initial);
         let (members, others) = nodes.split_at(members.min(nodes.len()));
-        let mut wiping = JoinSet::new();
-        for node in nodes.clone() {
-            let system = Arc::clone(system);
-            wiping.spawn(async move { system.wipe(&node).await });
-        }
-        while let Some(wiped) = wiping.join_next().await {
-            wiped.map_err(|error| ConductError::Panicked(error.to_string()))??;
-        }
+        // Also before a restore, which would keep the logs and exits of earlier runs.
+        saved::wipe(system, nodes).await?;
         for node in nodes.iter().take(1) {
             // Fails with a clearer error than the later steps would.
             system.versions(node).await?;
         }
-        system.form(members).await?;
-        if let Some(membership_run) = &self.membership {
-            membership_run.stand_by(others).await?;
-        }
-        let (metas, remarks) = collect::describe(nodes, system).await;
+        let (metas, remarks) = match (&self.setting.saved_cluster, system.save_restore()) {
+            (Some(settings), Some(copies)) => {
+                let described = collect::describe(nodes, system).await;
+                let saved = SavedCluster {
+                    system,
+                    copies,
+                    nodes,
+                    members: members.len(),
+                };
+                let key = saved.key(&described.0, settings);
+                if !saved.exists(&key).await? {
+                    let heartbeat = system.timing().map(|timing| timing.heartbeat);
+                    saved
+                        .create(
+                            &key,
+                            heartbeat.unwrap_or_default() * HEARTBEATS_BEFORE_SAVING,
+                        )
+                        .await?;
+                }
+                saved.restore().await?;
+                described
+            }
+            _ => {
+                system.form(members).await?;
+                if let Some(membership_run) = &self.membership {
+                    membership_run.stand_by(others).await?;
+                }
+                collect::describe(nodes, system).await
+            }
+        };
         self.meta.system_versions = versions(&metas);
         self.meta.nodes = metas;
         for remark in remarks {

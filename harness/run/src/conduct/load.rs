@@ -105,7 +105,10 @@ impl ActiveRun<'_> {
         let watching = self.watch_leader();
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let call = InterpreterCall {
-            generator: self.setting.workload.load(&self.load_parameters()),
+            generator: super::skip::without(
+                self.setting.workload.load(&self.load_parameters()),
+                &self.setting.skipped_operations,
+            ),
             clients,
             concurrency: self.setting.concurrency,
             deadlines,

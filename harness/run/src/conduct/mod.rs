@@ -59,6 +59,7 @@ mod form;
 mod load;
 mod membership;
 mod point;
+mod skip;
 mod steps;
 
 pub use point::{PointSetup, SettleOutcome};
@@ -82,6 +83,10 @@ pub struct RunSetup {
     pub concurrency: usize,
     /// Operations per second.
     pub rate: Option<f64>,
+    /// Kinds of operations that the load leaves out.
+    pub skipped_operations: Vec<String>,
+    /// Start from the cluster that was saved with these settings of the system, after saving one if needed.
+    pub saved_cluster: Option<String>,
     /// How long load lasts.
     pub time_limit: Duration,
     /// Deadline of each operation.

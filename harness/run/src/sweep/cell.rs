@@ -11,22 +11,18 @@ use harness_core::{
     meta::NodeMeta,
     sweep::Victim,
 };
-use harness_lab::{Node, capability::CapabilityError};
+use harness_lab::Node;
 use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
 use harness_workloads::systems::System;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 
 use super::{SweepContext, SweepError, SweepRequest, needed, nodes_needed, subject};
 use crate::{
-    clock::{self, RunClock},
+    clock::RunClock,
     collect,
     ledger::LedgerWriter,
+    saved::{SavedCluster, names},
 };
-
-/// Timeout for the first node to become leader.
-const LEAD_LIMIT: Duration = Duration::from_secs(10);
-/// How often the leader is polled.
-const LEAD_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 pub struct Cell {
@@ -88,39 +84,20 @@ impl Cell {
     /// Restores the saved cluster and tries to make the first node its leader. Returns the time taken.
     pub(super) async fn restore(&self, request: &SweepRequest) -> Result<Duration, SweepError> {
         let began = Instant::now();
-        let fresh = needed(
-            "way to restore a cluster",
-            &*self.system,
-            self.system.save_restore(),
-        )?;
-        let mut putting = JoinSet::new();
-        for node in self.nodes.clone() {
-            let fresh = Arc::clone(&fresh);
-            putting.spawn(async move { fresh.restore(&node).await });
-        }
-        all(putting).await?;
-        let members = self.members(request);
-        fresh.ready(members).await?;
-        if let Some(leadership) = self.system.handles().leader {
-            let until = Instant::now() + LEAD_LIMIT;
-            let first = &self.nodes[0];
-            let mut asked = false;
-            while Instant::now() < until {
-                match leadership.leader(members).await {
-                    Some(leader) if leader.name == first.name => break,
-                    Some(_) if !asked => {
-                        fresh.prefer_leader(members, first).await;
-                        asked = true;
-                    }
-                    _ => sleep(LEAD_POLL).await,
-                }
-            }
-        }
+        self.saved(request)?.restore().await?;
         Ok(began.elapsed())
     }
-}
 
-impl Cell {
+    fn saved(&self, request: &SweepRequest) -> Result<SavedCluster<'_>, SweepError> {
+        let system = &self.system;
+        Ok(SavedCluster {
+            system,
+            copies: needed("way to restore a cluster", &**system, system.save_restore())?,
+            nodes: &self.nodes,
+            members: request.head.members,
+        })
+    }
+
     /// Heals faults that an earlier point left in the ledger, such as a daemon that did not restart.
     /// Restoring the cluster has undone them; this confirms and records it.
     pub(super) async fn close_ledger(&self) -> Result<(), SweepError> {
@@ -151,13 +128,6 @@ impl Cell {
             )),
         }
     }
-}
-
-async fn all(mut jobs: JoinSet<Result<(), CapabilityError>>) -> Result<(), SweepError> {
-    while let Some(ended) = jobs.join_next().await {
-        ended.map_err(|error| SweepError::Panicked(error.to_string()))??;
-    }
-    Ok(())
 }
 
 /// Reads the node metadata of all cells and ensures that each has a saved cluster.
@@ -194,12 +164,7 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
             cell.nodes.len()
         )));
     }
-    let fresh = needed(
-        "way to restore a cluster",
-        &*cell.system,
-        cell.system.save_restore(),
-    )?;
-    let membership = needed(
+    needed(
         "membership",
         &*cell.system,
         cell.system.handles().membership,
@@ -209,8 +174,9 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
         tracing::warn!("{remark}");
     }
     cell.described = described;
-    let key = key(request, &cell);
-    if has_saved_cluster(&cell, &*fresh, &key).await? {
+    let saved = cell.saved(request)?;
+    let key = saved.key(&cell.described, &request.meta.config.to_string());
+    if saved.exists(&key).await? {
         return Ok(cell);
     }
     context.check_cancelled()?;
@@ -219,74 +185,6 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
         request.head.members,
         names(&cell.nodes)
     ));
-    let mut wiping = JoinSet::new();
-    for node in cell.nodes.clone() {
-        let system = Arc::clone(&cell.system);
-        wiping.spawn(async move { system.wipe(&node).await });
-    }
-    while let Some(wiped) = wiping.join_next().await {
-        wiped.map_err(|error| SweepError::Panicked(error.to_string()))??;
-    }
-    let (members, others) = cell.nodes.split_at(request.head.members);
-    cell.system.form(members).await?;
-    for node in others {
-        membership.stand_by(node).await?;
-    }
-    // Let membership propagate to every node before saving.
-    context.report_status(format!("form: letting {} settle", names(&cell.nodes)));
-    sleep(request.unchanged).await;
-    let stamp = format!("{key} {}", clock::wall_ns());
-    let mut keeping = JoinSet::new();
-    for node in cell.nodes.clone() {
-        let (fresh, stamp) = (Arc::clone(&fresh), stamp.clone());
-        keeping.spawn(async move { fresh.save(&node, &stamp).await });
-    }
-    all(keeping).await?;
+    saved.create(&key, request.unchanged).await?;
     Ok(cell)
-}
-
-fn names(nodes: &[Node]) -> String {
-    let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-    names.join(" ")
-}
-
-/// The cache key that a saved cluster must match to be reused.
-fn key(request: &SweepRequest, cell: &Cell) -> String {
-    let versions: Vec<String> = cell
-        .described
-        .iter()
-        .flat_map(|node| &node.versions)
-        .map(|(package, version)| format!("{package}={version}"))
-        .collect();
-    let mut versions = versions;
-    versions.sort_unstable();
-    versions.dedup();
-    format!(
-        "{} {} of {}; {}; {}",
-        cell.system.name(),
-        request.head.members,
-        names(&cell.nodes),
-        versions.join(" "),
-        request.meta.config
-    )
-}
-
-/// Whether all nodes have a saved copy of the same cluster, with this key.
-async fn has_saved_cluster(
-    cell: &Cell,
-    fresh: &dyn harness_workloads::systems::save_restore::SaveRestore,
-    key: &str,
-) -> Result<bool, SweepError> {
-    let mut first: Option<String> = None;
-    for node in &cell.nodes {
-        let Some(stamp) = fresh.saved_stamp(node).await? else {
-            return Ok(false);
-        };
-        let alike = first.as_ref().is_none_or(|first| *first == stamp);
-        if !alike || !stamp.starts_with(key) {
-            return Ok(false);
-        }
-        first.get_or_insert(stamp);
-    }
-    Ok(first.is_some())
 }

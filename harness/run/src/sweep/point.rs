@@ -141,6 +141,8 @@ pub(super) async fn conduct(
         seed: Seed(meta.seed),
         concurrency: CLIENTS,
         rate: None,
+        skipped_operations: Vec::new(),
+        saved_cluster: None,
         time_limit: request.op_timeout,
         op_timeout: request.op_timeout,
         recovery_timeout: request.recovery_timeout,
