@@ -1,4 +1,47 @@
 //! Arguments of `harness replay`.
 
+use std::path::PathBuf;
+
+/// A stored run, and where to run it again.
 #[derive(clap::Args, Debug)]
-pub struct ReplayArgs {}
+pub struct RecordedRunArgs {
+    /// A run: its folder, its id, or latest
+    #[arg(default_value = "latest")]
+    pub run: String,
+    /// Use the nodes of this lab.yaml, or with "none" the built-in lab [default: as recorded]
+    #[arg(long, value_name = "FILE")]
+    pub lab: Option<String>,
+    /// Use this Debian suite [default: as recorded]
+    #[arg(long, value_name = "SUITE")]
+    pub suite: Option<String>,
+    /// Install this .deb or folder on the nodes, or "none"; may be given several times [default: as recorded]
+    #[arg(long, value_name = "PATH")]
+    pub with_file: Vec<String>,
+    /// Folder that contains runs/
+    #[arg(
+        long,
+        env = "HARNESS_RESULTS",
+        value_name = "DIR",
+        default_value = "results"
+    )]
+    pub results: PathBuf,
+    /// Print results as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Exit codes: as for `harness run --repeat`, the worst of the tries.")]
+pub struct ReplayArgs {
+    /// Number of tries, all with the recorded seed and fault schedule
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub repeat: u16,
+    /// Tries at once, each in a lab of its own
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub jobs: usize,
+    /// Print the configuration and the fault plan, and exit
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub recorded: RecordedRunArgs,
+}
