@@ -18,7 +18,7 @@ pub struct ShrinkArgs {
     /// Reject a candidate after this many misses, even below that confidence
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub max_tries: u16,
-    /// Tries of the result at the end, on newly formed clusters
+    /// Repeat the result at least this often, on newly formed clusters
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub confirm: u16,
     /// Tries at once, each in a lab of its own [default: 2, if the machine and the lab allow it]

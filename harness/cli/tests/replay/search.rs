@@ -88,8 +88,8 @@ fn good_evidence_takes_one_try_for_each_dimension() {
     let needed = candidate([1], &["join"], [4, 3, 4]);
     let (search, tries) = shrink(1, flaky(&needed, 100, 0));
     assert_eq!(search.best(), Some(&needed));
-    // The original, six dimensions, two misses without the fault, two confirmations.
-    assert_eq!(tries, 11);
+    // The original, six dimensions, three misses without the fault, two repeats.
+    assert_eq!(tries, 12);
     assert_eq!(search.confirmation(), Rate { seen: 2, tries: 2 });
 }
 
@@ -108,22 +108,27 @@ fn the_result_is_minimal_whatever_the_evidence_and_the_jobs() {
 
 #[test]
 fn flaky_failures_keep_needless_parts_no_more_often_than_stated() {
+    // 19 faults, 2 kinds of operations and 3 numbers.
+    const NEEDLESS_PARTS: usize = 24;
+    const SEARCHES: usize = 20;
     let needed = candidate([3, 11], &["join"], [4, 4, 4]);
     for percent in [30, 60, 90] {
-        let (mut rejected, mut wrongly, mut minimal) = (0, 0, 0);
-        for seed in 0..40 {
-            let (search, _) = shrink(2, flaky(&needed, percent, seed));
+        let (mut kept, mut minimal, mut all_tries) = (0, 0, 0);
+        for seed in (0..).take(SEARCHES) {
+            let (search, tries) = shrink(2, flaky(&needed, percent, seed));
             assert!(needed.is_within(search.best().unwrap()));
             minimal += usize::from(search.best() == Some(&needed));
-            for step in search.remaining_steps() {
-                rejected += 1;
-                wrongly += usize::from(needed.is_within(&step.candidate));
-            }
+            kept += search
+                .remaining_steps()
+                .filter(|step| needed.is_within(&step.candidate))
+                .count();
+            all_tries += tries;
         }
         println!(
-            "{percent} %: {minimal} of 40 minimal, {wrongly} of {rejected} steps wrongly rejected"
+            "{percent} %: {minimal} of {SEARCHES} minimal, {kept} needless parts kept, {all_tries} tries"
         );
-        assert!(wrongly * 20 <= rejected);
+        assert!(kept * 100 <= 5 * NEEDLESS_PARTS * SEARCHES);
+        assert!(minimal * 2 >= SEARCHES);
     }
 }
 

@@ -25,7 +25,10 @@ impl ActiveRun<'_> {
         let (switch, stop) = (Arc::new(LoadSwitch::default()), Cancel::new());
         switch.set_paused(script.starts_idle());
         let inner = match self.setting.workload.membership() {
-            Some(parameters) => parameters.load_without_changes(&self.load_parameters()),
+            Some(parameters) => super::skip::without(
+                parameters.load_without_changes(&self.load_parameters()),
+                &self.setting.skipped_operations,
+            ),
             None => call.generator,
         };
         call.generator = GatedLoad {

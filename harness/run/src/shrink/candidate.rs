@@ -201,6 +201,7 @@ fn subsets<T: Clone + Ord>(ranked: Vec<T>) -> impl Iterator<Item = (BTreeSet<T>,
             .step_by(size)
             .rev()
             .map(move |start| start..count.min(start + size))
+            .filter(move |chunk| size == 1 || chunk.len() > 1)
     });
     tails.chain(chunks).map(move |left_out| {
         let kept = ranked[..left_out.start]

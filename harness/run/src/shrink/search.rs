@@ -6,13 +6,13 @@
 //!    something out does not make the failure more frequent.
 //! 3. Every proposal first gets only as many tries as a reproduction usually takes, so the large gains come
 //!    early. The remaining tries go to the single steps from the result, until each is rejected.
-//! 4. A step is rejected after so many misses that a candidate which fails as often as the accepted ones would
-//!    have been caught with the requested confidence. Their rate is itself uncertain: after `s` reproductions in
-//!    `t` tries and a uniform prior, `n` misses in a row have the probability of the product of
+//! 4. A step is rejected after so many misses that a candidate which fails at the measured rate would have been
+//!    caught with the requested confidence. That rate is itself uncertain: after `s` reproductions in `t` tries
+//!    and a uniform prior, `n` misses in a row have the probability of the product of
 //!    `(t - s + 1 + i) / (t + 2 + i)` for `i` from 0 to `n - 1`.
-//! 5. A try that could not be judged is no evidence.
-
-use std::collections::BTreeMap;
+//! 5. The rate is measured on the original and on repeats of the result. The tries that accepted a candidate
+//!    must not count: they were selected for failing, and make any failure look certain.
+//! 6. A try that could not be judged is no evidence.
 
 use harness_core::rate::Rate;
 use serde::{Deserialize, Serialize};
@@ -37,24 +37,14 @@ pub struct SearchLimits {
     pub confidence: f64,
     /// Misses after which a candidate is rejected even if the confidence is not reached.
     pub max_tries: usize,
-    /// Tries of the result at the end.
+    /// The fewest repeats of the result.
     pub confirmations: usize,
 }
 
-#[derive(Clone, Copy, Default)]
-struct TryCounts {
-    reproduced: usize,
-    missed: usize,
-    undecided: usize,
-}
-
-impl TryCounts {
-    fn rate(self) -> Rate {
-        Rate {
-            seen: self.reproduced,
-            tries: self.reproduced + self.missed,
-        }
-    }
+struct RecordedTry {
+    dimension: Dimension,
+    candidate: Candidate,
+    outcome: Recurrence,
 }
 
 /// A single step from the result, and the evidence against it.
@@ -70,9 +60,7 @@ pub struct ShrinkSearch<'a> {
     space: CandidateSpace<'a>,
     limits: SearchLimits,
     best: Option<Candidate>,
-    tried: BTreeMap<Candidate, TryCounts>,
-    /// Tries of `best` that played no part in choosing it.
-    confirmed: TryCounts,
+    tries: Vec<RecordedTry>,
 }
 
 impl<'a> ShrinkSearch<'a> {
@@ -82,8 +70,7 @@ impl<'a> ShrinkSearch<'a> {
             space,
             limits,
             best: None,
-            tried: BTreeMap::new(),
-            confirmed: TryCounts::default(),
+            tries: Vec::new(),
         }
     }
 
@@ -94,110 +81,107 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     pub fn record(&mut self, dimension: Dimension, candidate: &Candidate, outcome: Recurrence) {
-        let is_best = self.best() == Some(candidate);
-        let counts = match dimension {
-            Dimension::Result if is_best => &mut self.confirmed,
-            _ => self.tried.entry(candidate.clone()).or_default(),
-        };
-        match outcome {
-            Recurrence::Reproduced => counts.reproduced += 1,
-            Recurrence::Missed => counts.missed += 1,
-            Recurrence::Undecided => counts.undecided += 1,
-        }
         if outcome == Recurrence::Reproduced
-            && !is_best
             && self.best().is_none_or(|best| candidate.is_within(best))
         {
             self.best = Some(candidate.clone());
-            self.confirmed = TryCounts::default();
         }
+        self.tries.push(RecordedTry {
+            dimension,
+            candidate: candidate.clone(),
+            outcome,
+        });
     }
 
     /// The try to start beside the `running` ones. The search is over when there is neither.
     #[must_use]
     pub fn next(&self, running: &[Proposal]) -> Option<Proposal> {
-        let unchanged = |dimension, candidate: &Candidate| Proposal {
-            dimension,
-            candidate: candidate.clone(),
-            is_single_step: false,
-            is_promising: dimension == Dimension::Original,
-        };
-        let original = &self.space.original;
-        let best = self.best().unwrap_or(original);
-        // Assume that promising first tries will reproduce, and that all others will miss.
-        let mut base = self.best();
-        let mut doubtful = Vec::new();
-        for Proposal {
-            candidate,
-            is_promising,
-            ..
-        } in running
-        {
-            if *is_promising
-                && self.misses(candidate) == 0
-                && candidate.is_within(base.unwrap_or(best))
-            {
-                base = Some(candidate);
-            } else {
-                doubtful.push(candidate);
-            }
-        }
-        let lacks_tries = |candidate: &Candidate, wanted: usize| {
-            let expected = doubtful.iter().filter(|other| {
-                candidate.is_within(other) && base.is_none_or(|base| !base.is_within(other))
-            });
-            self.misses(candidate) + expected.count() < wanted
-                && self
-                    .tried
-                    .get(candidate)
-                    .is_none_or(|counts| counts.undecided < UNDECIDED_LIMIT)
+        let (base, expected_misses) = self.forecast(running);
+        let misses = |candidate: &Candidate| {
+            let expected = expected_misses
+                .iter()
+                .filter(|other| candidate.is_within(other));
+            (!self.is_given_up(candidate)).then(|| self.misses(candidate) + expected.count())
         };
         let Some(base) = base else {
-            return lacks_tries(original, self.limits.max_tries)
+            let original = &self.space.original;
+            return (misses(original)? < self.limits.max_tries)
                 .then(|| unchanged(Dimension::Original, original));
         };
         let (rate, needed) = (self.rate(), self.misses_needed());
-        let usual = rate.tries.div_ceil(rate.seen.max(1)).clamp(1, needed);
+        let usual = (rate.tries / rate.seen.max(1)).clamp(1, needed);
         let mut steps = Vec::new();
         for proposal in self.space.proposals(base) {
-            if lacks_tries(&proposal.candidate, usual) {
-                return Some(proposal);
-            }
-            if proposal.is_single_step {
-                steps.push(proposal);
+            match misses(&proposal.candidate) {
+                Some(count) if count < usual => return Some(proposal),
+                Some(count) if count < needed && proposal.is_single_step => {
+                    steps.push((count, proposal))
+                }
+                _ => {}
             }
         }
-        let step = (usual..=needed).find_map(|wanted| {
-            steps
-                .iter()
-                .find(|step| lacks_tries(&step.candidate, wanted))
-        });
-        step.cloned().or_else(|| {
-            let confirming =
-                unchanged(Dimension::Result, self.best().filter(|best| *best == base)?);
-            let started = self.confirmed.rate().tries
-                + running.iter().filter(|other| **other == confirming).count();
-            (started < self.limits.confirmations && self.confirmed.undecided < UNDECIDED_LIMIT)
-                .then_some(confirming)
-        })
+        let repeat = unchanged(Dimension::Result, base);
+        let repeating = running.iter().filter(|other| **other == repeat).count();
+        let repeat = Some(repeat).filter(|_| self.best() == Some(base) && !self.is_given_up(base));
+        match steps.into_iter().min_by_key(|(count, _)| *count) {
+            // A better estimate of the rate saves tries of every step.
+            Some((_, step)) => repeat
+                .filter(|_| rate.tries + repeating < needed)
+                .or(Some(step)),
+            None => {
+                repeat.filter(|_| self.confirmation().tries + repeating < self.limits.confirmations)
+            }
+        }
     }
 
-    /// How often the candidates that contain the result reproduced the failure.
+    /// Assumes that promising first tries will reproduce and all others miss. Returns the best candidate
+    /// then, and those that will have missed.
+    fn forecast<'b>(
+        &'b self,
+        running: &'b [Proposal],
+    ) -> (Option<&'b Candidate>, Vec<&'b Candidate>) {
+        let mut base = self.best();
+        for proposal in running.iter().filter(|proposal| proposal.is_promising) {
+            let candidate = &proposal.candidate;
+            if self.misses(candidate) == 0 && base.is_none_or(|base| candidate.is_within(base)) {
+                base = Some(candidate);
+            }
+        }
+        let candidates = running.iter().map(|proposal| &proposal.candidate);
+        (
+            base,
+            candidates
+                .filter(|candidate| base.is_none_or(|base| !base.is_within(candidate)))
+                .collect(),
+        )
+    }
+
+    /// How often the original and the repeats of accepted candidates reproduced the failure.
     #[must_use]
     pub fn rate(&self) -> Rate {
-        let accepted = self
-            .tried
-            .iter()
-            .filter(|(candidate, counts)| self.is_accepted(candidate, counts));
-        accepted.fold(self.confirmed.rate(), |sum, (_, counts)| Rate {
-            seen: sum.seen + counts.reproduced,
-            tries: sum.tries + counts.rate().tries,
+        self.rate_of(|done| matches!(done.dimension, Dimension::Original | Dimension::Result))
+    }
+
+    /// How often the result reproduced the failure after it was accepted.
+    #[must_use]
+    pub fn confirmation(&self) -> Rate {
+        self.rate_of(|done| {
+            done.dimension == Dimension::Result && self.best() == Some(&done.candidate)
         })
     }
 
-    #[must_use]
-    pub fn confirmation(&self) -> Rate {
-        self.confirmed.rate()
+    fn rate_of(&self, counts: impl Fn(&RecordedTry) -> bool) -> Rate {
+        let count = |outcome| {
+            self.tries
+                .iter()
+                .filter(|done| done.outcome == outcome && counts(done))
+                .count()
+        };
+        let seen = count(Recurrence::Reproduced);
+        Rate {
+            seen,
+            tries: seen + count(Recurrence::Missed),
+        }
     }
 
     /// The single steps from the result, none of which was seen to fail.
@@ -220,19 +204,28 @@ impl<'a> ShrinkSearch<'a> {
         )
     }
 
-    /// Whether it is known to be able to fail, so that its misses were bad luck.
-    fn is_accepted(&self, candidate: &Candidate, counts: &TryCounts) -> bool {
-        counts.reproduced > 0 || self.best().is_some_and(|best| best.is_within(candidate))
+    fn is_given_up(&self, candidate: &Candidate) -> bool {
+        let undecided = self
+            .tries
+            .iter()
+            .filter(|done| done.outcome == Recurrence::Undecided && done.candidate == *candidate);
+        undecided.count() >= UNDECIDED_LIMIT
     }
 
+    /// The latest misses in a row among the tries that contain `candidate` but not the result. Such a try can
+    /// have reproduced, if another lab changed the result while it ran.
     fn misses(&self, candidate: &Candidate) -> usize {
-        self.tried
+        self.tries
             .iter()
-            .filter(|(other, counts)| {
-                candidate.is_within(other) && !self.is_accepted(other, counts)
+            .rev()
+            .filter(|done| candidate.is_within(&done.candidate))
+            .filter(|done| {
+                self.best()
+                    .is_none_or(|best| !best.is_within(&done.candidate))
             })
-            .map(|(_, counts)| counts.missed)
-            .sum()
+            .take_while(|done| done.outcome != Recurrence::Reproduced)
+            .filter(|done| done.outcome == Recurrence::Missed)
+            .count()
     }
 
     fn misses_needed(&self) -> usize {
@@ -240,6 +233,15 @@ impl<'a> ShrinkSearch<'a> {
         (1..most)
             .find(|misses| confidence(rate, *misses) >= self.limits.confidence)
             .unwrap_or(most)
+    }
+}
+
+fn unchanged(dimension: Dimension, candidate: &Candidate) -> Proposal {
+    Proposal {
+        dimension,
+        candidate: candidate.clone(),
+        is_single_step: false,
+        is_promising: dimension == Dimension::Original,
     }
 }
 

@@ -12,6 +12,7 @@ use harness_core::{
 };
 use harness_lab::{
     inventory,
+    provider::{LabSpec, LxcSpec},
     yaml::{Document, YamlError},
 };
 use harness_nemesis::{
@@ -25,7 +26,7 @@ use harness_report::signature::signatures;
 use harness_run::{judge::Judging, load::LoadedRun, shrink::search::Recurrence, store::RunFolder};
 use harness_workloads::{
     options::{Values, unquoted},
-    systems::{catalog, sim},
+    systems::catalog,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -189,12 +190,13 @@ pub fn scratch_folder() -> Result<tempfile::TempDir, Failure> {
     tempfile::tempdir().map_err(|error| Failure::because("create a temporary folder", &error))
 }
 
-/// The nodes of the built-in lab, which are named like simulated ones.
-pub fn node_names(count: usize) -> Vec<String> {
-    sim::nodes(count)
-        .iter()
-        .map(|node| node.name.to_string())
-        .collect()
+/// The nodes of the built-in lab. For a simulation, which has no faults, only their number matters.
+pub fn node_names(nodes: usize) -> Vec<String> {
+    LabSpec::Lxc(LxcSpec {
+        nodes,
+        ..LxcSpec::default()
+    })
+    .node_names()
 }
 
 pub fn configure(options: &OptionMap) -> Result<RunConfig, Failure> {

@@ -154,13 +154,13 @@ pub fn print(
     }
     row(
         "fails",
-        &format!("{} with all accepted candidates", search.rate()),
+        &format!("{} in the original and all repeats", search.rate()),
     );
     if search.confirmation().tries > 0 {
         row(
             "",
             &format!(
-                "{} in further tries of the result, on new clusters",
+                "{} in the repeats of the result, on new clusters",
                 search.confirmation()
             ),
         );
