@@ -195,3 +195,51 @@ fn time(values: &Values, name: &str) -> Result<Option<Duration>, OptionError> {
         time => Ok(time),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(
+        system: &str,
+        option: &'static str,
+        count: u64,
+    ) -> Result<Option<AppOptions>, OptionError> {
+        let mut values = Values::default();
+        values.set("system", system);
+        values.set(option, count);
+        AppOptions::from_values(&values)
+    }
+
+    #[test]
+    fn every_option_becomes_a_flag_that_the_node_declares() {
+        let arguments = parse(NAME, "snapshot-threshold", 16)
+            .unwrap()
+            .unwrap()
+            .arguments();
+        assert!(arguments.contains(&"--snapshot-threshold=16".to_owned()));
+        for argument in arguments {
+            let (flag, _) = argument[2..].split_once('=').unwrap();
+            assert!(
+                include_str!("main.go").contains(&format!("({flag:?}, ")),
+                "{flag}"
+            );
+        }
+    }
+
+    #[test]
+    fn settings_that_the_node_cannot_start_with_are_refused_with_a_remedy() {
+        for (system, option, count, remedy) in [
+            ("dqlite", "voters", 5, "use --system dqlite@app"),
+            (NAME, "voters", 4, "choose 3 or 5"),
+            (NAME, "voters", 1, "choose 3 to 99"),
+            (NAME, "snapshot-threshold", 0, "choose 1 to"),
+            (NAME, "snapshot-trailing", 3, "choose 4 to"),
+            (NAME, "snapshot-trailing", 16, "lower snapshot-threshold"),
+        ] {
+            let error = parse(system, option, count).unwrap_err();
+            assert_eq!(error.option, option);
+            assert!(error.message.contains(remedy), "{error}");
+        }
+    }
+}

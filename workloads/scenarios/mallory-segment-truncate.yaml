@@ -1,0 +1,95 @@
+title: A follower truncates its log during a snapshot, and cannot start again
+link: https://github.com/canonical/raft/issues/372
+summary: >-
+  Five voters take frequent snapshots. The leader and one follower, S2, are cut off with uncommitted entries, and the
+  leader is killed. The other three elect a leader and write. After the heal S2 must truncate those entries, while its slow
+  disk is still writing a snapshot. Then S2 is restarted.
+symptoms: >-
+  "closed segment … is past last snapshot" at the restart, after which the server stays down; assertions in uv_truncate.c;
+  data that differs between the nodes.
+root-cause: >-
+  Snapshots and truncations each wait at a barrier for open segments to close. A truncation's barrier was lost if a
+  snapshot's was active, so the entries left the log in memory and stayed on disk, where later segments overlap them
+  (fixed by canonical/raft pull request 435).
+fault-type: partition, kill, slow or full disk
+workload: continuous writes
+versions:
+  affected: raft 0.15.0 to 0.17.1, possibly earlier
+  fixed: raft 0.18.0
+options:
+  system: dqlite@app
+  workload: set
+  nodes: 5
+  voters: 5
+  snapshot-threshold: 8
+  # With fewer, the new leader sends S2 a snapshot instead of entries, and S2 truncates nothing.
+  snapshot-trailing: 512
+  network-latency: 100ms
+  data-layer: true
+  rate: 20
+  concurrency: 5
+  op-timeout: 1s
+  recovery-timeout: 10s
+  time-limit: 3m
+constants: {disk: "stall-io/file=*snapshot*", end: stop}
+steps:
+  - {pick: leader, via: n1, as: old}
+  # A disk stays full only while raft closes no segment.
+  - load: "off"
+  - {fault: "$disk:n2", as: disk}
+  - load: "on"
+  - wait: 2s
+  - {fault: "partition:n1+n2", as: cut}
+  - {send: add, via: n1, within: 500ms, expect: error}
+  - {fault: "kill:n1", as: death}
+  - {check: leader, via: n3+n4+n5}
+  - wait: 1s
+  - heal: cut
+  - {check: leader, via: n2, within: 15s, expect: any}
+  - wait: 1s
+  # A further snapshot would cover the damaged part of the log.
+  - load: "off"
+  - wait: 1s
+  - heal: disk
+  - {fault: "$end:n2", as: restart, optional: true}
+  - heal: restart+death
+  - load: "on"
+  - wait: 2s
+reproduced:
+  - log: closed segment \S+ is past last snapshot
+  - log: uv_truncate\.c.*Assertion|Assertion .uv->truncate_work
+  - checker: replica-divergence
+false-alarm:
+  summary: >-
+    "log mismatch -> truncate" alone is raft's normal repair, and a server may exit while its disk is full. Neither counts.
+variants:
+  - name: killed
+    summary: S2 is killed instead of stopped. It loads its open segment behind the stale entries, at wrong indexes.
+    constants: {end: kill}
+  - name: slow-disk
+    summary: All of S2's writes stall again and again, so the overlap is left to chance.
+    options: {data-layer: false, data-size: 128MiB}
+    constants: {disk: slow-io}
+  - name: full-disk
+    summary: S2's disk is full.
+    options: {data-layer: false, data-size: 128MiB}
+    constants: {disk: disk-full}
+  - name: healthy-disk
+    summary: No disk fault.
+    options: {data-layer: false}
+    steps:
+      - {pick: leader, via: n1, as: old}
+      - wait: 2s..3s
+      - {fault: "partition:n1+n2", as: cut}
+      - {send: add, via: n1, within: 500ms, expect: error}
+      - {fault: "kill:n1", as: death}
+      - {check: leader, via: n3+n4+n5}
+      - wait: 1s
+      - load: "off"
+      - heal: cut
+      - {check: leader, via: n2, within: 15s, expect: any}
+      - wait: 1s
+      - {fault: "stop:n2", as: restart, optional: true}
+      - heal: restart+death
+      - load: "on"
+      - wait: 2s
