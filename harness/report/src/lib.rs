@@ -14,6 +14,7 @@
 //! # Ok(()) }
 //! ```
 
+pub mod campaign;
 pub mod glossary;
 pub mod html;
 pub mod json;

@@ -1,9 +1,227 @@
-//! `harness campaign`.
+//! `harness campaign`: many runs from one file, with their failures grouped by signature.
 
-use harness_core::exit::Exit;
+mod execute;
+mod file;
+mod merge;
+mod plan;
+mod stored;
 
-use crate::{args::campaign::CampaignArgs, failure::Failure};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-pub fn campaign(_: CampaignArgs) -> Result<Exit, Failure> {
-    Err(Failure::usage("not implemented"))
+use harness_core::{exit::Exit, length, seed::Seed};
+use harness_report::{
+    campaign::{CampaignPlan, CampaignState, text},
+    number::counted,
+    text::shell_word,
+};
+use harness_run::clock;
+use harness_workloads::options::positive_time;
+use serde_json::json;
+
+use super::results::{PAGE, display_path};
+use crate::{
+    args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput, FailOn},
+    failure::Failure,
+    pool::{Labs, Pool},
+    signatures::KnownSignatures,
+    terminal,
+};
+use file::CampaignFile;
+use stored::StoredCampaign;
+
+pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
+    match (&args.command, &args.resume, &args.file) {
+        (Some(CampaignCommand::Merge { shards, output }), ..) => {
+            conclude(&merge::merge(shards, output)?, output)
+        }
+        (Some(CampaignCommand::Report { campaign, output }), ..) => {
+            let mut campaign = open(campaign, output)?;
+            campaign.reread_runs();
+            let exit = conclude(&campaign, output)?;
+            // Like `harness report`, unless a verdict was asked for.
+            Ok(output.fail_on.map_or(Exit::Valid, |_| exit))
+        }
+        (None, Some(which), _) => resume(which, &args),
+        (None, None, Some(file)) => start(file, &args),
+        (None, None, None) => Err(Failure::usage("name a campaign's file")),
+    }
+}
+
+fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
+    let file = CampaignFile::read(path).map_err(plan::usage)?;
+    // A mistake in the lab's file must not be blamed on a combination of the matrix.
+    Labs::of(false, args.lab.as_deref())?;
+    let mut plan = plan::plan(&file, args)?;
+    apply(&args.output, &mut plan, &args.output.results)?;
+    let known = plan
+        .known
+        .as_deref()
+        .map(KnownSignatures::read)
+        .transpose()?;
+    let labs = allot(args, &mut plan)?;
+    if args.dry_run {
+        print_plan(&plan, args.output.json);
+        return Ok(Exit::Valid);
+    }
+    let pool = Pool::open(labs, plan.jobs)?;
+    plan.started_wall_ns = clock::wall_ns();
+    let campaign = StoredCampaign::create(&args.output.results, plan, known.unwrap_or_default())?;
+    campaign.write(stored::SOURCE, file.text())?;
+    run(campaign, pool, labs, &args.output)
+}
+
+fn resume(which: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
+    let mut campaign = open(which, &args.output)?;
+    let labs = allot(args, &mut campaign.plan)?;
+    let pool = Pool::open(labs, campaign.plan.jobs)?;
+    campaign.plan.state = CampaignState::Unfinished;
+    campaign.plan.missing_shards.clear();
+    campaign.save()?;
+    run(campaign, pool, labs, &args.output)
+}
+
+fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure> {
+    let folder = stored::find(which, &output.results)?;
+    let mut campaign = StoredCampaign::open(&folder, output.known.as_deref())?;
+    let results = campaign.results().to_owned();
+    apply(output, &mut campaign.plan, &results)?;
+    Ok(campaign)
+}
+
+/// Puts the flags into the plan, and refuses a damaged history before any work is done.
+fn apply(output: &CampaignOutput, plan: &mut CampaignPlan, results: &Path) -> Result<(), Failure> {
+    plan.known = output.known.as_deref().map(absolute).or(plan.known.take());
+    // A path from the machine that ran the campaign means nothing on another.
+    let stored_history = plan
+        .history
+        .take()
+        .filter(|path| path.with_file_name("").is_dir());
+    plan.history = output.history.as_deref().map(absolute).or(stored_history);
+    plan.fail_on_known = output
+        .fail_on
+        .map_or(plan.fail_on_known, |which| which == FailOn::Any);
+    stored::read_history(plan, results).map(drop)
+}
+
+/// Settles time budget, lab and the number of runs at once.
+fn allot(args: &CampaignArgs, plan: &mut CampaignPlan) -> Result<Labs, Failure> {
+    if let Some(budget) = &args.budget {
+        plan.budget_ms = Some(milliseconds(positive_time("budget", budget)?));
+    }
+    plan.lab = args.lab.as_deref().map(absolute).or(plan.lab.take());
+    let labs = Labs::of(
+        plan.configurations.iter().all(|it| it.simulated),
+        plan.lab.as_deref(),
+    )?;
+    let jobs = match (args.jobs, plan.jobs) {
+        (Some(jobs), _) => jobs,
+        (None, 0) => labs.default_jobs(),
+        (None, before) => before.min(labs.default_jobs()),
+    };
+    plan.jobs = jobs.min(plan.own_runs().count()).max(1);
+    Ok(labs)
+}
+
+fn run(
+    mut campaign: StoredCampaign,
+    pool: Pool,
+    labs: Labs,
+    output: &CampaignOutput,
+) -> Result<Exit, Failure> {
+    campaign.write_reports()?;
+    let page = display_path(&campaign.folder).join(PAGE);
+    terminal::eprint(&format!(
+        "{}\npage  {}",
+        outline(&campaign.plan),
+        page.display()
+    ));
+    let executed = execute::execute(&mut campaign, &pool, labs);
+    let interrupted = pool.is_interrupted();
+    let closed = pool.close();
+    let exit = conclude(&campaign, output);
+    match executed.and(closed).and(exit)? {
+        _ if interrupted => Ok(Exit::Interrupted),
+        exit => Ok(exit),
+    }
+}
+
+/// Stores the campaign, writes its reports, and prints its summary.
+fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, Failure> {
+    campaign.save()?;
+    let summary = campaign.write_reports()?;
+    let folder = display_path(&campaign.folder).display().to_string();
+    if output.json {
+        let mut all = json!(summary);
+        all["report"] = json!(format!("{folder}/{PAGE}"));
+        all["folder"] = json!(folder);
+        crate::json::print(all);
+    } else {
+        let annotations = output.annotations.then(|| text::annotations(&summary));
+        for line in annotations
+            .into_iter()
+            .flatten()
+            .chain(text::terminal(&summary))
+        {
+            terminal::print(&line);
+        }
+        terminal::print(&format!("  page    {folder}/{PAGE}"));
+        if summary.state == CampaignState::Unfinished
+            || (summary.state == CampaignState::Complete && summary.counts.errors > 0)
+        {
+            terminal::print(&format!(
+                "  resume  harness campaign --resume {}",
+                shell_word(&folder)
+            ));
+        }
+    }
+    campaign.add_to_history(&summary)?;
+    if campaign.results() != campaign.folder {
+        crate::catalog::refresh_index(campaign.results());
+    }
+    Ok(summary.exit(campaign.plan.fail_on_known))
+}
+
+fn outline(plan: &CampaignPlan) -> String {
+    let shard = plan.shard.map(|shard| format!(", shard {shard}"));
+    let budget = plan
+        .budget_ms
+        .map(|ms| format!(", for at most {}", length::write(Duration::from_millis(ms))));
+    format!(
+        "campaign {}{}: {} of {}, {} at once{}",
+        plan.name,
+        shard.unwrap_or_default(),
+        counted(plan.own_runs().count() as u64, "run"),
+        counted(plan.configurations.len() as u64, "configuration"),
+        plan.jobs,
+        budget.unwrap_or_default()
+    )
+}
+
+fn print_plan(plan: &CampaignPlan, as_json: bool) {
+    if as_json {
+        let runs = plan.own_runs().map(|(number, run)| {
+            json!({ "number": number, "configuration": run.configuration, "seed": Seed(run.seed).to_string() })
+        });
+        return crate::json::print(json!({
+            "name": plan.name, "shard": plan.shard, "jobs": plan.jobs, "budget_ms": plan.budget_ms,
+            "configurations": plan.configurations, "runs": runs.collect::<Vec<_>>(),
+        }));
+    }
+    for (number, run) in plan.own_runs() {
+        let label = &plan.configurations[run.configuration].label;
+        terminal::print(&format!("{number:4}  {label} · seed {}", Seed(run.seed)));
+    }
+    terminal::print(&outline(plan));
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    let resolved = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
+    resolved.unwrap_or_else(|_| path.to_owned())
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,0 +1,163 @@
+//! Turns a campaign's file into its plan: validated configurations, and the order of the runs.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use harness_core::{exit::Exit, seed::Seed};
+use harness_lab::yaml::YamlError;
+use harness_report::campaign::{CampaignPlan, Configuration, FORMAT_VERSION, PlannedRun};
+use harness_workloads::{options::unquoted, systems};
+
+use super::file::{CampaignFile, Combination};
+use crate::{
+    args::campaign::CampaignArgs, failure::Failure, options::file::NO_FILE, pool,
+    progress::ProgressDisplay,
+};
+
+/// The options whose values begin a label.
+const NAMED_FIRST: [&str; 4] = ["system", "suite", "workload", "nemesis"];
+
+pub fn usage(error: YamlError) -> Failure {
+    Failure::usage(error.to_string())
+}
+
+pub fn plan(file: &CampaignFile, args: &CampaignArgs) -> Result<CampaignPlan, Failure> {
+    let budget = file.time_budget().map_err(usage)?;
+    let max_runs = args.max_runs.or(file.run_budget().map_err(usage)?);
+    let combinations = file
+        .combinations(args.first_seed.map_or(1, |seed| seed.0))
+        .map_err(usage)?;
+    let mut configurations: Vec<Configuration> = Vec::new();
+    let mut ranked = Vec::new();
+    let mut places: BTreeMap<usize, usize> = BTreeMap::new();
+    let display = ProgressDisplay::new();
+    for (index, combination) in combinations.iter().enumerate() {
+        display.set_status(&format!(
+            "validating configuration {} of {}",
+            index + 1,
+            combinations.len()
+        ));
+        let options = combination.options();
+        let same = configurations.iter().position(|it| it.options == options);
+        let configuration = same.unwrap_or(configurations.len());
+        if same.is_none() {
+            configurations.push(validate(file, combination, args.lab.as_deref())?);
+        }
+        // Seed by seed, and blocks in turn, so that a budget cuts all of one priority evenly.
+        let place = places.entry(combination.block).or_default();
+        *place += 1;
+        for (round, &seed) in combination.seeds.iter().enumerate() {
+            let rank = (Reverse(combination.priority), round, *place);
+            ranked.push((
+                rank,
+                PlannedRun {
+                    configuration,
+                    seed,
+                },
+            ));
+        }
+    }
+    display.clear();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut distinct = BTreeSet::new();
+    let runs = ranked
+        .into_iter()
+        .map(|(_, run)| run)
+        .filter(|run| distinct.insert(*run));
+    complete_labels(&mut configurations);
+    Ok(CampaignPlan {
+        format_version: FORMAT_VERSION,
+        name: file.name(),
+        configurations,
+        runs: runs.take(max_runs.unwrap_or(usize::MAX)).collect(),
+        shard: args.shard,
+        budget_ms: budget.map(super::milliseconds),
+        fail_on_known: true,
+        known: file.known(),
+        ..CampaignPlan::default()
+    })
+}
+
+/// Asks `run` itself, so that no mistake waits for the middle of the night.
+fn validate(
+    file: &CampaignFile,
+    combination: &Combination<'_>,
+    lab: Option<&Path>,
+) -> Result<Configuration, Failure> {
+    let options = combination.options();
+    let files = options
+        .iter()
+        .filter_map(|(name, value)| Some((name.clone(), file.resolved(name, value)?)));
+    let is_simulated = |name: &String| systems::named(name).is_ok_and(|system| system.simulated);
+    let mut configuration = Configuration {
+        label: String::new(),
+        system: String::new(),
+        simulated: options.get("system").is_some_and(is_simulated),
+        files: files.collect(),
+        options,
+    };
+    let end = pool::dry_run(&arguments(&configuration, combination.seeds[0], lab))?;
+    if end.exit != Exit::Valid {
+        return Err(usage(file.refusal(combination, &end.error())));
+    }
+    // A scenario or a default may have chosen these.
+    configuration.system = unquoted(&end.json["config"]["system"]);
+    configuration.simulated = is_simulated(&configuration.system);
+    let named = NAMED_FIRST.iter().filter_map(|name| {
+        let written = configuration.options.get(*name).map(String::as_str);
+        match written.or(end.json["settings"][name]["value"].as_str())? {
+            "none" => Some("nemesis none"),
+            value => Some(value),
+        }
+    });
+    configuration.label = named.collect::<Vec<_>>().join(" · ");
+    Ok(configuration)
+}
+
+/// Adds to each label the options in which configurations with that label differ.
+fn complete_labels(all: &mut [Configuration]) {
+    let mut labels: Vec<String> = Vec::new();
+    for (index, own) in all.iter().enumerate() {
+        let mut label = own.label.clone();
+        for (name, value) in &own.options {
+            let differs = |other: &Configuration| {
+                other.label == own.label && other.options.get(name) != Some(value)
+            };
+            if !NAMED_FIRST.contains(&name.as_str())
+                && (name == "scenario" || all.iter().any(differs))
+            {
+                label += &format!(" · {name} {value}");
+            }
+        }
+        if labels.contains(&label) {
+            label += &format!(" ({})", index + 1);
+        }
+        labels.push(label);
+    }
+    for (configuration, label) in all.iter_mut().zip(labels) {
+        configuration.label = label;
+    }
+}
+
+/// The options that name files, the lab among them.
+pub fn files(configuration: &Configuration, lab: Option<&Path>) -> BTreeMap<String, String> {
+    let lab = lab.filter(|_| !configuration.simulated);
+    let mut files = configuration.files.clone();
+    files.extend(lab.map(|path| ("lab".to_owned(), path.display().to_string())));
+    files
+}
+
+/// The arguments of one run.
+pub fn arguments(configuration: &Configuration, seed: u64, lab: Option<&Path>) -> Vec<String> {
+    let mut options = configuration.options.clone();
+    options.extend(files(configuration, lab));
+    options.insert("seed".to_owned(), Seed(seed).to_string());
+    options.insert("config".to_owned(), NO_FILE.to_owned());
+    let flags = options
+        .iter()
+        .map(|(name, value)| format!("--{name}={value}"));
+    std::iter::once("run".to_owned()).chain(flags).collect()
+}

@@ -1,0 +1,233 @@
+//! `harness campaign` on the simulated system.
+
+#[expect(dead_code, reason = "each test program uses what it needs")]
+mod support;
+
+use std::{
+    fs,
+    process::{Command, Output, Stdio},
+    time::Duration,
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use support::{Folder, expect_code, harness, stderr, stdout};
+
+const SIM: &str = "options: {system: sim, workload: bank, time-limit: 1, rate: 300}\n";
+const LATEST: &str = "results/campaigns/latest";
+
+impl Folder {
+    fn with_campaign(text: &str) -> Self {
+        let folder = Self::new();
+        folder.write("c.yaml", &format!("{SIM}{text}"));
+        folder
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path().join(name), text).expect("a file");
+    }
+
+    fn stored(&self, name: &str) -> String {
+        fs::read_to_string(self.path().join(LATEST).join(name)).unwrap_or_default()
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = harness();
+        command.args(line.split(' ')).current_dir(self.path());
+        command
+    }
+
+    #[track_caller]
+    fn call(&self, line: &str, code: i32) -> Output {
+        let output = self.command(line).output().expect("the binary starts");
+        expect_code(&output, code);
+        output
+    }
+
+    #[track_caller]
+    fn campaign(&self, line: &str, code: i32) -> Value {
+        let output = self.call(&format!("campaign {line} --json"), code);
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    }
+}
+
+#[test]
+fn runs_are_ordered_by_priority_then_seed_and_split_into_shards() {
+    let folder = Folder::with_campaign(
+        "seeds: 2
+matrix:
+  - {nodes: [3, 4], settings: [{}, {workload: set, rate: 9}]}
+  - {workload: append, priority: 1, seeds: [0x10, 16]}
+exclude: [{nodes: 4, workload: set}]",
+    );
+    let plan = |flags: &str| {
+        let text = stdout(&folder.call(&format!("campaign c.yaml --dry-run{flags}"), 0));
+        let runs = text.lines().filter_map(|line| line.split_once("sim · "));
+        runs.map(|(_, run)| run.replace(" · nemesis none", ""))
+            .collect::<Vec<_>>()
+    };
+    let all = [
+        "append · seed 0x10",
+        "bank · nodes 3 · seed 0x1",
+        "set · seed 0x1",
+        "bank · nodes 4 · seed 0x1",
+        "bank · nodes 3 · seed 0x2",
+        "set · seed 0x2",
+        "bank · nodes 4 · seed 0x2",
+    ];
+    assert_eq!(plan(""), all);
+    assert_eq!(plan(" --shard 2/3"), [all[1], all[4]]);
+    assert_eq!(plan(" --shard 1/2 --max-runs 4"), [all[0], all[2]]);
+    assert_eq!(plan(" --first-seed 2 --max-runs 2"), [all[0], all[4]]);
+    assert!(!folder.path().join("results").exists());
+}
+
+#[test]
+fn mistakes_are_refused_with_their_place_before_anything_runs() {
+    for (text, place, remedy) in [
+        (
+            "matrix: {nodse: 3}",
+            "2:10: matrix.nodse",
+            "did you mean nodes",
+        ),
+        (
+            "matrix:\n- nodes: [3, 99]",
+            "3:14: matrix[0].nodes[1]",
+            "between 1 and 16",
+        ),
+        ("matrix: {nodes: many}", "2:10: matrix.nodes", "many"),
+        ("matrix: {nodes: []}", "2:10: matrix.nodes", "at least one"),
+        ("matrix: {seed: 3}", "2:10: matrix.seed", "write seeds"),
+        ("matrix: {seeds: 0}", "2:10: matrix.seeds", "a count from 1"),
+        (
+            "matrix: {}\nbudget: {time: soon}",
+            "3:10: budget.time",
+            "not a duration",
+        ),
+        (
+            "matrix: {}\nexclude: [{nodes: 3}]",
+            "3:11: exclude[0]",
+            "matches no",
+        ),
+        (
+            "matrix: {}\nexclude: [{system: sim}]",
+            "3:1: exclude",
+            "nothing to run",
+        ),
+    ] {
+        let folder = Folder::with_campaign(text);
+        let error = stderr(&folder.call("campaign c.yaml", 254));
+        assert!(
+            error.contains(&format!("c.yaml:{place}")) && error.contains(remedy),
+            "{text}: {error}"
+        );
+        assert!(!folder.path().join("results").exists());
+    }
+}
+
+#[test]
+fn failures_are_grouped_marked_as_known_and_compared_with_the_last_campaign() {
+    let folder = Folder::with_campaign("seeds: 2\nmatrix: {plant: [null, broken-total]}");
+    let first = folder.campaign("c.yaml --jobs 4 --fail-on new", 1);
+    assert_eq!(
+        first["counts"],
+        json!({"planned": 4, "valid": 2, "invalid": 2, "unknown": 0, "errors": 0})
+    );
+    let group = &first["signatures"][0];
+    assert_eq!(group["seeds"], json!(["0x1", "0x2"]));
+    assert!(folder.stored("summary.md").contains("2 of 4 (15–85 %)"));
+    let command = group["command"]
+        .as_str()
+        .unwrap()
+        .replacen("harness ", "", 1);
+    let id = group["id"].as_str().unwrap();
+    assert!(stdout(&folder.call(&format!("{command} --json"), 1)).contains(id));
+
+    folder.write(
+        "k.yaml",
+        &format!("known: [{{id: '{id}', title: '<b>old', link: 'https://example.org/1'}}]"),
+    );
+    folder.campaign("report --known k.yaml --fail-on new", 0);
+    folder.campaign("report --fail-on any", 1);
+    let page = folder.stored("report.html");
+    assert!(page.contains("Nothing new") && page.contains("href=\"https://example.org/1\""));
+    assert!(!page.contains("<b>"));
+
+    let second = folder.campaign("c.yaml --max-runs 1", 0);
+    assert_eq!(second["previous"], first["id"]);
+    assert_eq!(second["gone"][0]["id"], id);
+    let third = folder.campaign("c.yaml --max-runs 2", 1);
+    assert_eq!(third["earlier_campaigns"], 2);
+    assert_eq!(third["signatures"][0]["previous"], Value::Null);
+    assert_eq!(
+        third["signatures"][0]["first_seen_wall_ns"],
+        group["first_seen_wall_ns"]
+    );
+}
+
+#[test]
+fn shards_merge_with_their_runs_and_only_if_they_belong_together() {
+    let folder = Folder::with_campaign("seeds: 2\nmatrix: {time-limit: 500ms}");
+    folder.campaign("c.yaml --shard 1/2 --results a", 0);
+    folder.campaign("c.yaml --shard 2/2 --results b", 0);
+    folder.campaign("c.yaml --shard 2/2 --results other --max-runs 1", 0);
+    assert!(stderr(&folder.call("campaign merge a other", 254)).contains("another plan"));
+    assert_eq!(
+        folder.campaign("merge a", 2)["missing_shards"][0]["number"],
+        2
+    );
+    let merged = folder.campaign("merge b a", 0);
+    assert_eq!(merged["counts"]["valid"], 2);
+    assert_eq!(merged["earlier_campaigns"], 0);
+    folder.call(
+        &format!(
+            "show results/{}",
+            merged["runs"][1]["folder"].as_str().unwrap()
+        ),
+        0,
+    );
+}
+
+#[test]
+fn a_stopped_campaign_resumes_without_repeating_a_run() {
+    for (signal, code) in [(Signal::KILL, None), (Signal::INT, Some(130))] {
+        let folder = Folder::with_campaign("seeds: 3\nmatrix: {}");
+        let mut command = folder.command("campaign c.yaml --jobs 1");
+        // The simulation would refuse this, if the variable reached it.
+        command.env("HARNESS_NEMESIS", "kill");
+        let mut child = command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        while folder.stored("runs.jsonl").is_empty() {
+            assert!(child.try_wait().unwrap().is_none());
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        kill_process(Pid::from_child(&child), Signal::STOP).unwrap();
+        let refused = folder.command("campaign --resume latest").output().unwrap();
+        kill_process(Pid::from_child(&child), signal).unwrap();
+        kill_process(Pid::from_child(&child), Signal::CONT).unwrap();
+        assert_eq!(child.wait().unwrap().code(), code);
+        assert!(stderr(&refused).contains("still running"));
+
+        let before = folder.stored("runs.jsonl");
+        folder.write(
+            &format!("{LATEST}/runs.jsonl"),
+            &format!("{before}{{\"torn"),
+        );
+        assert_eq!(
+            folder.campaign("--resume latest --jobs 2", 0)["counts"]["valid"],
+            3
+        );
+        assert!(folder.stored("runs.jsonl").starts_with(&before));
+    }
+}
+
+#[test]
+fn the_time_budget_ends_a_run_which_then_does_not_count() {
+    let folder = Folder::with_campaign("budget: {time: 1s}\nseeds: 3\nmatrix: {time-limit: 5m}");
+    let summary = folder.campaign("c.yaml --jobs 1", 2);
+    assert_eq!(summary["state"], "budget-spent");
+    assert_eq!(summary["runs"], json!([]));
+}

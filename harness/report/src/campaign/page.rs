@@ -1,0 +1,130 @@
+//! The page of a campaign: one file, no network, no script.
+
+use std::collections::BTreeMap;
+
+use askama::Template;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use harness_core::verdict::Verdict;
+use sha2::{Digest as _, Sha256};
+
+use super::{CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, text::duration};
+use crate::{RenderError, text::capital, wall};
+
+const CSS: &str = include_str!("../../assets/campaign.css");
+
+#[derive(Template)]
+#[template(path = "campaign.html")]
+struct CampaignPage<'a> {
+    summary: &'a CampaignSummary,
+    policy: String,
+    css: &'static str,
+    tone: Verdict,
+    headline: String,
+    started: String,
+    facts: Vec<String>,
+    signatures: Vec<SignatureRow<'a>>,
+    configurations: Vec<ConfigurationRow<'a>>,
+    undecided: Vec<RunLink<'a>>,
+}
+
+struct SignatureRow<'a> {
+    group: &'a SignatureGroup,
+    past: String,
+    first_seen: String,
+    last_seen: String,
+    example: Option<String>,
+    runs: Vec<RunLink<'a>>,
+}
+
+struct ConfigurationRow<'a> {
+    of: &'a ConfigurationSummary,
+    signatures: Vec<&'a str>,
+    runs: Vec<RunLink<'a>>,
+}
+
+#[derive(Clone)]
+struct RunLink<'a> {
+    run: &'a CampaignRun,
+    glyph: &'static str,
+    label: &'a str,
+    took: String,
+    report: Option<String>,
+}
+
+/// `report_of` gives the relative address of a run's report, if that still exists.
+///
+/// # Errors
+/// If the template fails.
+pub fn render(
+    summary: &CampaignSummary,
+    report_of: &dyn Fn(&CampaignRun) -> Option<String>,
+) -> Result<String, RenderError> {
+    let links = summary.runs.iter().map(|run| RunLink {
+        run,
+        glyph: run.verdict.map_or("!", Verdict::glyph),
+        label: summary.label_of(run),
+        took: duration(run.duration_ms),
+        report: report_of(run),
+    });
+    let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).collect();
+    let signatures = summary.signatures.iter().map(|group| {
+        let runs: Vec<_> = group
+            .runs
+            .iter()
+            .filter_map(|it| links.get(it))
+            .cloned()
+            .collect();
+        let example = runs
+            .iter()
+            .find(|link| link.run.id() == group.example.as_deref());
+        SignatureRow {
+            group,
+            past: summary.past_of(group),
+            first_seen: wall::utc(group.first_seen_wall_ns),
+            last_seen: wall::utc(group.last_seen_wall_ns),
+            example: example.and_then(|link| link.report.clone()),
+            runs,
+        }
+    });
+    let configurations = summary.configurations.iter().enumerate().map(|(at, of)| {
+        let shown = summary
+            .signatures
+            .iter()
+            .filter(|it| it.configurations.contains_key(&of.label));
+        ConfigurationRow {
+            of,
+            signatures: shown.map(|it| it.id.as_str()).collect(),
+            runs: links
+                .values()
+                .filter(|it| it.run.configuration == at)
+                .cloned()
+                .collect(),
+        }
+    });
+    let page = CampaignPage {
+        summary,
+        policy: format!(
+            "default-src 'none'; style-src 'sha256-{}'; base-uri 'none'; form-action 'none'",
+            STANDARD.encode(Sha256::digest(CSS))
+        ),
+        css: CSS,
+        tone: match (summary.new_signatures(), summary.has_gaps()) {
+            (1.., _) => Verdict::Invalid,
+            (_, true) => Verdict::Unknown,
+            _ => Verdict::Valid,
+        },
+        headline: capital(&summary.headline()),
+        started: wall::utc(summary.started_wall_ns),
+        facts: summary.facts().map(|fact| capital(&fact)).collect(),
+        signatures: signatures.collect(),
+        configurations: configurations
+            .filter(|row| row.of.counts.planned > 0)
+            .collect(),
+        undecided: links
+            .values()
+            .filter(|it| it.run.reason.is_some())
+            .cloned()
+            .collect(),
+    };
+    Ok(page.render()?)
+}

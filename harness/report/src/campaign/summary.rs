@@ -1,0 +1,335 @@
+//! Groups the runs of a campaign by signature and by configuration, and compares them with earlier campaigns.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use harness_core::{exit::Exit, rate::Rate, verdict::Verdict};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, PastCampaign, PastSignature, Shard,
+    SignatureHistory,
+};
+use crate::signature::Signature;
+
+/// `campaign.json`, and the output of `--json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CampaignSummary {
+    pub format_version: u32,
+    pub id: String,
+    pub name: String,
+    /// Invalid for known signatures too.
+    pub verdict: Verdict,
+    pub simulated: bool,
+    pub state: CampaignState,
+    pub shard: Option<Shard>,
+    pub missing_shards: Vec<Shard>,
+    pub started_wall_ns: u64,
+    pub spent_ms: u64,
+    pub jobs: usize,
+    pub counts: RunCounts,
+    /// New ones first, then the most frequent.
+    pub signatures: Vec<SignatureGroup>,
+    /// The id of the campaign of this name before this one.
+    pub previous: Option<String>,
+    pub earlier_campaigns: usize,
+    /// Signatures of the previous campaign that this one did not see.
+    pub gone: Vec<PastSignature>,
+    pub configurations: Vec<ConfigurationSummary>,
+    pub runs: Vec<CampaignRun>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct RunCounts {
+    pub planned: usize,
+    pub valid: usize,
+    pub invalid: usize,
+    pub unknown: usize,
+    pub errors: usize,
+}
+
+impl RunCounts {
+    #[must_use]
+    pub fn judged(&self) -> usize {
+        self.valid + self.invalid + self.unknown
+    }
+
+    #[must_use]
+    pub fn not_run(&self) -> usize {
+        self.planned.saturating_sub(self.judged() + self.errors)
+    }
+
+    #[must_use]
+    pub fn invalid_rate(&self) -> SignatureRate {
+        SignatureRate::new(self.invalid, self.judged())
+    }
+
+    fn add(&mut self, run: &CampaignRun) {
+        match run.verdict {
+            Some(Verdict::Valid) => self.valid += 1,
+            Some(Verdict::Invalid) => self.invalid += 1,
+            Some(_) => self.unknown += 1,
+            None => self.errors += 1,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ConfigurationSummary {
+    pub label: String,
+    pub system: String,
+    pub options: BTreeMap<String, String>,
+    pub counts: RunCounts,
+}
+
+/// A [`Rate`] that is stored with its 95 % interval.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SignatureRate {
+    pub seen: usize,
+    pub tries: usize,
+    pub low: f64,
+    pub high: f64,
+}
+
+impl SignatureRate {
+    fn new(seen: usize, tries: usize) -> Self {
+        let (low, high) = Rate { seen, tries }.interval();
+        Self {
+            seen,
+            tries,
+            low,
+            high,
+        }
+    }
+}
+
+impl fmt::Display for SignatureRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seen, tries, .. } = *self;
+        Rate { seen, tries }.fmt(f)
+    }
+}
+
+/// An entry of the file of known signatures.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KnownAs {
+    pub title: Option<String>,
+    pub link: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SignatureGroup {
+    pub id: String,
+    pub system: String,
+    pub words: String,
+    pub symptoms: BTreeSet<String>,
+    /// `None` for a new signature.
+    pub known: Option<KnownAs>,
+    /// Among the judged runs of its system.
+    pub rate: SignatureRate,
+    /// By the label of each configuration that showed it.
+    pub configurations: BTreeMap<String, SignatureRate>,
+    /// Earlier campaigns count too.
+    pub first_seen_wall_ns: u64,
+    pub last_seen_wall_ns: u64,
+    /// Its rate in the previous campaign, if that saw it.
+    pub previous: Option<SignatureRate>,
+    /// How many earlier campaigns saw it.
+    pub earlier_campaigns: usize,
+    pub versions: BTreeSet<String>,
+    pub seeds: Vec<String>,
+    /// The numbers of its runs.
+    pub runs: Vec<usize>,
+    /// The shortest command of the configuration that showed it most reliably.
+    pub command: String,
+    /// The id of that command's run.
+    pub example: Option<String>,
+}
+
+impl CampaignSummary {
+    /// # Panics
+    /// If a run names a configuration that the plan lacks.
+    #[must_use]
+    pub fn new(
+        plan: &CampaignPlan,
+        runs: Vec<CampaignRun>,
+        known: &dyn Fn(&Signature) -> Option<KnownAs>,
+        history: &SignatureHistory,
+    ) -> Self {
+        let (counts, configurations) = count(plan, &runs);
+        let is_earlier = |past: &&PastCampaign| {
+            past.name == plan.name && past.started_wall_ns < plan.started_wall_ns
+        };
+        let earlier: Vec<_> = history.campaigns.iter().filter(is_earlier).collect();
+        let mut sightings: BTreeMap<&str, Vec<Sighting<'_>>> = BTreeMap::new();
+        for run in &runs {
+            for signature in &run.signatures {
+                sightings
+                    .entry(&signature.id)
+                    .or_default()
+                    .push((run, signature));
+            }
+        }
+        let mut signatures: Vec<_> = sightings
+            .values()
+            .filter_map(|seen| group(seen, &configurations, &earlier, known))
+            .collect();
+        signatures.sort_by_key(|it| {
+            (
+                it.known.is_some(),
+                it.earlier_campaigns > 0,
+                Reverse(it.rate.seen),
+            )
+        });
+        let mut gone = earlier
+            .last()
+            .map_or_else(Vec::new, |past| past.signatures.clone());
+        gone.retain(|past| !sightings.contains_key(past.id.as_str()));
+        let mut summary = Self {
+            format_version: FORMAT_VERSION,
+            id: plan.id.clone(),
+            name: plan.name.clone(),
+            verdict: Verdict::Valid,
+            simulated: plan.configurations.iter().any(|it| it.simulated),
+            state: plan.state,
+            shard: plan.shard,
+            missing_shards: plan.missing_shards.clone(),
+            started_wall_ns: plan.started_wall_ns,
+            spent_ms: runs
+                .iter()
+                .map(|run| run.spent_ms)
+                .fold(plan.spent_ms, u64::max),
+            jobs: plan.jobs,
+            counts,
+            signatures,
+            previous: earlier.last().map(|past| past.id.clone()),
+            earlier_campaigns: earlier.len(),
+            gone,
+            configurations,
+            runs,
+        };
+        if counts.invalid > 0 {
+            summary.verdict = Verdict::Invalid;
+        } else if summary.has_gaps() {
+            summary.verdict = Verdict::Unknown;
+        }
+        summary
+    }
+
+    #[must_use]
+    pub fn new_signatures(&self) -> usize {
+        self.signatures
+            .iter()
+            .filter(|it| it.known.is_none())
+            .count()
+    }
+
+    /// Whether a failure may have gone unnoticed. Runs that the budget left out are no gap.
+    #[must_use]
+    pub fn has_gaps(&self) -> bool {
+        self.counts.unknown + self.counts.errors > 0
+            || (self.counts.judged() == 0 && self.counts.planned > 0)
+            || self.state == CampaignState::Unfinished
+    }
+
+    #[must_use]
+    pub fn exit(&self, fail_on_known: bool) -> Exit {
+        if self.new_signatures() > 0 || (fail_on_known && self.counts.invalid > 0) {
+            Exit::Invalid
+        } else if self.counts.errors > self.counts.judged() {
+            Exit::HarnessFailure
+        } else if self.has_gaps() {
+            Exit::Unknown
+        } else {
+            Exit::Valid
+        }
+    }
+}
+
+fn count(plan: &CampaignPlan, runs: &[CampaignRun]) -> (RunCounts, Vec<ConfigurationSummary>) {
+    let mut total = RunCounts::default();
+    let rows = plan.configurations.iter().map(|it| ConfigurationSummary {
+        label: it.label.clone(),
+        system: it.system.clone(),
+        options: it.options.clone(),
+        counts: RunCounts::default(),
+    });
+    let mut rows: Vec<_> = rows.collect();
+    for (_, run) in plan.own_runs() {
+        total.planned += 1;
+        rows[run.configuration].counts.planned += 1;
+    }
+    for run in runs {
+        total.add(run);
+        rows[run.configuration].counts.add(run);
+    }
+    (total, rows)
+}
+
+type Sighting<'a> = (&'a CampaignRun, &'a Signature);
+
+fn group(
+    seen: &[Sighting<'_>],
+    configurations: &[ConfigurationSummary],
+    earlier: &[&PastCampaign],
+    known: &dyn Fn(&Signature) -> Option<KnownAs>,
+) -> Option<SignatureGroup> {
+    let (_, signature) = *seen.first()?;
+    let runs = || seen.iter().map(|(run, _)| *run);
+    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+    for run in runs() {
+        *counts.entry(run.configuration).or_default() += 1;
+    }
+    let rate_in = |at: usize| SignatureRate::new(counts[&at], configurations[at].counts.judged());
+    let example = runs().min_by(|a, b| {
+        let reliability = |run: &CampaignRun| rate_in(run.configuration).low;
+        let size = |run: &CampaignRun| (run.command.len(), run.signatures.len());
+        reliability(b)
+            .total_cmp(&reliability(a))
+            .then(size(a).cmp(&size(b)))
+    })?;
+    let of_system = configurations
+        .iter()
+        .filter(|it| it.system == signature.system);
+    let past: Vec<Option<&PastSignature>> = earlier
+        .iter()
+        .map(|campaign| campaign.signatures.iter().find(|it| it.id == signature.id))
+        .collect();
+    let times = || runs().map(|run| run.started_wall_ns);
+    let past_times = past.iter().flatten().map(|it| it.first_seen_wall_ns);
+    let mut distinct = BTreeSet::new();
+    Some(SignatureGroup {
+        id: signature.id.clone(),
+        system: signature.system.clone(),
+        words: signature.words.clone(),
+        symptoms: seen
+            .iter()
+            .flat_map(|(_, it)| it.symptoms.clone())
+            .collect(),
+        known: known(signature),
+        rate: SignatureRate::new(seen.len(), of_system.map(|it| it.counts.judged()).sum()),
+        configurations: counts
+            .keys()
+            .map(|at| (configurations[*at].label.clone(), rate_in(*at)))
+            .collect(),
+        first_seen_wall_ns: times().chain(past_times).min()?,
+        last_seen_wall_ns: times().max()?,
+        previous: past.last().copied().flatten().map(|it| it.rate),
+        earlier_campaigns: past.iter().flatten().count(),
+        versions: runs()
+            .map(|run| run.versions.clone())
+            .filter(|it| !it.is_empty())
+            .collect(),
+        seeds: runs()
+            .map(|run| &run.seed)
+            .filter(|seed| distinct.insert(*seed))
+            .cloned()
+            .collect(),
+        runs: runs().map(|run| run.number).collect(),
+        command: example.command.clone(),
+        example: example.id().map(str::to_owned),
+    })
+}

@@ -1,0 +1,297 @@
+//! A campaign's summary for a terminal, as Markdown, and as annotations of GitHub Actions.
+
+use super::{CampaignRun, CampaignState, CampaignSummary, KnownAs, SignatureGroup};
+use crate::{
+    number::{self, counted},
+    text::{clip, markdown as escaped, one_line},
+};
+
+/// Seeds, and runs without a result, that are listed; the page has all.
+const LISTED: usize = 8;
+const REASON_CHARS: usize = 300;
+const MS_PER_HOUR: u64 = 3_600_000;
+
+#[must_use]
+pub fn duration(ms: u64) -> String {
+    number::duration(ms.saturating_mul(1_000_000))
+}
+
+impl CampaignSummary {
+    /// Answers whether anything new broke.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let new = self.new_signatures() as u64;
+        match (new, self.signatures.len() as u64 - new) {
+            _ if self.counts.judged() == 0 => "no run was judged".to_owned(),
+            (0, 0) => "no failure found".to_owned(),
+            (0, known) => format!("nothing new, {}", counted(known, "known signature")),
+            (new, known) => format!("{}, {known} known", counted(new, "new signature")),
+        }
+    }
+
+    #[must_use]
+    pub fn title(&self) -> String {
+        let shard = self.shard.map(|shard| format!(", shard {shard}"));
+        let simulated = if self.simulated { " (SIMULATION)" } else { "" };
+        format!(
+            "campaign {}{}{simulated}",
+            self.name,
+            shard.unwrap_or_default()
+        )
+    }
+
+    #[must_use]
+    pub fn totals(&self) -> String {
+        let counts = self.counts;
+        format!(
+            "{} of {} judged: {} valid, {} invalid, {} unknown · {} · {}, {} at once, {} runs an hour",
+            counts.judged(),
+            counted(counts.planned as u64, "run"),
+            counts.valid,
+            counts.invalid,
+            counts.unknown,
+            counted(counts.errors as u64, "error"),
+            duration(self.spent_ms),
+            self.jobs,
+            number::count(counts.judged() as u64 * MS_PER_HOUR / self.spent_ms.max(1)),
+        )
+    }
+
+    /// Why not all runs were made.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<String> {
+        let missing: Vec<_> = self
+            .missing_shards
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let why = match self.state {
+            _ if !missing.is_empty() => format!("shards are missing ({})", missing.join(", ")),
+            CampaignState::Complete => return None,
+            CampaignState::BudgetSpent => "stopped at the time budget".to_owned(),
+            CampaignState::Unfinished => "not finished".to_owned(),
+        };
+        Some(format!(
+            "{why}: {} left",
+            counted(self.counts.not_run() as u64, "run")
+        ))
+    }
+
+    /// Answers whether it is the same as last time.
+    #[must_use]
+    pub fn comparison(&self) -> Option<String> {
+        let again = self
+            .signatures
+            .iter()
+            .filter(|it| it.previous.is_some())
+            .count();
+        Some(format!(
+            "since {}: {} appeared, {again} seen again, {} not seen again",
+            self.previous.as_ref()?,
+            self.signatures.len() - again,
+            self.gone.len()
+        ))
+    }
+
+    /// Empty if there is no earlier campaign.
+    #[must_use]
+    pub fn past_of(&self, group: &SignatureGroup) -> String {
+        let all = counted(self.earlier_campaigns as u64, "earlier campaign");
+        match (group.earlier_campaigns, group.previous) {
+            _ if self.earlier_campaigns == 0 => String::new(),
+            (0, _) => format!("first time, after {all}"),
+            (count, Some(rate)) => format!("in {count} of {all}; last time {rate}"),
+            (count, None) => format!("in {count} of {all}; not last time"),
+        }
+    }
+
+    /// The runs that are unknown or ended with an error.
+    #[must_use]
+    pub fn undecided(&self) -> Vec<&CampaignRun> {
+        self.runs
+            .iter()
+            .filter(|run| run.reason.is_some())
+            .collect()
+    }
+
+    #[must_use]
+    pub fn label_of(&self, run: &CampaignRun) -> &str {
+        self.configurations
+            .get(run.configuration)
+            .map_or("", |it| &it.label)
+    }
+
+    pub(super) fn facts(&self) -> impl Iterator<Item = String> {
+        [Some(self.totals()), self.shortfall(), self.comparison()]
+            .into_iter()
+            .flatten()
+    }
+
+    fn undecided_lines(&self) -> Vec<String> {
+        let lines = self.undecided().into_iter().map(|run| {
+            let reason = clip(run.reason.as_deref().unwrap_or_default(), REASON_CHARS);
+            format!(
+                "{}: {} · seed {}: {reason}",
+                run.outcome(),
+                self.label_of(run),
+                run.seed
+            )
+        });
+        shortened(lines.collect())
+    }
+
+    fn gone_lines(&self) -> impl Iterator<Item = String> {
+        self.gone.iter().map(|past| {
+            format!(
+                "not seen again: {} {} · {}; last time {}",
+                past.id, past.system, past.words, past.rate
+            )
+        })
+    }
+}
+
+impl SignatureGroup {
+    #[must_use]
+    pub fn status(&self) -> &'static str {
+        if self.known.is_some() { "known" } else { "new" }
+    }
+
+    #[must_use]
+    pub fn seed_list(&self) -> String {
+        shortened(self.seeds.clone()).join(", ")
+    }
+}
+
+impl KnownAs {
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.title
+            .as_deref()
+            .or(self.link.as_deref())
+            .unwrap_or("known")
+    }
+}
+
+fn shortened(mut items: Vec<String>) -> Vec<String> {
+    if let more @ 1.. = items.len().saturating_sub(LISTED) {
+        items.truncate(LISTED);
+        items.push(format!("and {more} more"));
+    }
+    items
+}
+
+/// New signatures come last, where they stay on the screen.
+#[must_use]
+pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
+    let mut lines: Vec<_> = summary
+        .undecided_lines()
+        .into_iter()
+        .chain(summary.gone_lines())
+        .collect();
+    for group in summary.signatures.iter().rev() {
+        lines.push(format!(
+            "{:5}  {}  {} · {}",
+            group.status(),
+            group.id,
+            group.system,
+            group.words
+        ));
+        let known = group
+            .known
+            .iter()
+            .flat_map(|it| [it.title.clone(), it.link.clone()])
+            .flatten();
+        let details = known.chain([
+            format!("{} · seeds {}", group.rate, group.seed_list()),
+            summary.past_of(group),
+            group.command.clone(),
+        ]);
+        lines.extend(
+            details
+                .filter(|it| !it.is_empty())
+                .map(|it| format!("       {it}")),
+        );
+    }
+    lines.push(format!("{}: {}", summary.title(), summary.headline()));
+    lines.extend(summary.facts().map(|fact| format!("  {fact}")));
+    lines
+}
+
+#[must_use]
+pub fn markdown(summary: &CampaignSummary) -> String {
+    let item = |text: String| format!("- {}\n", escaped(&text));
+    let mut text = format!(
+        "## {}: {}\n\n",
+        escaped(&summary.title()),
+        summary.headline()
+    );
+    text.extend(summary.facts().map(item));
+    if !summary.signatures.is_empty() {
+        text += "\n| status | signature | failure | runs of its system (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
+        for group in &summary.signatures {
+            let status = match &group.known {
+                None => "**new**".to_owned(),
+                Some(known) => match &known.link {
+                    Some(link) => {
+                        format!("known: [{}](<{}>)", escaped(known.name()), escaped(link))
+                    }
+                    None => format!("known: {}", escaped(known.name())),
+                },
+            };
+            let failure = escaped(&format!("{} · {}", group.system, group.words));
+            let past = summary.past_of(group);
+            text += &format!(
+                "| {status} | {} | {failure} | {} | {past} |\n",
+                escaped(&group.id),
+                group.rate
+            );
+        }
+        text += "\nTo repeat them:\n\n";
+        for group in &summary.signatures {
+            text += &format!(
+                "    {}  # {}\n",
+                one_line(&group.command),
+                one_line(&group.id)
+            );
+        }
+    }
+    text.push('\n');
+    text.extend(
+        summary
+            .gone_lines()
+            .chain(summary.undecided_lines())
+            .map(item),
+    );
+    text
+}
+
+/// Workflow commands: an error for each new signature, a notice for each known one, warnings for gaps.
+#[must_use]
+pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
+    let data = |text: &str| one_line(text).replace('%', "%25");
+    let mut lines = Vec::new();
+    for group in &summary.signatures {
+        lines.push(format!(
+            "::{} title={} signature {}::{}%0A{}",
+            if group.known.is_some() {
+                "notice"
+            } else {
+                "error"
+            },
+            group.status(),
+            data(&group.id),
+            data(&format!(
+                "{} · {} · {}",
+                group.system, group.words, group.rate
+            )),
+            data(&group.command)
+        ));
+    }
+    let unfinished = summary
+        .shortfall()
+        .filter(|_| summary.state == CampaignState::Unfinished);
+    for gap in unfinished.into_iter().chain(summary.undecided_lines()) {
+        lines.push(format!("::warning title=no result::{}", data(&gap)));
+    }
+    lines
+}
