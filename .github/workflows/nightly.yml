@@ -1,4 +1,5 @@
-# Nightly end-to-end runs on containers of the runner's LXD.
+# Runs workloads/campaigns/nightly.yaml on LXD containers, in shards. It fails for new signatures, not known ones.
+# The steps are the scripts in .github/nightly; workloads/campaigns/README.md describes them.
 name: nightly
 on:
   schedule:
@@ -6,57 +7,66 @@ on:
   workflow_dispatch:
 permissions:
   contents: read
+# Each night reads the signatures that the one before has saved.
+concurrency: nightly
 jobs:
-  run:
-    name: ${{ matrix.name }}
+  build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: ./lab/install
+      - run: cargo build --release --locked
+      - uses: actions/upload-artifact@v4
+        with: { name: binary, path: target/release/harness, overwrite: true }
+  shard:
+    needs: build
+    runs-on: ubuntu-24.04
+    # The campaign's budget, and time to install and to upload.
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - name: bank-partition
-            arguments: --workload bank --nemesis partition
-          - name: register-kill
-            arguments: --workload register --nemesis kill:minority
-          - name: append-partition-pause
-            arguments: --workload append --nemesis partition,pause
-          - name: membership-partition
-            arguments: --nemesis partition
-          - name: lxd-join-kill
-            arguments: --system lxd --nemesis kill:subject@join+0ms..1200ms
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
-      - name: LXD
-        run: |
-          sudo snap install lxd --channel=5.21/stable || sudo snap refresh lxd --channel=5.21/stable
-          sudo lxd waitready --timeout=120
-          sudo lxd init --auto --storage-backend=dir
-          # Docker's FORWARD policy drops traffic between nodes.
-          sudo iptables -P FORWARD ACCEPT
-      - name: build
-        run: |
-          ./lab/install
-          cargo build --release --locked -p harness
-      - name: doctor
-        run: target/release/harness doctor --lab lab/nightly.yaml
-      - name: run
-        run: target/release/harness run --lab lab/nightly.yaml --time-limit 5m ${{ matrix.arguments }}
-      - name: summary
-        if: always()
-        run: |
-          mkdir -p artifact
-          if [ -e results/runs/latest ]; then
-            cp -RL results/runs/latest/. artifact
-            cat artifact/summary.md >>"$GITHUB_STEP_SUMMARY" || echo 'The run was interrupted: it has no summary.' >>"$GITHUB_STEP_SUMMARY"
-          fi
-      - name: report
-        if: always()
+      - uses: actions/download-artifact@v4
+        with: { name: binary, path: target/release }
+      - run: ./.github/nightly/install
+      - run: ./.github/nightly/doctor
+      - run: ./.github/nightly/shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - if: always()
+        run: ./.github/nightly/down
+      - if: always()
+        run: ./.github/nightly/pack ${{ matrix.shard }}
+      - if: always()
         uses: actions/upload-artifact@v4
+        with: { name: "shard-${{ matrix.shard }}", path: results/nightly/shards, retention-days: 3, overwrite: true }
+  merge:
+    needs: shard
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: binary, path: target/release }
+      - uses: actions/download-artifact@v4
+        with: { pattern: shard-*, merge-multiple: true, path: results/nightly/shards }
+      - uses: actions/cache/restore@v4
         with:
-          name: ${{ matrix.name }}
-          path: artifact
-          if-no-files-found: warn
-      - name: down
-        if: always()
-        run: target/release/harness lab down
+          path: results/nightly/history.json
+          key: signatures-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: signatures-
+      - run: ./.github/nightly/merge
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: results/nightly/history.json
+          key: signatures-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with: { name: page, path: results/nightly/page/report.html, overwrite: true }
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with: { name: results, path: results/nightly/results.tar.gz, retention-days: 14, overwrite: true }

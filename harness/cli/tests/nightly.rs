@@ -1,102 +1,163 @@
-//! Validates the commands and arguments of the nightly workflow, which otherwise runs only on GitHub.
+//! Runs the nightly workflow's steps on a simulated campaign. Each job gets an empty folder, and artifacts and
+//! the cache are copies. `live_campaign` runs the steps that need root.
 
-use std::{path::PathBuf, process::Command};
+#[expect(dead_code, reason = "each test program uses what it needs")]
+mod support;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use harness_lab::{inventory, provider::ProviderKind};
 use serde_json::Value;
+use support::{Folder, expect_code, harness, stderr, stdout};
+
+const NEED_ROOT: [&str; 3] = ["/install", "/doctor", "/down"];
 
 fn top() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn workflow() -> Value {
-    let text =
-        std::fs::read_to_string(top().join(".github/workflows/nightly.yml")).expect("the workflow");
-    serde_yaml::from_str(&text).expect("YAML")
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-#[test]
-fn its_runs_are_runs_that_the_harness_accepts() {
-    let workflow = workflow();
-    let job = &workflow["jobs"]["run"];
-    let matrix = job["strategy"]["matrix"]["include"].as_array().unwrap();
-    assert!(!matrix.is_empty());
-    let steps = job["steps"].as_array().unwrap();
-    let call = steps
-        .iter()
-        .filter_map(|step| step["run"].as_str())
-        .find_map(|run| run.strip_prefix("target/release/harness run "))
-        .expect("a step that runs the harness");
-    let mut runs = Vec::new();
-    for entry in matrix {
-        let arguments = call.replace(
-            "${{ matrix.arguments }}",
-            entry["arguments"].as_str().unwrap(),
-        );
-        assert!(!arguments.contains("${{"), "{arguments}");
-        let output = Command::new(env!("CARGO_BIN_EXE_harness"))
-            .args(["run", "--dry-run", "--json"])
-            .args(arguments.split_whitespace())
-            .current_dir(top())
-            .env_remove("HARNESS_LAB")
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{arguments}: {output:?}");
-        let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let config = &printed["config"];
-        let lab = config["lab"].as_str().unwrap();
-        assert!(lab.contains("+dqlite+lxd"), "{arguments}: {lab}");
-        let word = |value: &Value| value.as_str().unwrap().to_owned();
-        runs.push([
-            word(&config["system"]),
-            word(&config["workload"]["name"]),
-            word(&config["nemesis"]),
-        ]);
-    }
-    // The matrix must include the two main use cases.
-    for wanted in [
-        ["dqlite", "membership", "partition"],
-        ["lxd", "membership", "kill:subject@join+0ms..1200ms"],
-    ] {
-        assert!(
-            runs.iter().any(|run| *run == wanted),
-            "{wanted:?}: {runs:?}"
-        );
+fn copy(from: &Path, to: &Path) {
+    if from.exists() {
+        fs::create_dir_all(to.with_file_name("")).expect("a folder");
+        let copied = Command::new("cp").arg("-RT").args([from, to]).output();
+        expect_code(&copied.expect("cp"), 0);
     }
 }
 
-#[test]
-fn its_steps_are_scripts_and_its_lab_is_one_of_lxd() {
-    let spec = inventory::read(
-        &top().join("lab/nightly.yaml"),
-        harness_workloads::systems::catalog(),
-    )
-    .unwrap();
-    assert_eq!(spec.kind(), ProviderKind::Lxd);
-    let workflow = workflow();
-    for step in workflow["jobs"]["run"]["steps"].as_array().unwrap() {
-        let Some(script) = step["run"].as_str() else {
-            assert!(step["uses"].is_string(), "{step}");
+/// Runs a job for one of two shards. Returns its exit code and its log.
+fn job(github: &Path, name: &str, night: u32, shard: u32) -> (i32, String) {
+    let workflow = read(&top().join(".github/workflows/nightly.yml"))
+        .replace("${{ matrix.shard }}", &shard.to_string())
+        .replace("${{ strategy.job-total }}", "2");
+    let workflow: Value = serde_yaml::from_str(&workflow).expect("YAML");
+    let runner = Folder::new();
+    let (mut code, mut log) = (0, String::new());
+    for step in workflow["jobs"][name]["steps"].as_array().expect("steps") {
+        if code != 0 && step["if"] != "always()" {
             continue;
-        };
-        let checked = Command::new("bash")
-            .args(["-n", "-c", &script.replace("${{", "").replace("}}", "")])
-            .output()
-            .unwrap();
-        assert!(checked.status.success(), "{script}: {checked:?}");
-        for word in script
-            .split_whitespace()
-            .filter(|word| word.starts_with("./"))
-        {
-            assert!(top().join(word).is_file(), "{word}");
+        }
+        let with = |key: &str| step["with"][key].as_str();
+        let path = runner.path().join(with("path").unwrap_or_default());
+        // Artifacts that differ only after a dash are downloaded together.
+        let artifact = with("name")
+            .or(with("pattern"))
+            .and_then(|it| it.split('-').next());
+        let artifact = github.join(format!("{night}/{}", artifact.unwrap_or_default()));
+        match step["uses"].as_str().and_then(|it| it.split('@').next()) {
+            Some("actions/checkout") => {
+                for part in [".github", "lab/nightly.yaml"] {
+                    copy(&top().join(part), &runner.path().join(part));
+                }
+            }
+            Some("actions/upload-artifact") => copy(&path, &artifact),
+            Some("actions/download-artifact") => copy(&artifact, &path),
+            Some("actions/cache/save") => copy(&path, &github.join("cache")),
+            Some("actions/cache/restore") => copy(&github.join("cache"), &path),
+            Some(other) => panic!("{other} is not emulated"),
+            None => {
+                let script = step["run"].as_str().expect("a script");
+                let needs_root = NEED_ROOT.iter().any(|it| script.ends_with(it));
+                let output = Command::new("bash")
+                    .args([if needs_root { "-n" } else { "-c" }, script])
+                    .current_dir(runner.path())
+                    .env("NIGHTLY_HARNESS", env!("CARGO_BIN_EXE_harness"))
+                    .env("NIGHTLY_CAMPAIGN", github.join("tiny.yaml"))
+                    .env("GITHUB_RUN_NUMBER", night.to_string())
+                    .env(
+                        "GITHUB_STEP_SUMMARY",
+                        github.join(format!("summary-{night}")),
+                    )
+                    .output()
+                    .expect("bash");
+                code = code.max(output.status.code().unwrap_or(255));
+                log += &(stdout(&output) + &stderr(&output));
+            }
         }
     }
-    // The report is kept and the lab taken down even if the run fails.
-    let always = |name: &str| {
-        let steps = workflow["jobs"]["run"]["steps"].as_array().unwrap();
-        steps
-            .iter()
-            .any(|step| step["name"] == name && step["if"] == "always()")
+    (code, log)
+}
+
+#[test]
+fn a_new_signature_fails_the_night_and_the_next_night_remembers_it() {
+    let folder = Folder::new();
+    let github = folder.path();
+    let campaign = "known: known.yaml\nmatrix: {system: sim, workload: bank, time-limit: 1, rate: 300, plant: [broken-total, null]}";
+    fs::write(github.join("tiny.yaml"), campaign).unwrap();
+    fs::write(github.join("known.yaml"), "known: []").unwrap();
+    let night = |night, shards| {
+        for shard in 1..=shards {
+            let (code, log) = job(github, "shard", night, shard);
+            assert_eq!(code, 0, "{log}");
+        }
+        let (code, log) = job(github, "merge", night, 0);
+        (code, log + &read(&github.join(format!("summary-{night}"))))
     };
-    assert!(always("summary") && always("report") && always("down"));
+
+    let (code, log) = night(1, 2);
+    assert_eq!(code, 1, "{log}");
+    for part in [
+        "::error title=new signature",
+        "| **new** |",
+        "2 of 2 runs judged",
+        "--seed 0x3e9",
+    ] {
+        assert!(log.contains(part), "{part} in {log}");
+    }
+    let page = read(&github.join("1/page"));
+    assert!(page.contains("--plant broken-total") && !page.contains("href=\".."));
+    assert!(github.join("1/results").is_file());
+
+    fs::write(github.join("known.yaml"), "known: [{words: bank}]").unwrap();
+    let (code, log) = night(2, 1);
+    assert_eq!(code, 0, "{log}");
+    for part in [
+        "::notice title=known signature",
+        "::shards are missing (2/2)",
+        "--seed 0x7d1",
+    ] {
+        assert!(log.contains(part), "{part} in {log}");
+    }
+    assert!(read(&github.join("2/page")).contains("in 1 of 1 earlier campaign"));
+
+    let (code, log) = night(3, 0);
+    assert!(
+        code == 255 && log.contains("No shard left results"),
+        "{log}"
+    );
+}
+
+#[test]
+fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
+    let lab = top().join("lab/nightly.yaml");
+    let spec = inventory::read(&lab, harness_workloads::systems::catalog()).unwrap();
+    assert_eq!(spec.kind(), ProviderKind::Lxd);
+    let results = Folder::new();
+    let plans = ["smoke", "nightly"].map(|name| {
+        let output = harness()
+            .args(["campaign", "--dry-run", "--lab"])
+            .args([
+                &lab,
+                &top().join(format!("workloads/campaigns/{name}.yaml")),
+            ])
+            .current_dir(results.path())
+            .output()
+            .unwrap();
+        expect_code(&output, 0);
+        stdout(&output)
+    });
+    // The nightly must include the two main use cases.
+    for wanted in [
+        "dqlite · bookworm · membership · partition",
+        "lxd · trixie · membership · kill:subject@join+0ms..1200ms",
+    ] {
+        assert!(plans[1].contains(wanted), "{wanted} in {}", plans[1]);
+    }
 }
