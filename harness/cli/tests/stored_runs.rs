@@ -178,6 +178,8 @@ fn compare_names_what_differs_and_nothing_else() {
         stdout(&folder.command("compare 04c9 5a3b", 0))
             .contains("invalid → valid: 0 new findings, 1 gone")
     );
+    let unjudged = folder.answer("compare 0263 5a3b");
+    assert_eq!(column(&unjudged["undecided"], "id"), [GHOST_ID]);
     let same = folder.answer("compare 04c9 04c9");
     assert_eq!(column(&same["common"], "id"), [CRASH_ID]);
     for list in ["new", "gone", "verdicts", "configuration", "versions"] {

@@ -1,7 +1,7 @@
 // Draws the index from its embedded rows. Text of runs enters the page only as text nodes.
 // The filters are kept in the address, after the #.
 "use strict";
-const FIRST_ROWS = { campaigns: 5, signatures: 5, runs: 50 };
+const FIRST_ROWS = { campaigns: 5, signatures: 5, runs: 25 };
 const MORE_ROWS = 200;
 const POLL_MS = 2000;
 const GLYPHS = { invalid: "✗", unknown: "?", valid: "✓", running: "…", "not-judged": "–" };

@@ -106,6 +106,11 @@ fn a_crash_is_named_by_its_last_message_without_what_varies() {
         after_logging(segment, None, Some(1)),
         ["logs: restart-failure: closed segment … is past last snapshot …"]
     );
+    let fatal = "panic: runtime error: index out of range [7]";
+    assert_eq!(
+        after_logging(fatal, None, Some(2)),
+        ["logs: fatal panic: runtime error: index out of range …"]
+    );
     let survived = "2026/12/01 04:00:00 http: panic serving 10.0.0.3:5112: runtime error: index out of range [4]";
     assert_eq!(
         after_logging(survived, None, Some(2)),

@@ -54,6 +54,8 @@ pub struct RunComparison {
     pub b: ComparedRun,
     pub new: Vec<Signature>,
     pub gone: Vec<Signature>,
+    /// Only in A, but their checker gave no verdict in B.
+    pub undecided: Vec<Signature>,
     pub common: Vec<Signature>,
     pub verdicts: Vec<ValuePair>,
     pub configuration: Vec<ValuePair>,
@@ -121,8 +123,7 @@ impl RunValues {
     }
 
     fn add_setup(&mut self, meta: &Meta) {
-        let lab =
-            json!({"nodes": meta.nodes.len(), "suite": meta.suite, "provider": meta.provider});
+        let lab = json!({"nodes": meta.nodes.len(), "suite": meta.suite, "provider": meta.provider, "faults": meta.nemesis});
         flatten("", &meta.config, &mut self.config);
         flatten("", &lab, &mut self.config);
         if !meta.settings.is_empty() {
@@ -130,10 +131,8 @@ impl RunValues {
                 flatten(name, &setting.value, &mut self.settings);
             }
             flatten("", &lab, &mut self.settings);
-            // An option may name a file; these hold what the files said.
-            for name in ["nemesis", &meta.system] {
-                flatten(name, &meta.config[name], &mut self.settings);
-            }
+            // An option may name a file; this holds what the file said.
+            flatten(&meta.system, &meta.config[&meta.system], &mut self.settings);
         }
         let tools = json!({
             "harness": meta.harness_version,
@@ -247,11 +246,16 @@ impl RunComparison {
             .iter()
             .cloned()
             .partition(|one| has(before, one));
-        let gone = before.signatures.iter().filter(|one| !has(after, one));
+        let only_before = before.signatures.iter().filter(|one| !has(after, one));
+        let (gone, undecided) = only_before.cloned().partition(|one| {
+            let verdict = after.verdicts.get(&one.checker);
+            verdict.is_some_and(|verdict| verdict != Verdict::Unknown.as_str())
+        });
         let counted = |pair: &ValuePair| pair.a.as_u64().max(pair.b.as_u64()) > Some(0);
         Self {
             new,
-            gone: gone.cloned().collect(),
+            gone,
+            undecided,
             common,
             verdicts: differences(&before.verdicts, &after.verdicts),
             configuration: match before.settings.is_empty() || after.settings.is_empty() {
@@ -278,11 +282,15 @@ impl RunComparison {
             true => format!("both {after}"),
             false => format!("{before} → {after}"),
         };
+        let undecided = match self.undecided.len() {
+            0 => String::new(),
+            count => format!(", {count} undecided in B"),
+        };
         match (self.new.len(), self.gone.len(), self.common.len()) {
-            (0, 0, 0) => verdicts,
-            (0, 0, _) => format!("{verdicts}, with the same findings"),
+            (0, 0, 0) if undecided.is_empty() => verdicts,
+            (0, 0, _) if undecided.is_empty() => format!("{verdicts}, with the same findings"),
             (new, gone, common) => format!(
-                "{verdicts}: {}, {gone} gone, {common} in both",
+                "{verdicts}: {}, {gone} gone, {common} in both{undecided}",
                 number::counted(new as u64, "new finding")
             ),
         }
@@ -293,6 +301,7 @@ impl RunComparison {
         [
             ("new", "invalid", &self.new),
             ("gone", "valid", &self.gone),
+            ("undecided", "unknown", &self.undecided),
             ("in both", "not-applicable", &self.common),
         ]
         .into_iter()
@@ -346,7 +355,7 @@ impl RunComparison {
         lines.extend([String::new(), self.conclusion()]);
         for (label, _, signature) in self.findings() {
             lines.push(format!(
-                "  {label:<7}  {}  {}",
+                "  {label:<9}  {}  {}",
                 signature.id, signature.words
             ));
         }

@@ -136,11 +136,15 @@ fn log_line(witness: &Witness) -> &str {
     before(before(quoted, " ⏎ "), ". It is an error")
 }
 
+/// Whether a log message ends its program. Go survives a data race, and a panic in an HTTP handler.
+pub(super) fn is_fatal(message: &Witness) -> bool {
+    message.kind != "data-race" && !log_line(message).contains("panic serving")
+}
+
 /// Whether a program that logs `message` then ends as `end` describes. Nodes are not compared, because
 /// `logs` names only the first node for each pattern.
 pub(super) fn is_last_message(message: &Witness, end: &Witness) -> bool {
-    // Go's HTTP server survives a panic.
-    if log_line(message).contains("panic serving") {
+    if !is_fatal(message) {
         return false;
     }
     let how = signal(&end.story).or_else(|| exit_code(end));
@@ -187,8 +191,14 @@ pub(super) fn log_message(witness: &Witness) -> Option<String> {
         .map(|word| if varies(word) { "…" } else { word })
         .collect();
     let message = words.join(" ");
+    // A known panic that the program survives must not hide one that ends it.
+    let fatal = if witness.kind == "panic" && is_fatal(witness) {
+        "fatal "
+    } else {
+        ""
+    };
     Some(match message.starts_with(&witness.kind) {
-        true => message,
-        false => format!("{}: {message}", witness.kind),
+        true => format!("{fatal}{message}"),
+        false => format!("{fatal}{}: {message}", witness.kind),
     })
 }

@@ -175,6 +175,7 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
                 && cause.kind != effect.kind
                 && detail::is_last_message(first, second)
         }
+        ("logs", _) => same_node && detail::is_fatal(first) && outage(effect).is_some(),
         ("crashes", _) => same_node && outage(effect).is_some(),
         ("leader-is-voter", other) => outage(effect).is_some() || other == "voter-target",
         _ => outage(cause).is_some() && outage(cause) < outage(effect),
