@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_report::runs::index::{IndexedRun, MARKER, ResultsIndex};
+use harness_report::runs::index::{IndexedCampaign, IndexedRun, MARKER, ResultsIndex};
 use harness_run::{
     files::{self, FileOwner},
     load::LoadedRun,
@@ -44,6 +44,7 @@ struct RunCache {
     program: FileStamp,
     /// By folder.
     runs: BTreeMap<String, ([FileStamp; 4], IndexedRun)>,
+    campaigns: BTreeMap<String, (FileStamp, IndexedCampaign)>,
 }
 
 pub struct Catalog {
@@ -95,10 +96,42 @@ impl Catalog {
         Ok(runs)
     }
 
+    /// The campaigns that have a readable summary, newest first.
+    fn campaigns(&mut self) -> Vec<IndexedCampaign> {
+        let mut cached = std::mem::take(&mut self.cache.campaigns);
+        let entries = fs::read_dir(self.results.join("campaigns"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        // This skips the link `latest`.
+        let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        self.cache.campaigns.extend(folders.filter_map(|entry| {
+            let folder = format!("campaigns/{}", entry.file_name().to_str()?);
+            let file = entry.path().join("campaign.json");
+            let now = stamp(&file);
+            let campaign = match cached.remove(&folder) {
+                Some((known, campaign)) if known == now => campaign,
+                _ => IndexedCampaign::new(
+                    &serde_json::from_slice(&fs::read(file).ok()?).ok()?,
+                    &folder,
+                ),
+            };
+            Some((folder, (now, campaign)))
+        }));
+        let mut all: Vec<_> = self
+            .cache
+            .campaigns
+            .values()
+            .map(|(_, one)| one.clone())
+            .collect();
+        all.sort_by_key(|campaign| std::cmp::Reverse(campaign.started_s));
+        all
+    }
+
     pub fn index(&mut self) -> Result<ResultsIndex, Failure> {
         Ok(ResultsIndex {
             runs: self.runs()?,
-            campaigns: Vec::new(),
+            campaigns: self.campaigns(),
         })
     }
 }

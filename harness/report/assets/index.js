@@ -102,7 +102,7 @@ function draw() {
     cell("", link(relative(one.page), one.name)),
     cell("nowrap", time(one.started_s)),
     cell("", one.systems.join(", ")),
-    cell("long", one.summary),
+    cell("long", one.headline, small(one.totals)),
   ]);
   fill("signatures", signatures, (group) => [
     cell("", signatureLink(group.id)),

@@ -3,6 +3,8 @@
 //! The rows are embedded as JSON, and the script draws only the first page of those that match. So the time
 //! to open it hardly depends on the number of runs.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use harness_core::{
     fault::FaultRecord,
@@ -12,7 +14,9 @@ use harness_core::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    RenderError, number,
+    RenderError,
+    campaign::CampaignSummary,
+    number,
     signature::{Signature, signatures},
     text,
 };
@@ -85,19 +89,44 @@ impl IndexedRun {
     }
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct IndexedCampaign {
     pub name: String,
     /// Relative to the results folder.
     pub page: String,
     /// Seconds since 1970.
-    pub started_s: Option<u64>,
+    pub started_s: u64,
     pub verdict: Verdict,
-    /// One line with its counts.
-    pub summary: String,
-    pub systems: Vec<String>,
+    pub headline: String,
+    pub totals: String,
+    pub systems: BTreeSet<String>,
     /// Ids.
     pub signatures: Vec<String>,
+}
+
+impl IndexedCampaign {
+    #[must_use]
+    pub fn new(summary: &CampaignSummary, folder: &str) -> Self {
+        let shortfall = summary.shortfall().map(|why| format!(" · {why}"));
+        Self {
+            name: summary.title(),
+            page: format!("{folder}/report.html"),
+            started_s: summary.started_wall_ns / number::NS_PER_S,
+            verdict: summary.verdict,
+            headline: summary.headline(),
+            totals: summary.totals() + &shortfall.unwrap_or_default(),
+            systems: summary
+                .configurations
+                .iter()
+                .map(|one| one.system.clone())
+                .collect(),
+            signatures: summary
+                .signatures
+                .iter()
+                .map(|one| one.id.clone())
+                .collect(),
+        }
+    }
 }
 
 /// Both lists are ordered newest first.
