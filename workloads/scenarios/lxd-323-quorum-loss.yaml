@@ -24,7 +24,7 @@ constants:
   patience: 15s
   # Starts an operation that the shutdown waits for: an image import from a silent server on the same node.
   busy: >-
-    touch /tmp/busy; perl -MIO::Socket::INET -e 'my $s = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8099", Listen => 1,
+    touch /tmp/busy; setsid perl -MIO::Socket::INET -e 'my $s = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8099", Listen => 1,
     ReuseAddr => 1) or die; exit if fork; alarm 120; sleep 1 while -e "/tmp/busy"' </dev/null >/dev/null 2>&1 &&
     LXD_DIR=/srv/harness/lxd/data lxc query -X POST /1.0/images -d '{"source": {"type": "url", "url": "http://127.0.0.1:8099"}}' >/dev/null
 suites:
