@@ -1,6 +1,6 @@
 # One hour over dqlite and LXD, at low rates, with lanes that are known to fail among the others.
 budget: { time: 1h }
-seeds: 4
+seeds: 5
 known: ../../../workloads/campaigns/known.yaml
 options:
   suite: [bookworm, trixie]

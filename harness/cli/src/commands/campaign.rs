@@ -51,6 +51,11 @@ pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
 }
 
 fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
+    if path == Path::new("report") && !path.is_file() {
+        return Err(Failure::usage(
+            "write the options after the subcommand: harness campaign report --results DIR",
+        ));
+    }
     let file = CampaignFile::read(path).map_err(plan::usage)?;
     // A mistake in the lab's file must not be blamed on a combination of the matrix.
     Labs::of(false, args.lab.as_deref())?;

@@ -26,7 +26,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     commands::results::PAGE,
-    failure::{Failure, write_remedy},
+    failure::{Failure, is_unwritable, write_remedy},
     signatures::{self, KnownSignatures, Signature},
 };
 
@@ -173,7 +173,16 @@ impl StoredCampaign {
         );
         let folder = results.join(CAMPAIGNS).join(&plan.id);
         let owner = FileOwner::from_sudo();
-        files::make_folder(&folder, owner).map_err(unwritable(&folder))?;
+        files::make_folder(&folder, owner).map_err(|error| {
+            let message = format!(
+                "cannot create {}: {error}; choose another folder with --results DIR",
+                folder.display()
+            );
+            match is_unwritable(&error) {
+                true => Failure::harness(message),
+                false => Failure::usage(message),
+            }
+        })?;
         let campaign = Self {
             _lock: lock(&folder)?,
             folder: super::absolute(&folder),
