@@ -116,7 +116,10 @@ impl Checker for Logs {
                 .filter(|at| PATTERNS[**at].severity == Severity::Error)
                 .map(|at| PATTERNS[*at].kind)
                 .collect();
-            (Verdict::Invalid, format!("{} in {of}", kinds.join(", ")))
+            (
+                Verdict::Invalid,
+                format!("{} (searched {of})", kinds.join(", ")),
+            )
         } else if let Some(limit) = limit {
             (Verdict::Unknown, format!("{limit} after {of}"))
         } else if !unread.is_empty() {
