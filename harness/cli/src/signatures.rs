@@ -9,15 +9,11 @@ use harness_report::{
     signature::{ID_DIGITS, signatures},
     text::shell_word,
 };
-use harness_run::{load::LoadedRun, store::RunFolder};
+use harness_run::load::LoadedRun;
 use harness_workloads::options::{Values, unquoted};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    commands::relocated,
-    failure::{Failure, chain},
-    options::RunConfig,
-};
+use crate::{failure::Failure, options::RunConfig};
 
 /// Options whose default depends on the lab that happens to be up, or on chance.
 const ALWAYS_GIVEN: [&str; 3] = ["nodes", "suite", "seed"];
@@ -28,18 +24,6 @@ pub fn of_run(run: &LoadedRun) -> Vec<Signature> {
     verdict.map_or_else(Vec::new, |verdict| {
         signatures(&run.meta, verdict, &run.faults)
     })
-}
-
-/// Reads only the small files of the run in `folder`.
-pub fn of_folder(folder: &Path) -> Result<Vec<Signature>, Failure> {
-    LoadedRun::load_without_history(RunFolder::at(folder))
-        .map(|run| of_run(&run))
-        .map_err(|error| Failure::usage(chain(&error)))
-}
-
-/// The `repeat` line of the run in `folder` without options at their defaults, quoted for a shell.
-pub fn shortest_command(meta: &Meta, folder: &Path) -> String {
-    command_line(&without_defaults(meta, &relocated(meta, folder)))
 }
 
 pub fn command_line(arguments: &[String]) -> String {

@@ -217,6 +217,28 @@ fn the_index_follows_run_check_and_prune() {
 }
 
 #[test]
+fn the_index_links_to_campaigns_also_after_their_runs_are_pruned() {
+    let folder = Folder::new();
+    write(
+        &folder.at("c.yaml"),
+        "options: {system: sim, time-limit: 1}\nseeds: 1\nmatrix: [{workload: set}]\n",
+    );
+    folder.command("campaign c.yaml", 0);
+    let before = folder.index();
+    let pages = column(&before["campaigns"], "page");
+    assert!(
+        pages.len() == 1 && folder.at(&pages[0]).is_file(),
+        "{pages:?}"
+    );
+    assert_eq!(before["campaigns"][0]["verdict"], "valid");
+    folder.command("prune --keep 0", 0);
+    assert_eq!(
+        folder.index(),
+        json!({"runs": [], "campaigns": before["campaigns"]})
+    );
+}
+
+#[test]
 fn prune_keeps_what_any_rule_keeps() {
     let folder = Folder::with_runs();
     let again = folder.at(GHOST).with_file_name("20261219T000000Z-aaaa");

@@ -30,7 +30,6 @@ mod sweep;
 mod trace_op;
 
 use harness_core::exit::Exit;
-pub use run::relocated;
 
 use crate::{
     args::{Cli, Command},
