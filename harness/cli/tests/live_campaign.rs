@@ -72,12 +72,12 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
 
     kill_at_run("--resume=latest", 3);
     let output = campaign("--resume=latest").output().unwrap();
-    expect_code(&output, 0);
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
     assert!(stderr(&output).contains("removed the lab that a killed command left"));
     assert_eq!(bridges(), before);
 
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(summary["counts"]["valid"], 2);
+    assert_eq!(summary["state"], "complete");
     let (mut addresses, mut commands) = (BTreeSet::new(), BTreeSet::new());
     for run in summary["runs"].as_array().unwrap() {
         let stored = folder
@@ -86,6 +86,12 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
             .join(run["folder"].as_str().unwrap());
         let meta: Value =
             serde_json::from_slice(&fs::read(stored.join("meta.json")).unwrap()).unwrap();
+        // sudo can disable core dumps, which makes `crashes` unknown.
+        let reason = run["reason"].as_str().unwrap_or_default();
+        let only_cores = meta["nodes"][0]["cores_visible"] == false
+            && reason.starts_with("crashes: ")
+            && !reason.contains("also unknown");
+        assert!(run["verdict"] == "valid" || only_cores, "{run}");
         addresses.insert(meta["nodes"][0]["address"].to_string());
         commands.insert(
             meta["repeat"]

@@ -77,6 +77,18 @@ pub fn relocated(spec: &LabSpec) -> Result<LabSpec, Failure> {
     Ok(spec)
 }
 
+/// Lets the slots of a state folder bring LXD labs up one after the other; at once, each would upload the image.
+pub async fn turn_to_come_up(spec: &LabSpec, state: &StateFolder) -> Option<File> {
+    current().filter(|_| matches!(spec, LabSpec::Lxd(_)))?;
+    let pool = File::open(state.root().parent()?).ok()?;
+    while flock(&pool, FlockOperation::NonBlockingLockExclusive)
+        == Err(rustix::io::Errno::WOULDBLOCK)
+    {
+        tokio::time::sleep(POLL).await;
+    }
+    Some(pool)
+}
+
 fn name_prefix(number: u32) -> String {
     format!("hp{number}x")
 }

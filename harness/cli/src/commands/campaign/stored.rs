@@ -366,10 +366,20 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
     let undecided = file
         .results
         .iter()
-        .find(|result| result.verdict == Verdict::Unknown);
+        .filter(|result| result.verdict == Verdict::Unknown);
+    let names: Vec<_> = undecided
+        .clone()
+        .map(|result| result.checker.as_str())
+        .collect();
     run.verdict = Some(file.verdict);
-    run.reason = (file.verdict == Verdict::Unknown).then(|| match undecided {
-        Some(result) => format!("{}: {}", result.checker, result.summary),
+    run.reason = (file.verdict == Verdict::Unknown).then(|| match undecided.clone().next() {
+        Some(only) if names.len() == 1 => format!("{}: {}", only.checker, only.summary),
+        Some(first) => format!(
+            "{}: {}; also unknown: {}",
+            first.checker,
+            first.summary,
+            names[1..].join(", ")
+        ),
         None => "no checker applied".to_owned(),
     });
     run.signatures = signatures::of_run(stored);

@@ -75,8 +75,12 @@ pub fn with_lab(
             recreate: slots::current().is_some(),
             ..up_options(request.inventory)
         };
+        let coming_up = async {
+            let _turn = slots::turn_to_come_up(&spec, &state).await;
+            bring_up(&state, &lock, &spec, &options).await
+        };
         let up = tokio::select! {
-            up = bring_up(&state, &lock, &spec, &options) => up?,
+            up = coming_up => up?,
             () = cancel.reached(CancelLevel::Stop) => return Ok(Exit::Interrupted),
         };
         if request.afterwards == Afterwards::Keep {
