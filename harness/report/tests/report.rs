@@ -171,7 +171,7 @@ fn the_terminal_keeps_its_width_and_its_words_without_colour() {
     let model = model(&synthetic::rich());
     for width in [40, 60, 80, 100] {
         for line in plain(&model, width).lines() {
-            let copied = ["  report", "  repeat", "  check", "  heal"];
+            let copied = ["  report", "  repeat", "  replay", "  check", "  heal"];
             let counted = line.starts_with("  ✓") || line.starts_with("  operations");
             if !copied.iter().any(|verb| line.starts_with(verb)) && (width >= 80 || !counted) {
                 assert!(line.chars().count() <= width, "{width}: {line}");
@@ -395,7 +395,7 @@ fn sections_stand_in_the_order_of_the_design() {
     let positions: Vec<usize> = order.iter().map(|id| page.find(id).expect(id)).collect();
     assert!(positions.is_sorted(), "{positions:?}");
     assert!(page.contains("<title>SIMULATION · ✗ invalid"));
-    assert!(page.contains("prefers-reduced-motion") && page.contains("@media print"));
+    assert!(!page.contains("scroll-behavior:smooth") && page.contains("@media print"));
 }
 
 #[test]
