@@ -19,7 +19,8 @@ suites:
     constants: {dqlite: github.com/canonical/go-dqlite/v3}
 
 steps:
-  - {fault: kill:leader@fn=$dqlite/client.(*Client).Remove, duration: 2s, as: crash}
+  - {pick: leader, as: old}
+  - {fault: kill:$old@fn=$dqlite/client.(*Client).Remove, duration: 2s, as: crash}
   - {join: n4, fail-by: pre-join-hook, expect: error}
   - await: crash
 skip: [probes]

@@ -24,4 +24,4 @@ reproduced:
 false-alarm:
   summary: The machine is too slow, and the harness gives a join up.
   when:
-    - {step: joins, outcome: error, matches: no answer}
+    - {step: joins, outcome: error, matches: "no answer|did not answer"}

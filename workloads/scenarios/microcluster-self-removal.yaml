@@ -27,4 +27,4 @@ reproduced:
 false-alarm:
   summary: The machine is too slow, and the harness gives the removal up.
   when:
-    - {step: removal, outcome: error, matches: no answer}
+    - {step: removal, outcome: error, matches: "no answer|did not answer"}

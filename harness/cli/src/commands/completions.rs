@@ -130,6 +130,15 @@ fn complete(line: &str) -> Exit {
             .for_each(|it| offer(&it.name)),
         (_, Some("checker")) => CHECKERS.iter().for_each(|it| offer(it.name)),
         (_, Some("nemesis")) => nemesis_items(item).iter().for_each(|it| offer(it)),
+        (name, flag)
+            if flag == Some("scenario")
+                || (flag.is_none() && name != "scenario" && words.contains(&"scenario")) =>
+        {
+            crate::options::scenario::BUILT_IN
+                .iter()
+                .for_each(|(name, _)| offer(name));
+            return Exit::Unknown;
+        }
         ("faults", None) => faults::ALL.iter().for_each(|it| offer(it.name)),
         (
             "show" | "report" | "check" | "compare" | "export" | "issue" | "replay" | "shrink",

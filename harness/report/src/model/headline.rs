@@ -149,8 +149,11 @@ fn nemesis_line(meta: &Meta) -> String {
     if meta.nemesis.iter().all(|name| name == "none") {
         "nemesis none".to_owned()
     } else {
-        // Prefer the option as given, with targets. Older runs store only the kinds.
-        let asked = meta.config["nemesis"].as_str();
+        // Prefer the option as given, with targets. Older runs store only the kinds, and a scenario has faults
+        // that the option does not name.
+        let asked = meta.config["nemesis"]
+            .as_str()
+            .filter(|_| meta.config["scenario"].is_null());
         let asked = asked.map_or_else(|| meta.nemesis.join(","), str::to_owned);
         text::clip(&asked, 80)
     }

@@ -288,7 +288,11 @@ impl StepCluster {
             }
             StepRequest::View(text) => {
                 let condition = parse_view(&expand(text))?;
-                self.poll(within, || self.view(&condition, &asked)).await
+                match self.poll(within, || self.view(&condition, &asked)).await? {
+                    // A source that cannot be read must not fail an assertion.
+                    (Outcome::Info, why) if step.is_assertion => Err(why),
+                    result => Ok(result),
+                }
             }
             StepRequest::Shell(script) => {
                 self.unless_stopped(shell(&expand(script), &asked, within))
