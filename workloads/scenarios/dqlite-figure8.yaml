@@ -43,6 +43,6 @@ steps:
   - {send: add, via: $b, within: 3s, expect: any}
 skip: [recover, final-reads]
 reproduced:
-  - log: conflicts with committed entry|conflicting terms \d+ and \d+ for entry .* shutdown
+  - log: conflicts with committed entry|conflicting terms [0-9]+ and [0-9]+ for entry .* shutdown
 false-alarm:
   summary: Both single writes time out, so either may be missing. Only a conflict with a committed entry counts.

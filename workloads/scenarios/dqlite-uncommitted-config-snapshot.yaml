@@ -10,7 +10,7 @@ root-cause: >-
   The rollback looked for the committed configuration in the log only. At its start, a node also took its newest
   configuration for committed (raft commit baa8f52).
 fault-type: partition during a role change
-workload: writes until snapshots have replaced the start of the log, then one write
+workload: writes until snapshots have replaced the start of the log, then single writes
 versions:
   affected: raft up to 0.16.0
   fixed: raft 0.17.1
@@ -34,7 +34,9 @@ steps:
   - {pick: leader, via: n2+n3, as: new}
   - {send: add, via: $new}
   - heal: cut
-  - {view: "raft:n4:stand-by", via: n1, as: rolled-back, within: 12s, expect: any}
+  # Heartbeats alone may not reveal the conflict.
+  - {repeat: 3, steps: [{wait: 1s}, {send: add, via: $new}]}
+  - {view: "raft:n4:stand-by", via: n1, as: rolled-back, within: 8s, expect: any}
 skip: [recover, final-reads]
 reproduced:
   - log: "membershipRollback: Assertion"
@@ -55,6 +57,7 @@ variants:
       - {send: add, via: $new}
       - heal: cut+death
       - {check: leader, via: n1}
+      - {repeat: 3, steps: [{wait: 500ms}, {send: add, via: $new}]}
       - {view: "raft:n4:stand-by", via: n1, as: rolled-back, within: 8s, expect: any}
       - {view: "raft:n4:stand-by", via: $new, as: committed, within: 2s}
     reproduced:

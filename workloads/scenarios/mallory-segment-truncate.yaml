@@ -31,7 +31,7 @@ options:
   op-timeout: 1s
   recovery-timeout: 10s
   time-limit: 3m
-constants: {disk: "stall-io/file=*snapshot*", end: stop}
+constants: {disk: "stall-io/file=*snapshot*"}
 steps:
   - {pick: leader, via: n1, as: old}
   # A disk stays full only while raft closes no segment.
@@ -51,12 +51,12 @@ steps:
   - load: "off"
   - wait: 1s
   - heal: disk
-  - {fault: "$end:n2", as: restart, optional: true}
+  - {fault: "stop:n2", as: restart, optional: true}
   - heal: restart+death
   - load: "on"
   - wait: 2s
 reproduced:
-  - log: closed segment \S+ is past last snapshot
+  - log: closed segment [0-9-]+ is past last snapshot
   - log: uv_truncate\.c.*Assertion|Assertion .uv->truncate_work
   - checker: replica-divergence
 false-alarm:
@@ -65,7 +65,27 @@ false-alarm:
 variants:
   - name: killed
     summary: S2 is killed instead of stopped. It loads its open segment behind the stale entries, at wrong indexes.
-    constants: {end: kill}
+    steps:
+      - {pick: leader, via: n1, as: old}
+      - {fault: "$disk:n2", as: disk}
+      - wait: 2s
+      - {fault: "partition:n1+n2", as: cut}
+      - {send: add, via: n1, within: 500ms, expect: error}
+      - {fault: "kill:n1", as: death}
+      - {check: leader, via: n3+n4+n5}
+      - wait: 1s
+      - heal: cut
+      - {check: leader, via: n2, within: 15s, expect: any}
+      - wait: 1s
+      - load: "off"
+      - wait: 1s
+      - heal: disk
+      - {fault: "kill:n2", as: restart}
+      - heal: restart
+      - {check: leader, via: n2, within: 15s, expect: any}
+      # S2 takes this entry for one that it has. A second write to the same page would hide that.
+      - {send: add, via: n3, within: 5s}
+    skip: [recover]
   - name: slow-disk
     summary: All of S2's writes stall again and again, so the overlap is left to chance.
     options: {data-layer: false, data-size: 128MiB}
