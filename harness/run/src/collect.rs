@@ -281,6 +281,11 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
     }
     causes.faults.iter().any(|fault| {
         let requested = started_wall_ns.saturating_add(fault.asked_ns.unwrap_or(fault.intended_ns));
+        // At a crash point the kernel sends the signal, which a busy controller records seconds later.
+        let due = fault
+            .triggered
+            .as_ref()
+            .map(|fired| started_wall_ns.saturating_add(fired.due_ns.max(fault.intended_ns)));
         let healed = fault
             .healed_ns
             .map_or(u64::MAX, |healed| started_wall_ns.saturating_add(healed));
@@ -292,7 +297,7 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
             during_shutdown: wall_ns <= requested.saturating_add(STOP_SLACK_NS),
         };
         fault.nodes.iter().any(|name| name == node)
-            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= requested
+            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= due.unwrap_or(requested).min(requested)
             && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
     })
 }
@@ -436,6 +441,22 @@ mod tests {
                 "{exit:?} at {at_s} s on {node}"
             );
         }
+        let recorded_late = [FaultRecord {
+            asked_ns: Some(18 * SECOND),
+            triggered: Some(harness_core::fault::Triggered {
+                what: String::new(),
+                fired_ns: 12 * SECOND,
+                due_ns: 12 * SECOND,
+                bound_ns: None,
+            }),
+            ..faults[0].clone()
+        }];
+        assert!(explained(
+            &exit(None, Some(9)),
+            started + 12 * SECOND,
+            "n1",
+            &by(&recorded_late, &[])
+        ));
         let stops = [fault("stop", 10 * SECOND, 20 * SECOND)];
         assert!(explained(
             &exit(Some(0), None),
