@@ -12,16 +12,15 @@ use std::{
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::Outcome,
-    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE, WRITE_PROBE},
-    trigger::WatchCondition,
-    view::{LOG, Reading, Role, Source},
+    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE},
+    view::Role,
 };
 use harness_lab::{
     Exec, Node,
     capability::{ChangeError, NOT_OFFERED},
     remedy::chain,
 };
-use harness_nemesis::exec::{Members, cheap_locations, is_same_node};
+use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::{Clients, Completion, Invocation},
     membership::refusal,
@@ -48,8 +47,6 @@ use crate::{
 /// The default of `within`.
 pub(super) const WITHIN: Duration = Duration::from_secs(30);
 const POLL_PAUSE: Duration = Duration::from_millis(100);
-/// Timeout of one request of a check.
-const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Elements that steps add start here, above those of any load.
 const FIRST_ELEMENT: u64 = 1 << 40;
 
@@ -82,7 +79,7 @@ impl StepCluster {
         nodes
     }
 
-    fn index_of(&self, name: &str) -> Result<usize, String> {
+    pub(super) fn index_of(&self, name: &str) -> Result<usize, String> {
         let index = self
             .nodes
             .iter()
@@ -137,25 +134,6 @@ impl StepCluster {
             done = work => Ok(done),
             () = self.stop.reached(CancelLevel::Stop) => Err("the load ended first".to_owned()),
         }
-    }
-
-    /// The name of the leader that these nodes follow, if that node agrees.
-    async fn leader(&self, asked: &[Node]) -> StepResult {
-        let system = self
-            .system
-            .handles()
-            .leader
-            .ok_or("the system does not name its leader")?;
-        let Some(named) = system.leader(asked).await else {
-            return Ok((Outcome::Fail, "no leader is known".to_owned()));
-        };
-        Ok(match system.leader(std::slice::from_ref(&named)).await {
-            Some(own) if own.name == named.name => (Outcome::Ok, named.name.to_string()),
-            _ => (
-                Outcome::Fail,
-                format!("{} is named as the leader, and does not lead", named.name),
-            ),
-        })
     }
 
     /// The name of a node among those of `via`. Only the leader may have been picked before.
@@ -435,132 +413,13 @@ impl StepCluster {
             _ => Ok((outcome, error.message)),
         }
     }
-
-    /// Stays out of the history, where a write probe means that the faults are over.
-    async fn write(&self, asked: &[Node]) -> StepResult {
-        let probes = self.system.probes(asked);
-        let mut refusals = Vec::new();
-        for (thread, node) in asked.iter().enumerate() {
-            let invocation = Invocation {
-                f: WRITE_PROBE,
-                value: &Value::Null,
-                process: 0,
-                deadline: POLL_TIMEOUT,
-            };
-            match invoke(&*probes, thread, invocation).await {
-                Completion::Ok(_) => {
-                    return Ok((Outcome::Ok, format!("{} accepts a write", node.name)));
-                }
-                Completion::Fail(error) | Completion::Info(error) => {
-                    refusals.push(format!("{}: {}", node.name, error.message))
-                }
-            }
-        }
-        Ok((Outcome::Fail, refusals.join("; ")))
-    }
-
-    /// A node's current copies of a source. A node outside the cluster has none.
-    async fn read(
-        &self,
-        node: &Node,
-        source: Source,
-    ) -> Result<Vec<Vec<harness_core::view::Member>>, String> {
-        let lacking = || format!("the system has no source {source}");
-        let sources = self.system.handles().sources.ok_or_else(lacking)?;
-        let stores = cheap_locations(sources.stores(), source);
-        if stores.is_empty() {
-            return Err(lacking());
-        }
-        let mut copies = Vec::new();
-        for store in stores {
-            let readings = timeout(POLL_TIMEOUT, sources.read(node, &store, POLL_TIMEOUT)).await;
-            for one in readings.unwrap_or_default() {
-                match one.reading {
-                    Reading::Members(members) if one.label != Some(LOG) && !members.is_empty() => {
-                        copies.push(members)
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Ok(copies)
-    }
-
-    /// `ok` if one node shows the state, and `info` if none could be read.
-    async fn view(&self, condition: &WatchCondition, asked: &[Node]) -> StepResult {
-        let WatchCondition::View {
-            source,
-            member,
-            state,
-        } = condition
-        else {
-            return Err(format!("{condition} is not a view"));
-        };
-        let subject = &self.nodes[self.index_of(member)?];
-        let mut result = (Outcome::Info, format!("{source} could not be read"));
-        for node in asked {
-            for copy in self.read(node, *source).await? {
-                let text = |verb| {
-                    format!(
-                        "{source} of {} {verb} {member} {}",
-                        node.name,
-                        state.as_str()
-                    )
-                };
-                if state.is(copy.iter().find(|listed| is_same_node(listed, subject))) {
-                    return Ok((Outcome::Ok, text("shows")));
-                }
-                result = (Outcome::Fail, text("does not show"));
-            }
-        }
-        Ok(result)
-    }
-
-    /// Whether most voters are among the nodes that answer, in the configuration of each voter that answers.
-    async fn quorum(&self, asked: &[Node]) -> StepResult {
-        let start = self.system.handles().start;
-        let mut copies = Vec::new();
-        for node in asked {
-            if let Some(start) = &start
-                && !matches!(start.is_running(node).await, Ok(true))
-            {
-                continue;
-            }
-            copies.extend(
-                self.read(node, Source::Raft)
-                    .await?
-                    .into_iter()
-                    .map(|copy| (node, copy)),
-            );
-        }
-        let mut result = (Outcome::Fail, "no voter answers".to_owned());
-        for (node, copy) in &copies {
-            let voters: Vec<_> = copy
-                .iter()
-                .filter(|member| member.role == Some(Role::Voter))
-                .collect();
-            if !voters.iter().any(|voter| is_same_node(voter, node)) {
-                continue;
-            }
-            let alive = voters
-                .iter()
-                .filter(|voter| copies.iter().any(|(node, _)| is_same_node(voter, node)))
-                .count();
-            let text = format!(
-                "{alive} of the {} voters that {} lists answer",
-                voters.len(),
-                node.name
-            );
-            if alive * 2 <= voters.len() {
-                return Ok((Outcome::Fail, text));
-            }
-            result = (Outcome::Ok, text);
-        }
-        Ok(result)
-    }
 }
 
-async fn invoke(clients: &dyn Clients, thread: usize, invocation: Invocation<'_>) -> Completion {
+pub(super) async fn invoke(
+    clients: &dyn Clients,
+    thread: usize,
+    invocation: Invocation<'_>,
+) -> Completion {
     let deadline = Instant::now() + invocation.deadline;
     let error = |kind: &str, message| OpError {
         kind: kind.to_owned(),

@@ -4,6 +4,8 @@
 //! executes them during the load, and [`outcome`] decides from the run's folder whether the failure came.
 
 mod actions;
+mod checks;
+mod compile;
 pub(crate) mod driver;
 pub mod file;
 pub(crate) mod gate;

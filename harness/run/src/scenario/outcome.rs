@@ -407,6 +407,12 @@ impl StoredTry<'_> {
                 Truth::False,
                 format!("{name} found something else: {summary}"),
             ),
+            // Under sudo, core dumps are off and that checker is never valid. Exit statuses still show a crash.
+            Verdict::Unknown
+                if name == "crashes" && kind != Some("core-dump") && self.gap().is_none() =>
+            {
+                (Truth::False, "no process crashed".to_owned())
+            }
             Verdict::Unknown => (Truth::Undecided, format!("{name} is unknown: {summary}")),
             verdict => (Truth::False, format!("{name} is {}", verdict.as_str())),
         }

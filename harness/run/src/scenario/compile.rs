@@ -1,0 +1,484 @@
+//! Validates a scenario's steps against a run's nodes, system and workload, and unrolls them into one list.
+//!
+//! Constants are inserted here. A picked node stays as `$NAME` until its step runs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    time::Duration,
+};
+
+use harness_core::membership::DATA_WRITE;
+use harness_lab::yaml::{YamlError, YamlStep};
+use harness_nemesis::{
+    plan::{Lane, TriggerSpec, phase::range_ms},
+    target::{Selector, Target},
+};
+use harness_workloads::{options::unquoted, systems::SystemDescriptor, workload::Workload};
+
+use super::{
+    FieldPath, FieldTable, Scenario, below,
+    file::{Expected, FinalPhase, WrittenStep, written},
+    pattern,
+    script::{
+        ALL, FaultAction, ITSELF, LEADER, Script, ScriptStep, StepAction, StepRequest,
+        is_name_character, parse_fault, parse_view, substitute,
+    },
+    unknown,
+};
+
+/// The most steps after `repeat` is unrolled.
+const MAX_STEPS: usize = 10_000;
+
+const REQUEST: &[&str] = &[
+    "via",
+    "within",
+    "as",
+    "background",
+    "expect",
+    "assert",
+    "matches",
+];
+const KINDS: &FieldTable = &[
+    ("phase", &[]),
+    ("wait", &[]),
+    ("load", &[]),
+    ("pick", &["as", "via", "within"]),
+    (
+        "join",
+        &[
+            "via",
+            "fail-by",
+            "within",
+            "as",
+            "background",
+            "expect",
+            "assert",
+            "matches",
+        ],
+    ),
+    (
+        "remove",
+        &[
+            "via",
+            "force",
+            "direct",
+            "within",
+            "as",
+            "background",
+            "expect",
+            "assert",
+            "matches",
+        ],
+    ),
+    (
+        "assign",
+        &[
+            "via",
+            "role",
+            "within",
+            "as",
+            "background",
+            "expect",
+            "assert",
+            "matches",
+        ],
+    ),
+    ("send", REQUEST),
+    ("transfer", REQUEST),
+    ("fault", &["as", "duration", "background", "optional"]),
+    ("heal", &[]),
+    ("await", &["within", "expect"]),
+    ("check", REQUEST),
+    ("view", REQUEST),
+    ("shell", REQUEST),
+    ("repeat", &["steps"]),
+];
+
+/// The run that the steps are for.
+pub struct ScriptTarget<'a> {
+    pub suite: &'a str,
+    pub nodes: &'a [String],
+    pub system: &'a SystemDescriptor,
+    pub workload: &'a dyn Workload,
+    /// Refuses a fault that does not fit the run.
+    pub check_fault: &'a dyn Fn(&Lane) -> Result<(), String>,
+}
+
+pub fn compile(scenario: &Scenario, target: &ScriptTarget<'_>) -> Result<Script, YamlError> {
+    let mut compiler = StepCompiler {
+        scenario,
+        target,
+        constants: scenario.constants(target.suite),
+        path: Vec::new(),
+        picked: BTreeSet::new(),
+        faults: BTreeSet::from([ALL.to_owned()]),
+        awaitable: BTreeSet::new(),
+    };
+    let (steps, path) = scenario.steps();
+    Ok(Script {
+        steps: compiler.list(steps, &path)?,
+        skip: scenario.skip().clone(),
+    })
+}
+
+struct StepCompiler<'a> {
+    scenario: &'a Scenario,
+    target: &'a ScriptTarget<'a>,
+    constants: BTreeMap<&'a str, &'a str>,
+    /// Of the current step.
+    path: FieldPath,
+    /// Names that earlier steps gave; those of nodes start with `$`.
+    picked: BTreeSet<String>,
+    faults: BTreeSet<String>,
+    awaitable: BTreeSet<String>,
+}
+
+impl StepCompiler<'_> {
+    fn error(&self, field: &'static str, reason: impl fmt::Display) -> YamlError {
+        self.scenario
+            .document
+            .error(&below(&self.path, field), reason)
+    }
+
+    fn expand(&self, text: &str) -> String {
+        substitute(text, |name| {
+            self.constants.get(name).map(ToString::to_string)
+        })
+    }
+
+    fn list(
+        &mut self,
+        written: &[WrittenStep],
+        path: &[YamlStep<'static>],
+    ) -> Result<Vec<ScriptStep>, YamlError> {
+        let mut steps = Vec::new();
+        for (index, step) in written.iter().enumerate() {
+            let path = below(path, index);
+            let kind = self.scenario.kind_of(step, KINDS, &path)?;
+            let body = self.list(&step.steps, &below(&path, "steps"))?;
+            self.path = path;
+            let Some(rounds) = step.repeat else {
+                steps.push(self.step(step, kind)?);
+                continue;
+            };
+            let count = rounds.saturating_mul(body.len());
+            if count == 0 || count.saturating_add(steps.len()) > MAX_STEPS {
+                let reason = format!(
+                    "this makes {count} steps; list them under steps, 1 to {MAX_STEPS} in all rounds together"
+                );
+                return Err(self.error("repeat", reason));
+            }
+            steps.extend(body.iter().cycle().take(count).cloned());
+        }
+        Ok(steps)
+    }
+
+    fn step(&mut self, step: &WrittenStep, kind: &'static str) -> Result<ScriptStep, YamlError> {
+        let mut fields = written(step);
+        let value = self.expand(&unquoted(&fields.remove(kind).unwrap_or_default()));
+        let mut text = format!("{kind} {}", value.trim());
+        for (name, value) in fields {
+            text += &match value.is_boolean() {
+                true => format!(", {name}"),
+                false => format!(", {name} {}", self.expand(&unquoted(&value))),
+            };
+        }
+        if step.expect.is_some() && step.assert.is_some() {
+            return Err(self.error("assert", "does not go with expect; keep one of them"));
+        }
+        let matches = step
+            .matches
+            .as_ref()
+            .map(|text| pattern(&self.expand(text)));
+        let place = self.scenario.document.error(&self.path, "");
+        let compiled = ScriptStep {
+            line: place.position.map_or(0, |position| position.line),
+            field: place.field,
+            text,
+            action: self.action(step, kind, value)?,
+            name: step.r#as.clone(),
+            via: self.via(step, kind)?,
+            within: self
+                .range("within", step.within.as_deref())?
+                .map(|(_, ms)| Duration::from_millis(ms)),
+            background: step.background,
+            expected: step.assert.or(step.expect).unwrap_or(Expected::Ok),
+            matches: matches
+                .transpose()
+                .map_err(|reason| self.error("matches", reason))?,
+            is_assertion: step.assert.is_some(),
+        };
+        self.declare(step)?;
+        Ok(compiled)
+    }
+
+    /// Makes the step's name known to later steps.
+    fn declare(&mut self, step: &WrittenStep) -> Result<(), YamlError> {
+        let Some(name) = &step.r#as else {
+            return match step.pick {
+                Some(_) => Err(self.error("pick", "needs a name for the node; add as: NAME")),
+                None => Ok(()),
+            };
+        };
+        if name.is_empty() || !name.chars().all(is_name_character) {
+            return Err(self.error("as", "write a name of letters, digits, - and _"));
+        }
+        if name == ALL || (step.pick.is_some() && self.constants.contains_key(name.as_str())) {
+            return Err(self.error(
+                "as",
+                format!("{name:?} has a meaning already; choose another name"),
+            ));
+        }
+        if step.pick.is_some() {
+            self.picked.insert(format!("${name}"));
+        }
+        if step.fault.is_some() {
+            self.faults.insert(name.clone());
+        }
+        if step.fault.is_some() || step.background {
+            self.awaitable.insert(name.clone());
+        }
+        Ok(())
+    }
+
+    fn range(
+        &self,
+        field: &'static str,
+        text: Option<&str>,
+    ) -> Result<Option<(u64, u64)>, YamlError> {
+        let range = text.map(|text| range_ms(&self.expand(text))).transpose();
+        range.map_err(|reason| self.error(field, reason))
+    }
+
+    fn node_names(&self) -> Vec<&str> {
+        self.target
+            .nodes
+            .iter()
+            .chain(&self.picked)
+            .map(String::as_str)
+            .collect()
+    }
+
+    /// Validates `n1+$old`. `words` are accepted besides nodes.
+    fn nodes(
+        &self,
+        field: &'static str,
+        text: &str,
+        words: &[&str],
+        several: bool,
+    ) -> Result<String, YamlError> {
+        let known = [&self.node_names(), words].concat();
+        let names = self.names(field, "node", text, &known)?;
+        if names.len() > 1 && !several {
+            return Err(self.error(field, "takes one node here; write a step for each"));
+        }
+        Ok(names.join("+"))
+    }
+
+    fn names(
+        &self,
+        field: &'static str,
+        what: &str,
+        text: &str,
+        known: &[&str],
+    ) -> Result<Vec<String>, YamlError> {
+        let mut names = Vec::new();
+        for name in text.split('+').map(str::trim) {
+            if !known.contains(&name) {
+                return Err(self.error(field, unknown(what, name, known.iter().copied())));
+            }
+            if names.iter().any(|earlier| earlier == name) {
+                return Err(self.error(field, format!("has {name} twice; leave one out")));
+            }
+            names.push(name.to_owned());
+        }
+        Ok(names)
+    }
+
+    fn via(&self, step: &WrittenStep, kind: &'static str) -> Result<Option<String>, YamlError> {
+        let Some(via) = &step.via else {
+            return match kind {
+                "shell" | "send" => Err(self.error(kind, "needs a node; add via: NODE")),
+                _ => Ok(None),
+            };
+        };
+        let via = self.expand(via);
+        match kind {
+            "remove" => self.nodes("via", &via, &[LEADER, ITSELF], false),
+            _ => self.nodes(
+                "via",
+                &via,
+                &[LEADER],
+                !matches!(kind, "join" | "send" | "assign"),
+            ),
+        }
+        .map(Some)
+    }
+
+    fn action(
+        &self,
+        step: &WrittenStep,
+        kind: &'static str,
+        value: String,
+    ) -> Result<StepAction, YamlError> {
+        let earlier = |what, known: &BTreeSet<String>| {
+            let known: Vec<&str> = known.iter().map(String::as_str).collect();
+            self.names(kind, what, &value, &known)
+        };
+        if self.target.system.simulated && matches!(kind, "fault" | "shell" | "transfer") {
+            return Err(self.error(
+                kind,
+                "needs real nodes, and the simulated system has none; choose another system",
+            ));
+        }
+        if let Some(pick) = step.pick {
+            return Ok(StepAction::Pick(pick));
+        }
+        Ok(match kind {
+            "phase" => StepAction::Phase,
+            "wait" => StepAction::Wait {
+                range_ms: self.range(kind, Some(&value))?.unwrap_or_default(),
+            },
+            "load" if value == "on" || value == "off" => StepAction::Load { on: value == "on" },
+            "load" => return Err(self.error(kind, "write on or off")),
+            "heal" => StepAction::Heal(earlier("earlier fault", &self.faults)?),
+            "await" => StepAction::Await(earlier(
+                "earlier fault or background step",
+                &self.awaitable,
+            )?),
+            "fault" => StepAction::Fault(FaultAction {
+                example: self
+                    .example(&value)
+                    .map(Box::new)
+                    .map_err(|reason| self.error(kind, reason))?,
+                text: value,
+                duration_ms: self.range("duration", step.duration.as_deref())?,
+                optional: step.optional,
+            }),
+            _ => StepAction::Request(self.request(step, kind, value)?),
+        })
+    }
+
+    fn request(
+        &self,
+        step: &WrittenStep,
+        kind: &'static str,
+        value: String,
+    ) -> Result<StepRequest, YamlError> {
+        if let Some(check) = step.check {
+            return Ok(StepRequest::Check(check));
+        }
+        Ok(match kind {
+            "join" => {
+                let how = step
+                    .fail_by
+                    .as_ref()
+                    .map(|how| self.target.system.join_failure(Some(&self.expand(how))));
+                StepRequest::Join {
+                    members: self.changed_members(kind, &value, &[])?,
+                    fail_by: how
+                        .transpose()
+                        .map_err(|error| self.error("fail-by", error.message))?,
+                }
+            }
+            "remove" => StepRequest::Remove {
+                members: self.changed_members(kind, &value, &[LEADER])?,
+                force: step.force,
+                direct: step.direct,
+            },
+            "assign" => StepRequest::Assign {
+                member: self.nodes(kind, &value, &[LEADER], false)?,
+                role: step.role.ok_or_else(|| {
+                    self.error(kind, "needs a role; add role: voter, stand-by or spare")
+                })?,
+            },
+            "send"
+                if !self
+                    .target
+                    .workload
+                    .descriptor()
+                    .operations
+                    .contains(&DATA_WRITE) =>
+            {
+                return Err(self.error(
+                    kind,
+                    "needs the workload set or membership; choose one under options",
+                ));
+            }
+            "send" if value == DATA_WRITE || value == "read" => StepRequest::Send { f: value },
+            "send" => return Err(self.error(kind, "write add or read")),
+            "transfer" => StepRequest::Transfer {
+                to: self.nodes(kind, &value, &[], false)?,
+            },
+            "view" => {
+                let node = value.split(':').nth(1);
+                node.map(|node| self.nodes(kind, node, &[], false))
+                    .transpose()?;
+                parse_view(&self.with_any_node(&value))
+                    .map_err(|reason| self.error(kind, reason))?;
+                StepRequest::View(value)
+            }
+            _ => StepRequest::Shell(value),
+        })
+    }
+
+    fn changed_members(
+        &self,
+        kind: &'static str,
+        text: &str,
+        words: &[&str],
+    ) -> Result<String, YamlError> {
+        if self.target.workload.membership().is_none() {
+            return Err(self.error(
+                kind,
+                "needs the workload membership; choose it under options",
+            ));
+        }
+        let members = self.nodes(kind, text, words, true)?;
+        if let Some(canary) = self.target.nodes.last()
+            && members.split('+').any(|name| name == canary)
+            && !self.scenario.skip().contains(&FinalPhase::Probes)
+        {
+            let reason = format!(
+                "{canary} is the canary of the final probes; add a node under options, or write skip: [probes]"
+            );
+            return Err(self.error(kind, reason));
+        }
+        Ok(members)
+    }
+
+    fn with_any_node(&self, text: &str) -> String {
+        let is_picked = |name: &str| self.picked.contains(&format!("${name}"));
+        substitute(text, |name| {
+            self.target
+                .nodes
+                .first()
+                .filter(|_| is_picked(name))
+                .cloned()
+        })
+    }
+
+    fn example(&self, text: &str) -> Result<Lane, String> {
+        let text = match text.split_once('@') {
+            Some((fault, trigger)) => format!("{fault}@{}", self.with_any_node(trigger)),
+            None => text.to_owned(),
+        };
+        let mut lane = parse_fault(&text, &self.node_names())?;
+        if let Some(TriggerSpec::Entry(entry)) = &lane.trigger
+            && let Some(rest) = entry.name.strip_prefix('$')
+        {
+            let name = rest
+                .split(|c| !is_name_character(c))
+                .next()
+                .unwrap_or_default();
+            return Err(unknown("constant", name, self.constants.keys().copied()));
+        }
+        (self.target.check_fault)(&lane)?;
+        if lane.target.to_string().contains('$') {
+            // Any node may be picked, so every node must support the fault.
+            lane.target = Target::Nodes(Selector::One);
+        }
+        Ok(lane)
+    }
+}
