@@ -50,7 +50,12 @@ pub fn root_cause(message: &str, limit_chars: usize) -> String {
     {
         rest = cause;
     }
-    clip(rest, limit_chars)
+    match rest.split_once(" (") {
+        Some((cause, _remark)) if rest.chars().count() > limit_chars && rest.ends_with(')') => {
+            clip(cause, limit_chars)
+        }
+        _ => clip(rest, limit_chars),
+    }
 }
 
 /// Shortens the error in `what happened: error` to its [`root_cause`], if the text is too long for a headline.

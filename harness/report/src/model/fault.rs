@@ -10,7 +10,7 @@ use super::ReportInput;
 use crate::{number, text};
 
 /// A fault that was observed later than this after its injection is dated by the observation alone.
-const OBSERVATION_LAG_NS: u64 = number::NS_PER_S;
+const OBSERVATION_LAG_NS: u64 = 5 * number::NS_PER_S;
 /// Maximum number of faults in the table and the plots.
 pub const ROW_LIMIT: usize = 500;
 /// Pieces of evidence shown for one fault.
@@ -119,11 +119,11 @@ impl FaultRow {
     /// the fault is observed; the time of the trigger or of the request then counts.
     #[must_use]
     pub fn effect_before(&self, end_ns: u64) -> Option<u64> {
+        let observed_ns = self.observed_ns?;
         let injected_ns = match &self.waited {
             Some(TriggerView::Fired(fired)) => Some(fired.at_ns.saturating_add(fired.delay_ns)),
             _ => self.asked_ns,
         };
-        let observed_ns = self.observed_ns?;
         let prompt_ns =
             injected_ns.filter(|at_ns| observed_ns.saturating_sub(*at_ns) <= OBSERVATION_LAG_NS);
         std::iter::once(observed_ns)

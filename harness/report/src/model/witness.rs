@@ -162,8 +162,19 @@ pub(super) fn view(
     }
 }
 
+/// Reduces a story of the checker `logs` to the place and the end of the first line, without a stack trace.
+fn brief_log_story(story: &str) -> Option<String> {
+    let (quote, _) = story.rsplit_once(". It is an error because ")?;
+    let (place, lines) = quote.split_once(" says: ")?;
+    let line = text::root_cause(lines.split(" ⏎ ").next()?, text::VALUE_CHARS);
+    Some(text::full_stop(format!("{place} says: {line}")))
+}
+
 /// Replaces each long error of the witness's operations with its root cause.
 fn brief_story(history: &History, witness: &Witness) -> String {
+    if let Some(brief) = brief_log_story(&witness.story) {
+        return brief;
+    }
     let errors = witness.operations.iter().filter_map(|index| {
         let position = operation::position_of(history, *index)?;
         history.operations[position].error.as_ref()

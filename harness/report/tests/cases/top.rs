@@ -42,6 +42,18 @@ fn a_long_error_is_quoted_in_the_witness_only() {
 }
 
 #[test]
+fn a_stack_trace_stays_out_of_the_headline() {
+    let mut run = synthetic::invalid();
+    let results = run.verdict.results.iter_mut();
+    let witness = results.flat_map(|result| &mut result.witnesses).next();
+    witness.unwrap().story = "n1:lxd.log line 39 says: panic: nil map ⏎ goroutine 199 [running]:. It is an error because a panic is an unhandled failure.".to_owned();
+    assert_eq!(
+        model(&run).sentences[0].text,
+        "n1:lxd.log line 39 says: panic: nil map."
+    );
+}
+
+#[test]
 fn transfers_without_cover_fail_by_design() {
     let mut run = synthetic::valid();
     for operation in &mut run.history.operations[..3] {
