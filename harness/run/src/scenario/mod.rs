@@ -253,6 +253,8 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a s
 fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
     let built = regex::bytes::RegexBuilder::new(text)
         .multi_line(true)
+        // Logs need not be UTF-8, and the binary has no Unicode tables for `\d` or `(?i)`.
+        .unicode(false)
         .build();
     built.map_err(|error| {
         let error = error.to_string();
