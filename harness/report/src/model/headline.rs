@@ -305,7 +305,11 @@ pub(crate) fn next_steps(model: &Model) -> Vec<SuggestedCommand> {
         let same = format!("--signature {}{results}", first.id);
         steps.extend([
             step("List the runs that failed the same way", "list", &same),
-            step("Reduce it to a smaller scenario", "shrink", &folder),
+            step(
+                "Reduce it to a smaller scenario",
+                "shrink",
+                &format!("{folder}{results}"),
+            ),
             step("Write the text of a bug report", "issue", &folder),
         ]);
     }
