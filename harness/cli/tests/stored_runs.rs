@@ -131,7 +131,7 @@ fn list_filters_before_it_limits() {
         )),
         "{line}"
     );
-    assert!(stderr(&folder.command("list --since soon", 254)).contains("7d"));
+    assert!(stderr(&folder.command("list --since 7", 254)).contains("7d"));
     assert!(stderr(&folder.command("list --system lxdd", 254)).contains("lxd, "));
 }
 

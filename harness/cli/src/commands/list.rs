@@ -79,7 +79,10 @@ pub fn list(args: ListArgs) -> Result<Exit, Failure> {
 
 /// Seconds since 1970.
 fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
-    let ago = length::parse(text).map(|time| now_s.saturating_sub(time.as_secs()));
+    // A bare 7 is hardly meant as seconds.
+    let ago = length::parse(text)
+        .filter(|_| text.contains(char::is_alphabetic))
+        .map(|time| now_s.saturating_sub(time.as_secs()));
     // A date may lack the time, or its seconds.
     let date = || {
         ["", ":00", "T00:00:00"]
@@ -87,7 +90,7 @@ fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
             .find_map(|rest| wall::stamp_in(format!("{text}{rest}").as_bytes()))
     };
     ago.or_else(|| Some(date()? / NS_PER_S)).ok_or_else(|| {
-        Failure::usage(format!("since: {text:?} is neither a duration nor a date; write 12h, 7d, 2026-12-24 or 2026-12-24T18:00"))
+        Failure::usage(format!("since: {text:?} is neither a duration with its unit nor a date; write 12h, 7d, 2026-12-24 or 2026-12-24T18:00"))
     })
 }
 

@@ -15,7 +15,7 @@ use std::{
 };
 
 use harness_core::exit::Exit;
-use harness_report::{html, model::headline::Alarm};
+use harness_report::{html, model::headline::Alarm, runs::reloading};
 use harness_run::{
     check::{LimitedBudget, Limits, merge},
     load::LoadedRun,
@@ -47,7 +47,7 @@ const CONNECTIONS_MAX: usize = 128;
 /// For one request and its answer.
 const CONNECTION_TIME: Duration = Duration::from_secs(120);
 /// How often the page of a running run reloads, in seconds.
-const RELOAD_S: &str = "5";
+const RELOAD_S: u32 = 5;
 const HTML: &str = "text/html; charset=utf-8";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -270,6 +270,10 @@ fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
     let page = results::with_model(&run, &verdict, |model| {
         if running {
             let phase = run.meta.phases.last().map_or("form", |phase| &phase.name);
+            // This sentence suggests `harness check`, which refuses a running run.
+            model
+                .sentences
+                .retain(|sentence| sentence.anchor != "checkers");
             model.alarms.push(Alarm {
                 kind: "incomplete",
                 word: "RUNNING",
@@ -278,11 +282,10 @@ fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
         }
         html::render(model)
     })?;
-    let mut reply = reply(StatusCode::OK, HTML, page);
-    if running {
-        reply
-            .headers_mut()
-            .insert(header::REFRESH, HeaderValue::from_static(RELOAD_S));
-    }
-    Ok(reply)
+    let page = if running {
+        reloading(&page, RELOAD_S)
+    } else {
+        page
+    };
+    Ok(reply(StatusCode::OK, HTML, page))
 }

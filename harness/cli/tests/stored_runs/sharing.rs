@@ -185,7 +185,7 @@ fn serve_follows_a_run_and_stays_inside_the_results() {
     let _running = mark_running(&folder.at(VALID));
     assert!(server.get("index.json").contains(r#""running":true"#));
     let page = server.get(&format!("{VALID}/report.html"));
-    assert!(page.contains("refresh: 5") && page.contains("RUNNING"));
+    assert!(page.contains("location.reload(), 5") && page.contains("RUNNING"));
 
     write(&folder.at(CRASH).join("logs/n1/x.html"), "from a node");
     let log = server.get(&format!("{}/logs/n1/x.html", CRASH.replace('+', "%2B")));

@@ -12,9 +12,26 @@ const CSS: &str = concat!(
     include_str!("../../assets/runs.css")
 );
 
+/// Allows this script or style in a content security policy.
+fn source(text: &str) -> String {
+    format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
+}
+
+/// Makes a run's report reload itself. A `Refresh` header has no effect once the address has a fragment.
+#[must_use]
+pub fn reloading(report: &str, after_s: u32) -> String {
+    let script = format!("setTimeout(() => location.reload(), {after_s} * 1000)");
+    report
+        .replacen(
+            "script-src ",
+            &format!("script-src {} ", source(&script)),
+            1,
+        )
+        .replacen("</head>", &format!("<script>{script}</script></head>"), 1)
+}
+
 /// A content security policy that allows [`CSS`] and `script`, and loads nothing.
 fn policy(script: Option<&str>) -> String {
-    let source = |text: &str| format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)));
     format!(
         "default-src 'none'; script-src {}; style-src {}; base-uri 'none'; form-action 'none'",
         script.map_or_else(|| "'none'".to_owned(), source),
