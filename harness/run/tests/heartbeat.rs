@@ -283,6 +283,8 @@ impl Bench {
         let dies_when_read = dies_when_read.then(|| Arc::clone(&self.second));
         let setting = RunSetup {
             script: Default::default(),
+            skipped_operations: Vec::new(),
+            saved_cluster: None,
             system: Arc::new(OnMachines {
                 sim: Sim::new(Seed(1), None),
                 dies_when_read,
@@ -291,8 +293,6 @@ impl Bench {
             meta: Meta {
                 workload: workload.name().to_owned(),
                 workload_options: options,
-                skipped_operations: Vec::new(),
-                saved_cluster: None,
                 time_limit_s: LOAD.as_secs_f64(),
                 nemesis: vec!["none".to_owned()],
                 ..Meta::default()
