@@ -14,6 +14,9 @@ workload: single writes and reads; any other write would commit the entry proper
 versions:
   affected: raft up to 0.16.0
   fixed: raft 0.17.1
+  seen-here:
+    - bookworm (raft 0.15.0, dqlite 1.11.1)
+    - raft 0.15.0 with assertions
 options: {system: dqlite, workload: set, nodes: 3, rate: 10, concurrency: 3, trace: true, time-limit: 3m}
 steps:
   - wait: 1s

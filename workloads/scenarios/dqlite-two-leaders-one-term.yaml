@@ -14,6 +14,9 @@ workload: none during the election, so that n2's log is no longer than n3's
 versions:
   affected: raft up to 0.17.1
   fixed: raft 0.18.0
+  seen-here:
+    - bookworm (raft 0.15.0, dqlite 1.11.1)
+    - raft 0.15.0 with assertions
 options:
   system: dqlite@app
   workload: membership

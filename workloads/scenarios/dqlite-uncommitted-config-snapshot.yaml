@@ -14,6 +14,9 @@ workload: writes until snapshots have replaced the start of the log, then single
 versions:
   affected: raft up to 0.16.0
   fixed: raft 0.17.1
+  seen-here:
+    - bookworm (raft 0.15.0, dqlite 1.11.1)
+    - raft 0.15.0 with assertions
 options:
   system: dqlite@app
   workload: set

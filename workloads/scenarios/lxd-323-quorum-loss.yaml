@@ -16,6 +16,8 @@ workload: a few writes and reads
 versions:
   affected: raft up to 0.11.2
   fixed: raft 0.11.3
+  seen-here:
+    - raft 0.11.2 with dqlite 1.9.0 and assertions, under LXD 5.0.2 and under go-dqlite 1.10.0's demo
 options: {system: lxd, workload: set, nodes: 4, rate: 2, concurrency: 2, time-limit: 4m}
 constants:
   # The stand-by answers the leader when its promotion is complete.
@@ -83,6 +85,10 @@ variants:
       - {view: "raft:n3:voter", via: n4, as: votes, within: 100ms, expect: any}
       - {shell: rm /tmp/busy, via: n3}
       - {await: third, within: 90s}
+    reproduced:
+      - all: [{step: led, outcome: fail, matches: does not lead}, {step: votes, outcome: fail}]
+      # These two never stop in the last round, so they deny leading only if they have no vote.
+      - {step: led, outcome: fail, matches: "n[14] is named as the leader"}
   - name: demote
     summary: The cause alone, on dqlite-demo. The leader is told to make itself a spare.
     options: {system: dqlite}

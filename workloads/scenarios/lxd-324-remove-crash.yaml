@@ -9,21 +9,27 @@ symptoms: >-
 root-cause: >-
   A leader that is no longer in its own configuration leads until that change is committed. Raft asserted that the change
   is its last stored entry, but a client's write or barrier can follow it (canonical/raft pull request 231).
-fault-type: none; a membership change under load
-workload: writes and reads from 12 clients, without a pause
+fault-type: a removal under load; slow disks or links of the followers delay its commit
+workload: writes and reads from several clients
 versions:
   affected: raft up to 0.11.2
   fixed: raft 0.11.3
-options: {system: dqlite, workload: membership, nodes: 4, initial: 3, rate: 0, concurrency: 15, time-limit: 2m}
+  seen-here:
+    - raft 0.11.2 with dqlite 1.9.0 and assertions, under LXD 5.0.2 and under go-dqlite 1.10.0's demo
+options: {system: dqlite, workload: membership, nodes: 4, initial: 3, rate: 50, concurrency: 15, data-layer: true, time-limit: 2m}
 constants: {through: n1}
 steps:
   - {pick: leader, via: n1, as: old}
-  # With slow followers, the leader stores further entries before its removal is committed.
-  - {fault: "slow/delay=200ms:n2+n3", as: delay}
-  - {remove: $old, via: $through, direct: true, within: 5s, expect: any}
+  - wait: 1s
+  # A write that is still open at the removal would keep all others out until the removal is committed.
   - load: "off"
+  - {fault: "stall-io/file=open-*:n2+n3", as: delay}
+  - {remove: n1, via: $through, direct: true, within: 10s, expect: any, background: true}
+  - {view: "raft:n1:absent", via: n1, within: 5s, expect: any}
+  - load: "on"
+  - wait: 1s
   - heal: delay
-  - {view: "raft:$old:absent", via: n2, within: 10s}
+  - {view: "raft:n1:absent", via: n2, within: 10s}
 skip: [recover, settle, probes, final-reads]
 reproduced:
   - log: Assertion .entry->type == RAFT_CHANGE
@@ -41,14 +47,18 @@ variants:
     options: {initial: 2}
     steps:
       - {assign: n2, role: voter, via: n1}
-      - {fault: "slow/delay=200ms:n2", as: delay}
-      - {remove: n1, via: n2, direct: true, within: 5s, expect: any}
+      - wait: 1s
       - load: "off"
+      - {fault: "stall-io/file=open-*:n2", as: delay}
+      - {remove: n1, via: $through, direct: true, within: 10s, expect: any, background: true}
+      - {view: "raft:n1:absent", via: n1, within: 5s, expect: any}
+      - load: "on"
+      - wait: 1s
       - heal: delay
       - {view: "raft:n1:absent", via: n2, within: 10s}
   - name: lxd
     summary: LXD removes its leader, asked through the leader.
-    options: {system: lxd, rate: 30, concurrency: 8}
+    options: {system: lxd, rate: 30, concurrency: 8, data-layer: false}
     steps: &lxd
       - {pick: leader, via: n1, as: old}
       - {fault: "slow/delay=50ms:n2+n3", as: delay}
@@ -58,11 +68,11 @@ variants:
       - heal: delay
   - name: lxd-other-member
     summary: LXD removes its leader, asked through a follower.
-    options: {system: lxd, rate: 30, concurrency: 8}
+    options: {system: lxd, rate: 30, concurrency: 8, data-layer: false}
     constants: {through: n2}
     steps: *lxd
   - name: lxd-two
     summary: LXD removes the leader of two members, asked through the other.
-    options: {system: lxd, rate: 30, concurrency: 8, initial: 2}
+    options: {system: lxd, rate: 30, concurrency: 8, data-layer: false, initial: 2}
     constants: {through: n2}
     steps: *lxd

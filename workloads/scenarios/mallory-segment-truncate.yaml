@@ -16,6 +16,9 @@ workload: continuous writes
 versions:
   affected: raft 0.15.0 to 0.17.1, possibly earlier
   fixed: raft 0.18.0
+  seen-here:
+    - bookworm (raft 0.15.0, dqlite 1.11.1)
+    - raft 0.15.0 with assertions
 options:
   system: dqlite@app
   workload: set
