@@ -68,7 +68,7 @@ variants:
       - {shell: rm /tmp/busy, via: n2}
       - {await: follower, within: 90s}
   - name: long-order
-    summary: The published longer order. Stop 1; stop 2; start both; stop 2 and 3 at once; start 2.
+    summary: The published longer order. Stop 1; stop 2; start both; stop 2 and 3 at once; start 2. Not seen to reproduce.
     steps:
       - {view: "raft:n4:stand-by", via: n1}
       - {fault: "stop:n1", as: first}

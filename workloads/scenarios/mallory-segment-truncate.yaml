@@ -15,10 +15,12 @@ fault-type: partition, kill, slow or full disk
 workload: continuous writes
 versions:
   affected: raft 0.15.0 to 0.17.1, possibly earlier
-  fixed: raft 0.18.0
+  fixed: raft 0.18.0 according to upstream, yet the restart still fails at times on dqlite 1.18
   seen-here:
     - bookworm (raft 0.15.0, dqlite 1.11.1)
     - raft 0.15.0 with assertions
+    - trixie (dqlite 1.18.1)
+    - forky (dqlite 1.18.7)
 options:
   system: dqlite@app
   workload: set
@@ -90,15 +92,15 @@ variants:
       - {send: add, via: n3, within: 5s}
     skip: [recover]
   - name: slow-disk
-    summary: All of S2's writes stall again and again, so the overlap is left to chance.
+    summary: All of S2's writes stall again and again, so the overlap is left to chance. Not seen to reproduce.
     options: {data-layer: false, data-size: 128MiB}
     constants: {disk: slow-io}
   - name: full-disk
-    summary: S2's disk is full.
+    summary: S2's disk is full. Not seen to reproduce.
     options: {data-layer: false, data-size: 128MiB}
     constants: {disk: disk-full}
   - name: healthy-disk
-    summary: No disk fault.
+    summary: No disk fault. Not seen to reproduce.
     options: {data-layer: false}
     steps:
       - {pick: leader, via: n1, as: old}
