@@ -11,6 +11,7 @@ workload: one join into three members, beside a few writes
 versions:
   affected: LXD 5.0.2
   fixed: no fix is known
+  seen-here: [LXD 5.0.2 on bookworm, LXD 5.0.2+git20231211 on trixie]
 
 options: {system: lxd, nodes: 4, initial: 3, rate: 2}
 constants: {cluster: github.com/canonical/lxd/lxd/cluster}

@@ -12,6 +12,7 @@ workload: one removal from four members, beside a few writes
 versions:
   affected: LXD 5.0.2
   fixed: no fix is known
+  seen-here: [LXD 5.0.2 on bookworm, LXD 5.0.2+git20231211 on trixie]
 
 options: {system: lxd, nodes: 5, initial: 4, rate: 2}
 constants: {cluster: github.com/canonical/lxd/lxd/cluster}

@@ -12,6 +12,7 @@ workload: one failing join into three members, beside a few writes
 versions:
   affected: microcluster v2.2.1, v2.2.4, v3.1.0
   fixed: no fix is known; the linked change detects the state
+  seen-here: [v2.2.1 on trixie, v2.2.4 on trixie, v3.1.0 on forky]
 
 options: {system: microcluster@v2.2.4, nodes: 4, initial: 3, rate: 2}
 constants: {module: github.com/canonical/microcluster/v2}

@@ -10,6 +10,7 @@ workload: one failing join into two members, beside a few writes
 versions:
   affected: microcluster v2.2.1, v2.2.4, v3.1.0
   fixed: in none of these
+  seen-here: [v2.2.1 on trixie, v2.2.4 on trixie, v3.1.0 on forky]
 
 options: {system: microcluster@v2.2.4, nodes: 4, initial: 2, rate: 2, heartbeat: 30s, settle: 3s}
 suites:

@@ -10,6 +10,7 @@ workload: a removal, a forced removal and a token, on three members
 versions:
   affected: microcluster v2.2.4, whose removal takes no address
   fixed: v3.1.0
+  seen-here: [v2.2.4 on trixie]
 
 options: {system: microcluster@v2.2.4, nodes: 4, initial: 3, rate: 2, heartbeat: 10s, change-timeout: 15s}
 suites:

@@ -9,6 +9,7 @@ workload: a token, a removal and a join, on three members
 versions:
   affected: microcluster v2.2.1
   fixed: v2.2.4 and v3.1.0 have the consistency check
+  seen-here: [v2.2.1 on trixie]
 
 options: {system: microcluster@v2.2.4, nodes: 4, initial: 3, rate: 2, change-timeout: 15s}
 suites:
