@@ -12,7 +12,7 @@ pub static FAULT: Fault = Fault {
     evidence: "how often the process was throttled",
     heal: "removes the cgroup; confirmed when it is gone",
     needs: FaultNeeds {
-        node: "a writable cgroup (v1, or v2 with the cpu controller for children)",
+        node: "a writable cgroup (v1 or v2) with the cpu controller",
         ..FaultNeeds::system(&[Capability::Program])
     },
     options: &[option("share", OptionType::Share, "5%", "share of one CPU")],
@@ -44,12 +44,13 @@ fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let write = format!(
         "if [ $v = 1 ]; then echo {PERIOD_US} >\"$ours/cpu.cfs_period_us\" && echo {limit} >\"$ours/{v1}\"; else echo '{limit} {PERIOD_US}' >\"$ours/{v2}\"; fi || exit 1\n"
     );
-    let seen = "times=$(awk '$1 == \"nr_throttled\" { print $2 }' \"$ours/cpu.stat\")\n\
-         ms=$(awk '$1 == \"throttled_time\" { printf \"%d\", $2 / 1000000 } $1 == \"throttled_usec\" { printf \"%d\", $2 / 1000 }' \"$ours/cpu.stat\")\n\
-         [ \"${times:-0}\" -gt 0 ] && { echo \"seen throttled $times times, $ms ms in all\"; exit 0; }\n\
+    let count = "awk '$1 == \"nr_throttled\" { print $2 }' \"$ours/cpu.stat\"";
+    let seen = "ms=$(awk '$1 == \"throttled_time\" { printf \"%d\", $2 / 1000000 } $1 == \"throttled_usec\" { printf \"%d\", $2 / 1000 }' \"$ours/cpu.stat\")\n\
+         [ $hits -gt 0 ] && { echo \"seen throttled $hits times, $ms ms in all\"; exit 0; }\n\
          echo 'unseen it was not throttled'\n";
     let limit = CgroupLimit {
         write,
+        count,
         seen,
         description: format!("{share} % of a CPU"),
     };

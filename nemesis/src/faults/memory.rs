@@ -12,7 +12,7 @@ pub static FAULT: Fault = Fault {
     evidence: "how often the limit was hit",
     heal: "removes the cgroup and starts the process if it was killed; confirmed when the cgroup is gone",
     needs: FaultNeeds {
-        node: "a writable cgroup (v1, or v2 with the memory controller for children)",
+        node: "a writable cgroup (v1 or v2) with the memory controller",
         ..FaultNeeds::system(&[Capability::Program, Capability::Start])
     },
     options: &[option(
@@ -44,12 +44,14 @@ fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let write = format!(
         "if [ $v = 1 ]; then echo {limit} >\"$ours/{v1}\"; else echo {limit} >\"$ours/{v2}\"; fi || exit 1\n"
     );
-    let seen = "if [ $v = 1 ]; then hits=$(cat \"$ours/memory.failcnt\"); oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/memory.oom_control\")\n\
-         else hits=$(awk '$1 == \"max\" { print $2 }' \"$ours/memory.events\"); oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/memory.events\"); fi\n\
-         [ \"${hits:-0}\" -gt 0 ] && { echo \"seen the limit was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
+    let count = "if [ $v = 1 ]; then cat \"$ours/memory.failcnt\"; else awk '$1 == \"max\" { print $2 }' \"$ours/memory.events\"; fi";
+    let seen = "if [ $v = 1 ]; then events=memory.oom_control; else events=memory.events; fi\n\
+         oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/$events\")\n\
+         [ $hits -gt 0 ] && { echo \"seen the limit was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
          echo 'unseen the limit was not met'\n";
     let limit = CgroupLimit {
         write,
+        count,
         seen,
         description: format!("{limit} bytes"),
     };

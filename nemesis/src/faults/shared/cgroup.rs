@@ -1,4 +1,18 @@
 //! For faults that move the running process into a cgroup. A process started later is not in it.
+//!
+//! With cgroup v1 each controller has its own hierarchy, and a fault creates a group below the process's.
+//!
+//! With cgroup v2 a process is in one group for all controllers, and a group that has processes cannot give
+//! controllers to its children; only the machine's root group can. So while a fault lasts, the process's group
+//! looks like this, and the last fault that heals restores it:
+//!
+//! ```text
+//! GROUP/                    no processes; the controller is enabled here and in its ancestors
+//! GROUP/harness-others      the processes that were in GROUP
+//! GROUP/harness-limited     the system's process, with the limits of all active faults
+//! ```
+//!
+//! Source: the kernel's "Control Group v2", sections "Top-down Constraint" and "No Internal Process Constraint".
 
 use crate::fault::script::{ScriptEnv, Scripts, noted, process};
 
@@ -14,11 +28,39 @@ pub(crate) struct Controller {
 pub(crate) struct CgroupLimit {
     /// Sets the limit.
     pub write: String,
-    /// Prints `seen …` once the process has hit the limit, else `unseen …`.
+    /// Prints how often the group has met the limit.
+    pub count: &'static str,
+    /// Prints `seen …` if the process has met the limit `$hits` times, else `unseen …`.
     pub seen: &'static str,
     /// For evidence.
     pub description: String,
 }
+
+/// Defines `move FROM TO`, which moves all processes of a group, also those that are forked meanwhile.
+const MOVE: &str = r#"move() {
+  n=0
+  while members=$(cat "$1/cgroup.procs") && [ -n "$members" ]; do
+    n=$((n+1)); [ $n -le 100 ] || fail "the processes of $1 cannot be moved to $2"
+    for one in $members; do { echo "$one" >"$2/cgroup.procs"; } 2>/dev/null; done
+    [ $n -lt 3 ] || sleep 0.05
+  done
+}
+"#;
+
+/// Defines `dissolve FROM TO`, which then removes the group. An OOM-killed process may linger briefly.
+const DISSOLVE: &str = r#"dissolve() {
+  tries=0
+  while [ -d "$1" ] && ! rmdir "$1" 2>/dev/null; do
+    tries=$((tries+1)); [ $tries -le 100 ] || fail "$1 does not go away"
+    move "$1" "$2"
+    [ $tries -lt 2 ] || sleep 0.05
+  done
+}
+"#;
+
+/// The faults of a node share a group, so their scripts take turns.
+const LOCK: &str =
+    "exec 9<\"$notes/..\" && flock -w 20 9 || fail 'another fault holds the control groups'\n";
 
 /// Sets `$v` to the cgroup version, and `$group` to the cgroup of process `$1` for this controller.
 fn find_group(name: &str) -> String {
@@ -31,6 +73,7 @@ fn find_group(name: &str) -> String {
   else
     v=2
     at=$(sed -n 's/^0:://p' "/proc/$1/cgroup")
+    at=${{at%/harness-others}}; at=${{at%/harness-limited}}
     mount=$(awk '$3 == "cgroup2" {{ print $2; exit }}' /proc/mounts)
   fi
   group=$mount${{at%/}}
@@ -40,15 +83,63 @@ fn find_group(name: &str) -> String {
 }
 
 pub(crate) fn check(controller: &Controller) -> String {
-    let Controller { name, v1, v2 } = controller;
+    let Controller { name, v1, .. } = controller;
     format!(
-        "{}group_of self\n\
-         [ -n \"$mount\" ] && [ -d \"$group\" ] || lacks 'the node does not see its control group of {name}' 'mount cgroup in the node, writable'\n\
-         trial=\"$group/harness-trial-$$\"\n\
-         said=$(mkdir \"$trial\" 2>&1) || lacks \"the node may not create a control group ($said)\" 'mount cgroup in the node, writable'\n\
-         [ -e \"$trial/{v1}\" ] || [ -e \"$trial/{v2}\" ]; there=$?\nrmdir \"$trial\"\n\
-         [ $there = 0 ] || lacks \"a control group below ${{at:-/}} gets no {name} controller\" 'run the system in a control group whose children get it (cgroup.subtree_control), or with cgroup v1'\n",
+        r#"{}group_of self
+[ -n "$mount" ] && [ -d "$group" ] || lacks 'the node does not see its control group of {name}' 'mount cgroup in the node, writable'
+[ $v = 1 ] || grep -qw {name} "$mount/cgroup.controllers" || lacks "$mount has no {name} controller" 'for a container, write +{name} to cgroup.subtree_control of each group above it on its host; for a machine, boot a kernel that has the controller, without cgroup_disable={name}'
+trial="$group/harness-trial-$$"
+said=$(mkdir "$trial" 2>&1) || lacks "the node may not create a control group ($said)" 'mount cgroup in the node, writable'
+[ $v = 2 ] || [ -e "$trial/{v1}" ]; there=$?
+rmdir "$trial"
+[ $there = 0 ] || lacks "a control group below ${{at:-/}} has no {v1}" 'boot a kernel that has it'
+"#,
         find_group(name)
+    )
+}
+
+/// Makes the controller available to the children of `$group`. The notes list where it was enabled, deepest first.
+fn enable(name: &str) -> String {
+    format!(
+        r#": >"$notes/shared"
+# Only the machine's root group has no type.
+if [ -e "$group/cgroup.type" ]; then
+  mkdir -p "$group/harness-others" || exit 1
+  move "$group" "$group/harness-others"
+fi
+level=$mount rest=${{at%/}}/ enabled=
+while [ -n "$rest" ]; do
+  part=${{rest%%/*}} rest=${{rest#*/}}
+  level=$level${{part:+/$part}}
+  grep -qw {name} "$level/cgroup.subtree_control" && continue
+  enabled=$(printf '%s\n%s' "$level" "$enabled")
+  printf '%s\n' "$enabled" >"$notes/enabled"
+  {{ echo +{name} >"$level/cgroup.subtree_control"; }} 2>/dev/null ||
+    fail "$level cannot give {name} to its children; move its own processes into a subgroup"
+done
+"#
+    )
+}
+
+/// Lifts this fault's limit, and restores the group unless another fault still uses it.
+fn restore(controller: &Controller) -> String {
+    let Controller { name, v2, .. } = controller;
+    format!(
+        r#"[ ! -e "$ours/{v2}" ] || echo max >"$ours/{v2}" || exit 1
+rm -f "$notes/shared"
+in_use=
+for other in "$notes"/../*/shared; do
+  [ -e "$other" ] && grep -qF " $ours" "${{other%shared}}process" && in_use=yes
+done
+back=$group
+[ ! -d "$group/harness-others" ] || back=$group/harness-others
+[ -n "$in_use" ] || dissolve "$ours" "$back"
+# An ancestor keeps the controller if another of its children has begun to use it.
+[ ! -e "$notes/enabled" ] || while read -r level; do
+  {{ echo -{name} >"$level/cgroup.subtree_control"; }} 2>/dev/null
+done <"$notes/enabled"
+[ -n "$in_use" ] || dissolve "$group/harness-others" "$group"
+"#
     )
 }
 
@@ -60,32 +151,34 @@ pub(crate) fn render(
 ) -> Scripts {
     let CgroupLimit {
         write,
+        count,
         seen,
         description,
     } = limit;
     let inject = format!(
-        "{process}{find}group_of $pid\n[ -d \"$group\" ] || fail 'the group of the process is not seen here'\n\
-         ours=\"$group/harness-{fault}\"\n\
+        "{process}{MOVE}{LOCK}{find}group_of $pid\n[ -d \"$group\" ] || fail 'the group of the process is not seen here'\n\
+         if [ $v = 1 ]; then ours=\"$group/harness-{fault}\"; else ours=\"$group/harness-limited\"; fi\n\
          echo \"$pid $start $v $group $ours\" >\"$notes/process\" || exit 1\n\
-         mkdir \"$ours\" || exit 1\n{write}\
+         if [ $v = 1 ]; then mkdir \"$ours\"; else\n{enable}mkdir -p \"$ours\"; fi || exit 1\n\
+         {{ {count}; }} >\"$notes/before\"\n{write}\
          echo $pid >\"$ours/cgroup.procs\" || exit 1\n\
          echo \"process $pid is in a control group of {description}\"\n",
         process = process(env),
         find = find_group(controller.name),
+        enable = enable(controller.name),
     );
+    let notes = noted("v group ours");
     let observe = format!(
-        "{}[ -d \"$ours\" ] || fail 'there is no control group'\n{seen}",
-        noted("v group ours")
+        "{notes}[ -d \"$ours\" ] || fail 'there is no control group'\n\
+         before=$(cat \"$notes/before\") now=$({count})\nhits=$((${{now:-0}} - ${{before:-0}}))\n{seen}"
     );
-    // An OOM-killed process may linger briefly as a zombie.
     let heal = format!(
-        "{}if [ -n \"$ours\" ] && [ -d \"$ours\" ]; then\n\
-         n=0\nwhile ! rmdir \"$ours\" 2>/dev/null; do\n\
-         n=$((n+1)); [ $n -le 100 ] || fail \"$ours does not go away\"\n\
-         while read -r one; do echo \"$one\" >\"$group/cgroup.procs\" 2>/dev/null; done <\"$ours/cgroup.procs\"\n\
-         sleep 0.05\ndone\n\
-         echo 'its control group is gone'\nelse echo 'it has no control group'; fi\n",
-        noted("v group ours")
+        "{notes}{MOVE}{DISSOLVE}{LOCK}in_use=\n\
+         if [ -n \"$ours\" ] && [ -d \"$ours\" ]; then result='its control group is gone'; else result='it has no control group'; fi\n\
+         if [ \"$v\" = 2 ]; then\n{restore}else dissolve \"$ours\" \"$group\"; fi\n\
+         [ -z \"$in_use\" ] || result='its limit is lifted; another fault still uses the control group'\n\
+         exec 9<&-\necho \"$result\"\n",
+        restore = restore(controller),
     );
     Scripts {
         inject,
