@@ -59,6 +59,23 @@ fn a_bom_is_skipped_and_gzip_is_rejected() {
     assert!(message.contains("gunzip it first"), "{message}");
 }
 
+#[test]
+fn jepsens_binary_store_is_named_with_the_file_to_use() {
+    let folder = Folder::new();
+    let store = folder.path().join("test.jepsen");
+    // The header: magic word, version 1, and the offset of the block index.
+    std::fs::write(&store, b"JEPSEN\0\0\0\x01\0\0\0\0\0\0\0\x12").expect("a file");
+    let store = store.to_str().expect("a plain path");
+    for arguments in [&[store][..], &["--checker", "linearizable", store]] {
+        let refused = check(arguments);
+        expect_code(&refused, 254);
+        let message = stdout(&refused) + &stderr(&refused);
+        for words in ["Jepsen's binary store", "use history.edn beside it"] {
+            assert!(message.contains(words), "{message}");
+        }
+    }
+}
+
 /// Each target gets a line regardless of earlier errors, and the worst exit code wins.
 #[test]
 fn a_bad_target_does_not_stop_the_others() {

@@ -31,7 +31,7 @@ pub fn strip_bom(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BOM).unwrap_or(bytes)
 }
 
-/// Recognizes compressed and UTF-16 input. Returns a description and a remedy.
+/// Recognizes compressed, binary and UTF-16 input. Returns a description and a remedy.
 pub(crate) fn detect_non_utf8(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     Some(match bytes {
         [0x1f, 0x8b, ..] => ("compressed by gzip", "gunzip it first"),
@@ -39,6 +39,10 @@ pub(crate) fn detect_non_utf8(bytes: &[u8]) -> Option<(&'static str, &'static st
         [0xfd, b'7', b'z', b'X', b'Z', ..] => ("compressed by xz", "unxz it first"),
         [b'B', b'Z', b'h', b'1'..=b'9', ..] => ("compressed by bzip2", "bunzip2 it first"),
         [b'P', b'K', 3, 4, ..] => ("a zip archive", "unzip it first"),
+        // The magic word, then a 32-bit version in big-endian order.
+        [b'J', b'E', b'P', b'S', b'E', b'N', 0, ..] => {
+            ("Jepsen's binary store", "use history.edn beside it")
+        }
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=127, 0, ..] | [0, 1..=127, ..] => {
             ("UTF-16", "iconv -f UTF-16 -t UTF-8 converts it")
         }
