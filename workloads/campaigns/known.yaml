@@ -13,9 +13,6 @@ known:
   - id: 2b5d4163
     title: A failed join leaves its server certificate trusted
     link: https://github.com/canonical/lxd/issues/18617
-  # Any other nil pointer in LXD has this id too, so read the log if the rate changes.
-  - id: 6f2de30c
-    title: /internal/sql panics before the database is open
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model

@@ -279,7 +279,7 @@ async fn name_taken(lxd: &Lxd, nodes: &[Node]) {
     let why = why.expect("the joiner's certificate stays in the truststore");
     assert!(why.contains("Truststore"), "{why}");
     // Use LXD's command: deleting the row by SQL leaves the certificate in each local database.
-    let global = harness_workloads::systems::lxd::rest::Database::Global;
+    let global = harness_workloads::systems::lxd_family::rest::Database::Global;
     let newest = "SELECT fingerprint FROM certificates ORDER BY id DESC LIMIT 1";
     let rows = lxd.sql(n1, global, newest, READ).await.unwrap();
     let spoilt = rows[0][0].as_str().unwrap();
@@ -331,7 +331,7 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
         // It is in the replicated table, as another node's daemon reads it from the leader.
         let other = &members[(thread + 1) % members.len()];
         let query = "SELECT description FROM projects WHERE name = 'harness'";
-        let database = harness_workloads::systems::lxd::rest::Database::Global;
+        let database = harness_workloads::systems::lxd_family::rest::Database::Global;
         let rows = lxd.sql(other, database, query, READ).await.unwrap();
         assert_eq!(rows, [[json!(format!("{name} 7 1"))]]);
     }

@@ -306,7 +306,7 @@ pub struct DoctorArgs {
     /// A lab.yaml to check [default: the running lab, else the built-in one]
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
-    /// The system that the machines of the lab.yaml will run
+    /// The system that the nodes will run
     #[arg(
         long,
         env = "HARNESS_SYSTEM",

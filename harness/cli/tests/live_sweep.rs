@@ -330,7 +330,7 @@ fn bad_sweeps_are_refused_with_a_remedy() {
                 "--fail-by",
                 "luck",
             ],
-            "there are name-clash, unreachable-member, refused-address",
+            "there are name-clash, unreachable-member, refused-address, unwritable-certificate",
         ),
         (
             vec!["--system", "dqlite", "--op", "join", "--victim", "joiner"],

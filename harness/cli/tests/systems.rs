@@ -93,6 +93,11 @@ fn images_of_released_systems_keep_their_names() {
 const EXEMPT: &[(&str, &str)] = &[
     // The list itself.
     ("workloads/src/systems/mod.rs", "::DESCRIPTOR"),
+    // A released field of --lxd-options.
+    (
+        "workloads/src/systems/lxd_family/options.rs",
+        "alias = \"lxd\"",
+    ),
     // LXD is a provider of labs too.
     ("lab/src/", "lxd"),
     // The released default of lab.yaml, and a released key of --json.

@@ -125,6 +125,8 @@ words! {
         UnreachableMember = "unreachable-member",
         /// The joiner asks for the address of a member.
         RefusedAddress = "refused-address",
+        /// The joiner cannot store the cluster's certificate, which the leader sends when it accepts the join.
+        UnwritableCertificate = "unwritable-certificate",
         /// Another process listens on the joiner's port.
         PortTaken = "port-taken",
         /// The joiner fails to update the schema, after raft has added it.

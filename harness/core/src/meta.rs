@@ -152,6 +152,9 @@ pub struct Meta {
     /// Versions of the system, the same on all nodes or joined by `, `.
     #[serde(default)]
     pub system_versions: BTreeMap<String, String>,
+    /// The generation of that version, if the system's releases store membership in different ways.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_generation: Option<String>,
     /// Explanations for witnesses of membership; `None` in runs of versions that did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_behaviour: Option<KnownBehaviour>,

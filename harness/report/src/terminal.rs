@@ -109,6 +109,10 @@ pub fn render(model: &Model, style: Style) -> String {
         &mut out,
         &format!("  {}", operations(model, width.saturating_sub(2))),
     );
+    if let Some(generation) = &model.headline.generation {
+        let words = format!("generation {generation}");
+        line(&mut out, &format!("  {}", text::clip(&words, width - 2)));
+    }
     for signature in model.signatures.iter().take(SIGNATURE_LINES) {
         let words = format!("signature {}  {}", signature.id, signature.words);
         line(&mut out, &format!("  {}", text::clip(&words, width - 2)));

@@ -17,7 +17,7 @@ mod machines;
 use std::path::Path;
 
 pub use kernel_checks::KernelFeature;
-pub use machines::{CLOCK_SERVICES, SystemNeeds};
+pub use machines::{CLOCK_SERVICES, SystemNeeds, VersionCheck};
 
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +104,7 @@ pub struct Subject<'a> {
     pub bridge: &'a str,
     /// The requested lab; `None` for the built-in one.
     pub lab: Option<&'a LabSpec>,
-    /// Requirements on the machines of provider `ssh`; `None` if the system is not installed on machines.
+    /// Requirements on the nodes; `None` if the system needs no nodes.
     pub system: Option<&'a SystemNeeds>,
 }
 
@@ -128,6 +128,11 @@ pub fn examine(subject: &Subject<'_>) -> Vec<Check> {
     let mut checks = host_checks::all(subject);
     checks.extend(kernel_checks::all(subject));
     checks.extend(lxd_checks::all(subject));
+    if let (Some(system), Ok(Some(up))) = (subject.system, subject.state.read_lab())
+        && subject.lab == Some(&up.spec)
+    {
+        checks.extend(machines::versions(&up, system));
+    }
     checks.extend(leftover_checks::all(subject));
     checks
 }

@@ -28,6 +28,8 @@ pub struct Software {
     pub name: &'static str,
     /// Its Debian packages in each suite that has it. The first suite is its default.
     pub packages: &'static [(Suite, &'static [&'static str])],
+    /// For suites that lack it: the packages that a user's own build of it needs there.
+    pub for_own_build: &'static [(Suite, &'static [&'static str])],
     /// A program that is built into the image, against those packages.
     pub program: Option<GoProgram>,
 }
@@ -49,6 +51,32 @@ impl Software {
     pub fn packages_in(&self, suite: Suite) -> Option<&'static [&'static str]> {
         let found = self.packages.iter().find(|(other, _)| *other == suite);
         found.map(|(_, packages)| *packages)
+    }
+
+    /// Whether an image of this suite can hold it, with or without builds of the user.
+    #[must_use]
+    pub fn runs_in(&self, suite: Suite, has_own_builds: bool) -> bool {
+        self.packages_in(suite).is_some() || (has_own_builds && self.installed_in(suite).is_some())
+    }
+
+    /// Its own packages, or else those for an own build.
+    fn installed_in(&self, suite: Suite) -> Option<&'static [&'static str]> {
+        let mut all = self.packages.iter().chain(self.for_own_build);
+        all.find(|(other, _)| *other == suite)
+            .map(|(_, packages)| *packages)
+    }
+
+    fn not_in(&self, suite: Suite) -> RecipeError {
+        let others: Vec<&str> = self.packages.iter().map(|(it, _)| it.name()).collect();
+        let mut others = others.join(" or ");
+        if self.runs_in(suite, true) {
+            others.push_str(", or give your own build with --with-file");
+        }
+        RecipeError::NotInSuite {
+            suite,
+            system: self.name,
+            others,
+        }
     }
 
     /// Looks a name up in a catalog.
@@ -87,17 +115,8 @@ impl Recipe {
         let mut software: Vec<&Software> = Vec::new();
         for name in self.systems() {
             let found = Software::named(name, catalog)?;
-            if found.packages_in(suite).is_none() {
-                let others: Vec<&str> = found
-                    .packages
-                    .iter()
-                    .map(|(suite, _)| suite.name())
-                    .collect();
-                return Err(RecipeError::NotInSuite {
-                    suite,
-                    system: found.name,
-                    others: others.join(" or "),
-                });
+            if found.installed_in(suite).is_none() {
+                return Err(found.not_in(suite));
             }
             match software
                 .iter()
@@ -114,13 +133,26 @@ impl Recipe {
 }
 
 impl Contents {
+    /// Checks that nodes would have each system. A recipe can lack one until its own builds are added.
+    ///
+    /// # Errors
+    /// If the suite has no package of a system, and there is no own build.
+    pub fn require_programs(&self) -> Result<(), RecipeError> {
+        let (suite, has_own_builds) = (self.recipe.suite(), !self.recipe.own_builds().is_empty());
+        let mut all = self.software.iter();
+        match all.find(|software| !software.runs_in(suite, has_own_builds)) {
+            Some(lacking) => Err(lacking.not_in(suite)),
+            None => Ok(()),
+        }
+    }
+
     /// All packages on top of the suite's minimal base, sorted.
     #[must_use]
     pub fn packages(&self) -> BTreeSet<&str> {
         let of_systems = self
             .software
             .iter()
-            .filter_map(|software| software.packages_in(self.recipe.suite()));
+            .filter_map(|software| software.installed_in(self.recipe.suite()));
         BASE_PACKAGES
             .into_iter()
             .chain(of_systems.flatten().copied())
@@ -182,6 +214,7 @@ pub(crate) mod tests {
         Software {
             name,
             packages,
+            for_own_build: &[],
             program: None,
         }
     }

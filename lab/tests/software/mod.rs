@@ -6,15 +6,29 @@ use harness_lab::{
     image::{Catalog, Software, Suite},
 };
 
-const CATALOG: Catalog = &[
+pub const CATALOG: Catalog = &[
     &Software {
         name: "dqlite",
-        packages: &[(Suite::Bookworm, &["go-dqlite"])],
+        packages: &[
+            (Suite::Bookworm, &["go-dqlite"]),
+            (Suite::Trixie, &["go-dqlite"]),
+        ],
+        for_own_build: &[],
         program: None,
     },
     &Software {
         name: "lxd",
         packages: &[(Suite::Bookworm, &["lxd", "lxd-client", "sqlite3"])],
+        for_own_build: &[],
+        program: None,
+    },
+    &Software {
+        name: "incus",
+        packages: &[(
+            Suite::Trixie,
+            &["dnsmasq-base", "incus-base", "incus-client", "sqlite3"],
+        )],
+        for_own_build: &[],
         program: None,
     },
 ];

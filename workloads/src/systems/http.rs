@@ -32,6 +32,9 @@ pub struct HttpRequest<'a> {
     pub host: &'a str,
     pub body: &'a [u8],
     pub answer_limit_bytes: usize,
+    /// A path to GET first, on the same connection and so from the same process. Unless that succeeds, its
+    /// response is returned and the request is not sent.
+    pub precondition: Option<&'a str>,
 }
 
 /// Sends one request from the node, and returns the response's status and body.
@@ -70,27 +73,46 @@ async fn exchange(
         .connect(address, timeout)
         .await
         .map_err(HttpError::Connect)?;
-    let cut = |error: &dyn std::fmt::Display| HttpError::Cut(error.to_string());
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| cut(&error))?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(cut)?;
     let _driver = Driver(tokio::spawn(connection));
+    if let Some(path) = spec.precondition {
+        let first = HttpRequest {
+            method: &Method::GET,
+            path,
+            body: &[],
+            ..spec
+        };
+        let (status, body) = request(&mut sender, first, "keep-alive").await?;
+        if !status.is_success() {
+            return Ok((status, body));
+        }
+    }
+    request(&mut sender, spec, "close").await
+}
+
+async fn request(
+    sender: &mut http1::SendRequest<Full<Bytes>>,
+    spec: HttpRequest<'_>,
+    connection: &str,
+) -> Result<(StatusCode, Bytes), HttpError> {
     let request = Request::builder()
         .method(spec.method)
         .uri(spec.path)
         .header(hyper::header::HOST, spec.host)
-        .header(hyper::header::CONNECTION, "close")
+        .header(hyper::header::CONNECTION, connection)
         .body(Full::new(Bytes::copy_from_slice(spec.body)))
-        .map_err(|error| cut(&error))?;
-    let response = sender
-        .send_request(request)
-        .await
-        .map_err(|error| cut(&error))?;
+        .map_err(cut)?;
+    sender.ready().await.map_err(cut)?;
+    let response = sender.send_request(request).await.map_err(cut)?;
     let status = response.status();
     let body = Limited::new(response.into_body(), spec.answer_limit_bytes)
         .collect()
         .await
-        .map_err(|error| cut(&error))?
+        .map_err(cut)?
         .to_bytes();
     Ok((status, body))
+}
+
+fn cut(error: impl std::fmt::Display) -> HttpError {
+    HttpError::Cut(error.to_string())
 }

@@ -33,6 +33,7 @@ pub(crate) mod data_layer;
 pub mod data_mount;
 mod descriptor;
 pub mod http;
+pub mod lxd_family;
 mod node_queries;
 pub mod raft_disk;
 pub mod rest_daemon;
@@ -45,6 +46,7 @@ pub mod supervised;
 pub use descriptor::{Configured, Symptom, SystemDescriptor};
 
 pub mod dqlite;
+pub mod incus;
 pub mod lxd;
 pub mod microcluster;
 pub mod sim;
@@ -53,6 +55,7 @@ pub mod sim;
 pub static ALL: &[&SystemDescriptor] = &[
     &dqlite::DESCRIPTOR,
     &lxd::DESCRIPTOR,
+    &incus::DESCRIPTOR,
     &microcluster::DESCRIPTOR,
     &sim::DESCRIPTOR,
 ];

@@ -50,6 +50,7 @@ pub(super) async fn get(
         host,
         body: b"",
         answer_limit_bytes: ANSWER_LIMIT_BYTES,
+        precondition: None,
     };
     let answer = http::send(node, address, request, deadline).await;
     let (status, body) =

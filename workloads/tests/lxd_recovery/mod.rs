@@ -10,10 +10,7 @@ use harness_lab::{
     Node,
     capability::{Membership, Sources},
 };
-use harness_workloads::systems::{
-    System,
-    lxd::{Lxd, rest::Database},
-};
+use harness_workloads::systems::{System, lxd::Lxd, lxd_family::rest::Database};
 use serde_json::json;
 
 use crate::{CHANGE, READ, agree, join, member_name, names, shell};

@@ -21,7 +21,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "OP", required_unless_present = "resume")]
     pub op: Option<String>,
     /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
-    /// port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
+    /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
     /// Node that gets the fault: joiner, issuer (of the token), leader, follower or removed

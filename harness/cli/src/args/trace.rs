@@ -15,7 +15,7 @@ pub struct TraceArgs {
     #[arg(long, value_name = "OP", conflicts_with_all = ["node", "binary"])]
     pub op: Option<String>,
     /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
-    /// port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
+    /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW", requires = "op")]
     pub fail_by: Option<String>,
     /// With --op: initial cluster size [default: 3; 4 for remove]

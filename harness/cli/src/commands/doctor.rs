@@ -25,15 +25,8 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         LabSpec::Lxd(spec) => (spec.subnet, spec.network_of_nodes()),
         LabSpec::Ssh(_) => (Subnet::default(), DEFAULT_BRIDGE),
     };
-    let system = match &lab {
-        LabSpec::Ssh(_) => args
-            .system_options
-            .configure(&args.system)?
-            .configured
-            .on(&[])
-            .needs(),
-        LabSpec::Lxc(_) | LabSpec::Lxd(_) => None,
-    };
+    let system = args.system_options.configure(&args.system)?;
+    let system = system.configured.on(&[]).needs();
     let mut checks = doctor::examine(&Subject {
         state: &state,
         results: &args.results,

@@ -138,6 +138,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                 )));
             }
             let recipe = recipe(&suite, &with)?.with_own_builds(own_builds(&with_file)?);
+            let recipe = choice::complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;
             let bars = ProgressDisplay::new();

@@ -118,7 +118,7 @@ fn unknown_fields_of_the_file_are_named() {
 #[test]
 fn the_readme_lists_every_field_of_lxds_options() {
     let readme = include_str!("../../../../workloads/README.md");
-    let fields = serde_json::to_value(lxd::LxdOptions::default()).unwrap();
+    let fields = lxd::LxdOptions::default().stored();
     for field in fields.as_object().unwrap().keys() {
         assert!(readme.contains(&format!("`{field}`")), "{field}");
     }

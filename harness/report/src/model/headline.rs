@@ -50,6 +50,8 @@ pub struct Headline {
     pub of_a_run: bool,
     /// Missing data that makes the verdict unknown: `n2 has not answered since 106 s`.
     pub gap: Option<String>,
+    /// The generation of the system's version, if it has generations.
+    pub generation: Option<String>,
     /// Wall-clock start time.
     pub started: String,
     pub folder: String,
@@ -69,6 +71,10 @@ impl Headline {
             glyph: verdict.glyph(),
             system: system_line(meta),
             versions,
+            generation: meta
+                .system_generation
+                .as_ref()
+                .map(|it| text::clip(it, 100)),
             workload: text::clip(&meta.workload, 60),
             nemesis: nemesis_line(meta),
             nodes: number::counted(meta.nodes.len() as u64, "node"),

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::meta::NodeMeta;
+use harness_core::meta::{Meta, NodeMeta};
+use harness_workloads::systems::System;
 
 use super::{ActiveRun, ConductError, membership::MembershipRun};
 use crate::{
@@ -58,7 +59,7 @@ impl ActiveRun<'_> {
                 collect::describe(nodes, system).await
             }
         };
-        self.meta.system_versions = versions(&metas);
+        record_versions(&mut self.meta, &**system, &metas);
         self.meta.nodes = metas;
         for remark in remarks {
             tracing::warn!("{remark}");
@@ -68,8 +69,18 @@ impl ActiveRun<'_> {
     }
 }
 
+pub(super) fn record_versions(meta: &mut Meta, system: &dyn System, nodes: &[NodeMeta]) {
+    meta.system_versions = versions(nodes);
+    let check = system.needs().and_then(|needs| needs.version);
+    let version = meta.system_versions.get(system.name());
+    let generation = check
+        .zip(version)
+        .map(|(check, version)| (check.generation)(version));
+    meta.system_generation = generation.map(|found| found.unwrap_or("unknown").to_owned());
+}
+
 /// The distinct versions of each package across the nodes, comma-separated.
-pub(super) fn versions(nodes: &[NodeMeta]) -> BTreeMap<String, String> {
+fn versions(nodes: &[NodeMeta]) -> BTreeMap<String, String> {
     let mut all: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (package, version) in nodes.iter().flat_map(|node| &node.versions) {
         all.entry(package.clone()).or_default().insert(version);

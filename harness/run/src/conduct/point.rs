@@ -53,7 +53,7 @@ pub struct SettleOutcome {
 
 impl ActiveRun<'_> {
     pub(super) async fn point(&mut self, setup: PointSetup) -> Result<HealReport, ConductError> {
-        self.meta.system_versions = form::versions(&setup.nodes);
+        form::record_versions(&mut self.meta, &*self.setting.system, &setup.nodes);
         self.meta.nodes.clone_from(&setup.nodes);
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.cancel.is_raised() {

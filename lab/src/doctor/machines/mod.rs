@@ -35,7 +35,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const CLOCK_LIMIT: Duration = Duration::from_secs(1);
 
 /// A system's requirements on a machine.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct SystemNeeds {
     /// Its name, as in `--system`.
     pub name: String,
@@ -43,10 +43,20 @@ pub struct SystemNeeds {
     pub programs: Vec<String>,
     /// Installation instructions.
     pub install: String,
+    pub version: Option<VersionCheck>,
     /// TCP ports at which its members reach each other.
     pub ports: Vec<u16>,
     /// The folder that it writes to.
     pub folder: PathBuf,
+}
+
+/// How to find the generation of a system whose releases store membership in different ways.
+#[derive(Clone, Debug)]
+pub struct VersionCheck {
+    /// A shell command that prints the version.
+    pub command: String,
+    /// Describes the generation of a version; `None` if it is not known.
+    pub generation: fn(&str) -> Option<&'static str>,
 }
 
 /// The result of one check on one machine.
@@ -112,6 +122,24 @@ pub(super) fn all(spec: &SshSpec, needs: &SystemNeeds, lab: Option<&LabRecord>) 
     findings.extend(listed_twice(&machines));
     findings.extend(ports::all(machines, needs));
     merge_findings(findings)
+}
+
+/// The generation on the nodes of a lab that the harness made. Nodes that lack the system or do not answer are
+/// left out: a run installs what it needs.
+pub(super) fn versions(lab: &LabRecord, needs: &SystemNeeds) -> Vec<Check> {
+    let Some(check) = shell_checks::version(needs) else {
+        return Vec::new();
+    };
+    let found = in_parallel(lab.nodes.clone(), CHECK_TIMEOUT + GRACE, move |node| {
+        let deadline = Instant::now() + CHECK_TIMEOUT;
+        let target = node.access.target(node.name.as_str());
+        let session = PlainSession::open(&target, deadline).ok()?;
+        let asked = [(0, &check)];
+        let ran = session.run(&shell_checks::script(&asked), false, deadline);
+        let finding = shell_checks::read(&asked, &ran.ok()?.text).pop()?;
+        Some((node.name.to_string(), finding))
+    });
+    merge_findings(found.into_iter().flatten().flatten().collect())
 }
 
 /// Warns if the jump host is a node: a partition would cut the control connection.

@@ -13,13 +13,23 @@ const SPACE_FAIL_KIB: u64 = 100 << 10;
 /// Space below which it may run out, in KiB.
 const SPACE_WARN_KIB: u64 = 1 << 20;
 
+/// What a check that passes says.
+#[derive(Clone, Copy)]
+pub(super) enum PassDetail {
+    /// The last line of its output.
+    Output,
+    Fixed(&'static str),
+    /// That line, which is a version, with its generation. No output means that there is nothing to report.
+    Generation(fn(&str) -> Option<&'static str>),
+}
+
+#[derive(Clone)]
 pub(super) struct ShellCheck {
     pub name: String,
     /// Succeeds if the check passes. Its last output line is the detail.
     pub script: String,
     pub needs_root: bool,
-    /// Replaces the last output line if the check passes.
-    pub pass_detail: Option<&'static str>,
+    pub pass_detail: PassDetail,
     /// The feature that is unavailable if the check fails.
     pub lacks: Option<&'static str>,
     pub failure_status: CheckStatus,
@@ -33,13 +43,14 @@ pub(super) fn all(needs: &SystemNeeds) -> Vec<ShellCheck> {
             name: need.what.to_owned(),
             script: need.check.to_owned(),
             needs_root: !need.check.starts_with("command -v") && !need.check.starts_with("uname"),
-            pass_detail: None,
+            pass_detail: PassDetail::Output,
             lacks: None,
             failure_status: CheckStatus::Fail,
             remedy: need.remedy.to_owned(),
         })
         .collect();
     checks.push(programs(needs));
+    checks.extend(version(needs));
     checks.extend(space(needs));
     checks.push(clock_service());
     checks.extend([
@@ -68,11 +79,29 @@ fn programs(needs: &SystemNeeds) -> ShellCheck {
             words.join(" ")
         ),
         needs_root: false,
-        pass_detail: Some("is installed"),
+        pass_detail: PassDetail::Fixed("is installed"),
         lacks: None,
         failure_status: CheckStatus::Fail,
         remedy: needs.install.clone(),
     }
+}
+
+/// Silent where the program is missing, which [`programs`] reports.
+pub(super) fn version(needs: &SystemNeeds) -> Option<ShellCheck> {
+    let version = needs.version.as_ref()?;
+    Some(ShellCheck {
+        name: format!("{} version", needs.name),
+        script: format!(
+            "command -v {} >/dev/null || exit 0\n{}",
+            shell_quote(needs.programs.first()?),
+            version.command
+        ),
+        needs_root: false,
+        pass_detail: PassDetail::Generation(version.generation),
+        lacks: None,
+        failure_status: CheckStatus::Fail,
+        remedy: "install the libraries that it needs, or set LD_LIBRARY_PATH under `environment` in the system's options file".to_owned(),
+    })
 }
 
 /// Space where the system's folder is, or will be made.
@@ -86,7 +115,7 @@ fn space(needs: &SystemNeeds) -> [ShellCheck; 2] {
              echo \"$((free / 1024)) MiB are free at $at\"; [ \"$free\" -ge {least_kib} ]"
         ),
         needs_root: false,
-        pass_detail: Some("has room"),
+        pass_detail: PassDetail::Fixed("has room"),
         lacks: None,
         failure_status: without,
         remedy: "free some space there".to_owned(),
@@ -113,7 +142,7 @@ fn clock_service() -> ShellCheck {
              echo 'none runs, so clocks drift apart'; exit 1"
         ),
         needs_root: false,
-        pass_detail: None,
+        pass_detail: PassDetail::Output,
         lacks: None,
         failure_status: CheckStatus::Warn,
         remedy: "apt-get install systemd-timesyncd, then timedatectl set-ntp true".to_owned(),
@@ -130,7 +159,7 @@ fn trial(trial: &NamespaceCheck, remedy: &str) -> ShellCheck {
             shell_quote(trial.script)
         ),
         needs_root: true,
-        pass_detail: Some(trial.detail),
+        pass_detail: PassDetail::Fixed(trial.detail),
         lacks: (trial.failure_status == CheckStatus::Warn).then_some(trial.detail),
         failure_status: trial.failure_status,
         remedy: remedy.to_owned(),
@@ -149,7 +178,7 @@ fn feature(
         name: name.to_owned(),
         script: format!("{there} && exit 0\n{loadable}echo 'the kernel has none'; exit 1"),
         needs_root: false,
-        pass_detail: Some(offers),
+        pass_detail: PassDetail::Fixed(offers),
         lacks: Some(offers),
         failure_status: CheckStatus::Warn,
         remedy: remedy.to_owned(),
@@ -185,9 +214,15 @@ pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFi
     for (number, check) in checks {
         let output = lines.iter().find(|(of, ..)| of == number);
         let finding = match output {
-            Some((_, 0, output)) => {
-                MachineFinding::pass(&check.name, check.pass_detail.unwrap_or(output))
-            }
+            Some((_, 0, output)) => match check.pass_detail {
+                PassDetail::Output => MachineFinding::pass(&check.name, *output),
+                PassDetail::Fixed(detail) => MachineFinding::pass(&check.name, detail),
+                PassDetail::Generation(_) if output.is_empty() => continue,
+                PassDetail::Generation(generation) => {
+                    let generation = generation(output).unwrap_or("unknown");
+                    MachineFinding::pass(&check.name, format!("{output}, generation {generation}"))
+                }
+            },
             Some((_, _, output)) => {
                 let output = if output.is_empty() {
                     "not there"
@@ -253,7 +288,7 @@ mod tests {
             name: name.to_owned(),
             script: script.to_owned(),
             needs_root: false,
-            pass_detail: None,
+            pass_detail: PassDetail::Output,
             lacks: None,
             failure_status: without,
             remedy: "fix it".to_owned(),
@@ -305,6 +340,10 @@ mod tests {
             name: "shell".into(),
             programs: vec!["sh".into(), "no such program".into()],
             install: "apt-get install it".into(),
+            version: Some(super::super::VersionCheck {
+                command: "echo 6.9".into(),
+                generation: |version| (version == "6.9").then_some("new"),
+            }),
             ports: vec![],
             folder: "/srv/nobody/made/this".into(),
         };
@@ -313,6 +352,7 @@ mod tests {
         let findings = read(&numbered, &run(&script(&numbered)));
         let of = |name: &str| findings.iter().find(|it| it.name == name).unwrap();
         assert_eq!(of("shell").detail, "there is no no such program");
+        assert_eq!(of("shell version").detail, "6.9, generation new");
         assert_eq!(of("shell").remedy.as_deref(), Some("apt-get install it"));
         assert!(
             ["has room", "MiB are free"]

@@ -44,6 +44,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
                 (Suite::Trixie, PACKAGES),
                 (Suite::Forky, PACKAGES),
             ],
+            for_own_build: &[],
             program: None,
         },
         app::SOFTWARE,

@@ -41,6 +41,7 @@ pub async fn put(
         host: &paths::api_address(node),
         body: value.as_bytes(),
         answer_limit_bytes: BODY_LIMIT_BYTES,
+        precondition: None,
     };
     let address = Address::Tcp((node.address, paths::API_PORT).into());
     let (_, body) = http::send(node, &address, request, timeout).await?;

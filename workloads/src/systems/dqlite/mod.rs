@@ -205,6 +205,7 @@ impl System for Dqlite {
             name: self.name().to_owned(),
             programs: vec![self.options.program().to_owned()],
             install: self.options.install_remedy().to_owned(),
+            version: None,
             ports: vec![paths::API_PORT, paths::DB_PORT],
             folder: paths::BASE.into(),
         })

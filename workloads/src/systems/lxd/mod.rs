@@ -1,4 +1,4 @@
-//! LXD: real daemons from Debian's packages, without systemd, under the agent's supervisor.
+//! LXD: Debian's packages, a snap, or the user's own build. [`lxd_family`] has the code.
 //!
 //! Behaviour of bookworm's 5.0.2 and trixie's 5.0.2+git20231211:
 //! - setting `cluster.offline_threshold` before the bootstrap makes the handler panic. The client sees `EOF`,
@@ -13,183 +13,103 @@
 //!   the others log `Invalid client certificate`;
 //! - without a leader, users of the global database such as `lxc cluster list` block; the local one works;
 //! - stopping (`lxd shutdown`) takes a second, in which a voter's role goes to a stand-by.
-//!
-//! | module | subject |
-//! | --- | --- |
-//! | [`options`] | options and preseeds |
-//! | [`rest`], [`commands`] | REST requests; running LXD's programs, recovery |
-//! | `form` | starting a daemon, forming a cluster |
-//! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
-//! | `sources`, `rows` | the sources of membership, and their format in each version |
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use async_trait::async_trait;
-use harness_core::meta::ProcessExit;
-use harness_lab::{
-    Exec, Node,
-    capability::{Capabilities, CapabilityError},
-    doctor::SystemNeeds,
-};
+use harness_core::membership::FailBy;
+use harness_lab::image::{Software, Suite};
 
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages, rest_daemon::RestDaemon,
-    save_restore::SaveRestore, supervised::Supervised,
-};
-use crate::{
-    client::Clients,
-    sql::{self, SqlClients},
-    workload::Workload,
-};
-
-pub mod commands;
-mod descriptor;
-mod facts;
-mod form;
-pub mod membership;
-pub mod options;
-pub mod refusals;
-pub mod rest;
-mod rows;
-mod sources;
-pub mod token;
-
-pub use descriptor::DESCRIPTOR;
-pub use options::{FieldError, LxdOptions};
-
-/// Holds everything that the harness puts on a node for this system.
-pub const BASE: &str = "/srv/harness/lxd";
-/// The daemon's process. A handover gives up after a minute without a leader.
-pub const PROCESS: Supervised = Supervised {
-    program: "lxd",
-    base: BASE,
-    log: "lxd.log",
-    stop_wait_s: 75,
+    SystemDescriptor,
+    lxd_family::{
+        self, Flavor, flags,
+        flavor::{Generation, Program},
+    },
+    supervised::Supervised,
 };
 
-/// LXD on the nodes of a lab. Cheap to clone.
-pub type Lxd = RestDaemon<LxdOptions>;
+pub static DESCRIPTOR: SystemDescriptor =
+    flags::descriptor::<LxdFlavor>("a cluster of LXD daemons", &flags::options::<LxdFlavor>());
 
-impl Lxd {
-    /// LXD on these nodes.
-    ///
-    /// # Errors
-    /// If LXD would reject the options.
-    pub fn new(nodes: &[Node], options: LxdOptions) -> Result<Self, FieldError> {
-        options.check()?;
-        Ok(Self::on(nodes, options))
-    }
-}
+pub type Lxd = lxd_family::Cluster<LxdFlavor>;
+pub type LxdOptions = lxd_family::Options<LxdFlavor>;
 
-#[async_trait]
-impl System for Lxd {
-    fn name(&self) -> &'static str {
-        DESCRIPTOR.name
-    }
+/// `sqlite3` reads the daemon's databases.
+const PACKAGES: &[&str] = &["lxd", "lxd-client", "sqlite3"];
+/// The libraries that the daemon links to, and the tools without which it refuses to start.
+const FOR_OWN_BUILD: &[&str] = &[
+    "attr",
+    "libdqlite0",
+    "liblxc1t64",
+    "rsync",
+    "sqlite3",
+    "squashfs-tools",
+    "xz-utils",
+];
 
-    fn handles(&self) -> Capabilities {
-        Capabilities::all(&Arc::new(self.clone()), self.options.port)
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LxdFlavor;
 
-    fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
-        is_crash_point(name, file)
-    }
+impl Flavor for LxdFlavor {
+    const NAME: &'static str = "lxd";
+    const TITLE: &'static str = "LXD";
+    const OPTIONS_FLAG: &'static str = "lxd-options";
+    const PROGRAM_FIELDS: [&'static str; 2] = ["lxd", "lxc"];
 
-    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
-        Some(Arc::new(self.clone()))
-    }
+    const SOFTWARE: &'static [Software] = &[Software {
+        name: Self::NAME,
+        packages: &[(Suite::Bookworm, PACKAGES), (Suite::Trixie, PACKAGES)],
+        for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
+        program: None,
+    }];
+    const INSTALL: &'static str = "apt-get install lxd lxd-client";
+    const PROGRAM_PACKAGES: &'static [&'static str] = &["lxd", "lxd-client"];
+    const LIBRARY_PACKAGES: &'static [&'static str] = &[
+        "libdqlite0",
+        "libdqlite1.17-0",
+        "libdqlite1.18-0",
+        "libraft2",
+    ];
+    const GENERATIONS: &'static [Generation] = &[
+        Generation {
+            since: (4, 0),
+            description: "4.0 to 5.20: members in table certificates",
+        },
+        Generation {
+            since: (5, 21),
+            description: "5.21 to 6.6: members in table identities",
+        },
+        Generation {
+            since: (6, 7),
+            description: "6.7: members in table identities, role database-voter",
+        },
+        Generation {
+            since: (6, 8),
+            description: "6.8 and later: members in table identities, certificates apart",
+        },
+    ];
 
-    fn timing(&self) -> Option<SystemTiming> {
-        Some(SystemTiming {
-            settle: self.options.settle(),
-            max_voters: Some(self.options.max_voters),
-            heartbeat: self.options.heartbeat(),
-        })
-    }
+    const PROCESS: Supervised = Supervised {
+        program: "lxd",
+        base: "/srv/harness/lxd",
+        log: "lxd.log",
+        stop_wait_s: lxd_family::STOP_WAIT_S,
+    };
+    const DAEMON: &'static str = "lxd";
+    const CLIENT: &'static str = "lxc";
+    const STATE_VARIABLE: &'static str = "LXD_DIR";
 
-    fn needs(&self) -> Option<SystemNeeds> {
-        Some(SystemNeeds {
-            name: self.name().to_owned(),
-            programs: vec![self.options.lxd.clone(), self.options.lxc.clone()],
-            install: "apt-get install lxd lxd-client; or name existing programs with --lxd-options"
-                .to_owned(),
-            ports: vec![self.options.port],
-            folder: self.options.state_folder.clone(),
-        })
-    }
+    const INIT: (Program, &'static [&'static str]) = (Program::Daemon, &["init", "--preseed"]);
+    const LISTENS_BEFORE_BOOTSTRAP: bool = false;
+    const SHUTDOWN: &'static str = "lxd shutdown";
+    const RECOVERY: &'static [&'static str] = &["cluster"];
+    const JOIN_FAILURES: &'static [FailBy] = &[
+        FailBy::NameClash,
+        FailBy::UnreachableMember,
+        FailBy::RefusedAddress,
+        FailBy::UnwritableCertificate,
+    ];
 
-    async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        // Package versions if available; for a snap or a custom build, the output of `--version`.
-        let script = "command -v \"$1\" >/dev/null && command -v \"$2\" >/dev/null || exit 3\n\
-            echo \"lxd $(\"$1\" --version)\"\n\
-            dpkg-query -W -f '${Package} ${Version}\\n' lxd lxd-client libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft2 2>/dev/null || true";
-        let (lxd, lxc) = (&self.options.lxd, &self.options.lxc);
-        let exec: Exec = self.command(["/bin/sh", "-c", script, "sh", lxd, lxc]);
-        let output = node
-            .transport
-            .exec(exec)
-            .await
-            .map_err(CapabilityError::from)?;
-        if !output.status.success() {
-            return Err(SystemError::NotInstalled {
-                node: node.name.to_string(),
-                program: format!("{lxd} and {lxc}"),
-                remedy: "apt-get install lxd lxd-client there, or name the programs with --lxd-options; harness doctor --lab lab.yaml --system lxd lists what each machine lacks".to_owned(),
-            });
-        }
-        Ok(packages(&output.stdout_text()))
-    }
-
-    async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
-        Ok(self.remove_everything(node).await?)
-    }
-
-    async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
-        self.form_cluster(nodes).await
-    }
-
-    async fn prepare(
-        &self,
-        nodes: &[Node],
-        workload: &Arc<dyn Workload>,
-    ) -> Result<(), SystemError> {
-        sql::prepare(self, nodes, workload)
-            .await
-            .map_err(|detail| SystemError::NotPrepared { detail })
-    }
-
-    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
-        Arc::new(SqlClients::new(
-            Arc::new(self.clone()),
-            nodes,
-            workload.clone(),
-        ))
-    }
-
-    fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
-        self.write_probes(nodes)
-    }
-
-    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
-        Ok(PROCESS.read_exits(node).await?)
-    }
-
-    async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {
-        Ok(PROCESS.core_dumps(node).await?)
-    }
-}
-
-/// Selects the functions in LXD's cluster packages and in the cluster-related files of `main`.
-fn is_crash_point(name: &str, file: Option<&str>) -> bool {
-    let package = ["lxd/cluster.", "lxd/db/cluster."];
-    if package.iter().any(|package| {
-        let at = name.find(package);
-        at.is_some_and(|at| name[..at].ends_with("/lxd/"))
-    }) {
-        return true;
-    }
-    let file = file.and_then(|file| file.rsplit('/').next());
-    name.starts_with("main.") && file.is_some_and(|file| file.contains("cluster"))
+    const CLUSTER_PACKAGES: &'static [&'static str] =
+        &["/lxd/lxd/cluster.", "/lxd/lxd/db/cluster."];
 }
 
 #[cfg(test)]
@@ -221,7 +141,11 @@ mod tests {
             ),
             ("net/http.(*conn).serve", Some("net/http/cluster.go"), false),
         ] {
-            assert_eq!(is_crash_point(name, file), is, "{name}");
+            assert_eq!(
+                lxd_family::is_crash_point::<LxdFlavor>(name, file),
+                is,
+                "{name}"
+            );
         }
     }
 }

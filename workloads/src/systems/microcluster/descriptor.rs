@@ -30,6 +30,7 @@ macro_rules! release {
                 $suite,
                 &["e2fsprogs", "libc6-dev", "libdqlite-dev", "libsqlite3-dev"],
             )],
+            for_own_build: &[],
             program: Some(GoProgram {
                 name: PROGRAM,
                 toolchain: "go1.26.4",

@@ -170,7 +170,9 @@ impl Microcluster {
     fn obstacle(&self, fail_by: FailBy, joiner: &Node, other: &Node) -> Option<Obstacle> {
         let failing = |hook| Obstacle::File(hook_file(hook, "fail"), "");
         Some(match fail_by {
-            FailBy::NameClash | FailBy::RefusedAddress => return None,
+            FailBy::NameClash | FailBy::RefusedAddress | FailBy::UnwritableCertificate => {
+                return None;
+            }
             FailBy::UnreachableMember => Obstacle::Cut(self.socket(other)),
             FailBy::PortTaken => Obstacle::PortTaken(self.socket(joiner)),
             // The library runs this file whenever it opens the database.

@@ -243,6 +243,7 @@ impl System for Microcluster {
             name: self.name().to_owned(),
             programs: vec![self.options.daemon.program.clone()],
             install: INSTALL_REMEDY.to_owned(),
+            version: None,
             ports: vec![self.options.port()],
             folder: self.options.state_folder().to_owned(),
         })

@@ -40,6 +40,8 @@ pub(crate) enum Obstacle {
     PortTaken(SocketAddr),
     /// A file with one line of text.
     File(PathBuf, &'static str),
+    /// An empty folder where the daemon is to write a file.
+    Folder(PathBuf),
 }
 
 const SETUP: &str = "set -e\nPATH=\"$PATH:/usr/sbin:/sbin\"\n";
@@ -75,6 +77,15 @@ fn install_script(obstacle: Obstacle) -> String {
                 "{SETUP}{}printf %s {path} >{NOTES}/path\nmkdir -p \"$(dirname {path})\"\necho {} >{path}\n",
                 heal(&format!(r#"rm -f "\$(cat {NOTES}/path)""#)),
                 quote(text)
+            )
+        }
+        Obstacle::Folder(path) => {
+            let path = quote(&path.display().to_string());
+            format!(
+                "{SETUP}{}printf %s {path} >{NOTES}/path\nmkdir {path}\n",
+                heal(&format!(
+                    r#"path=\$(cat {NOTES}/path) && [ -d "\$path" ] && rmdir "\$path" || true"#
+                )),
             )
         }
         Obstacle::Cut(daemon) => {
@@ -162,6 +173,7 @@ mod tests {
                 Obstacle::PortTaken("10.0.0.4:8443".parse().unwrap()),
                 "perl -M",
             ),
+            (Obstacle::Folder("/a/b".into()), "mkdir '/a/b'"),
             (Obstacle::File("/a/b".into(), "x"), "mkdir -p \"$(dirname"),
         ] {
             let script = install_script(obstacle);

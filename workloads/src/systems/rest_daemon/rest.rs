@@ -170,6 +170,19 @@ impl<P: Product> RestDaemon<P> {
         body: Option<&Value>,
         timeout: Duration,
     ) -> Result<Value, RestError> {
+        self.rest_if(node, None, method, path, body, timeout).await
+    }
+
+    /// Like [`Self::rest`], after a GET of `precondition` has succeeded.
+    pub(crate) async fn rest_if(
+        &self,
+        node: &Node,
+        precondition: Option<&str>,
+        method: &Method,
+        path: &str,
+        body: Option<&Value>,
+        timeout: Duration,
+    ) -> Result<Value, RestError> {
         let body = body.map(Value::to_string).unwrap_or_default();
         let request = http::HttpRequest {
             method,
@@ -177,6 +190,7 @@ impl<P: Product> RestDaemon<P> {
             host: P::PROCESS.program,
             body: body.as_bytes(),
             answer_limit_bytes: ANSWER_LIMIT_BYTES,
+            precondition,
         };
         let address = Address::Unix(self.options.control_socket());
         let (_, body) = http::send(node, &address, request, timeout).await?;

@@ -35,7 +35,7 @@ fn select_spec(
             if record.on_demand
                 && let Some(image) = built_image(&mut record.spec)
             {
-                *image = image.with_own_builds(Vec::new());
+                *image = without_own_builds(image);
             }
             Some(record.spec)
         }
@@ -50,6 +50,15 @@ fn select_spec(
                 .unwrap_or(requested))
         }
     }
+}
+
+/// The recipe without its own builds, and without the systems that only those provide.
+fn without_own_builds(image: &Recipe) -> Recipe {
+    let is_packaged = |name: &&String| {
+        Software::named(name, catalog()).is_ok_and(|it| it.runs_in(image.suite(), false))
+    };
+    let systems = image.systems().iter().filter(is_packaged).cloned();
+    image.with_systems(systems).with_own_builds(Vec::new())
 }
 
 fn chosen_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
@@ -115,7 +124,7 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
         {
             *image = image.with_systems([]);
         }
-        *image = resolved(&image.with_system(software.name))?;
+        *image = complete(&image.with_system(software.name))?;
     }
     Ok(spec)
 }
@@ -124,6 +133,9 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
 pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
     let mut spec = chosen_spec(choice)?;
     if with.is_empty() {
+        if let Some(image) = built_image(&mut spec) {
+            complete(image)?;
+        }
         return Ok(spec);
     }
     let Some(image) = built_image(&mut spec) else {
@@ -135,14 +147,15 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
         .iter()
         .find_map(|name| other_suite(choice, image, Software::named(name, catalog()).ok()?));
     let suite = suite.unwrap_or(image.suite());
-    *image = resolved(&image.on_suite(suite).with_systems(systems(with)))?;
+    *image = complete(&image.on_suite(suite).with_systems(systems(with)))?;
     Ok(spec)
 }
 
 /// The software's default suite, if the image's suite lacks it and neither `--suite` nor a file chose that.
 fn other_suite(choice: &LabChoice, image: &Recipe, software: &Software) -> Option<Suite> {
     let is_chosen = choice.lab.is_some() || choice.suite.is_some();
-    (!is_chosen && software.packages_in(image.suite()).is_none()).then(|| software.default_suite())
+    let runs = software.runs_in(image.suite(), !image.own_builds().is_empty());
+    (!is_chosen && !runs).then(|| software.default_suite())
 }
 
 /// None if the nodes are not made from an image that the harness builds.
@@ -156,6 +169,14 @@ fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
         Ok(contents) => Ok(contents.recipe),
         Err(error) => Err(Failure::usage(chain(&error))),
     }
+}
+
+/// Like [`resolved`], for a recipe to which no own build will be added.
+pub fn complete(recipe: &Recipe) -> Result<Recipe, Failure> {
+    let checked = recipe
+        .resolve(catalog())
+        .and_then(|contents| contents.require_programs().map(|()| contents.recipe));
+    checked.map_err(|error| Failure::usage(chain(&error)))
 }
 
 /// Applies `--nodes` and `--suite` to a lab and validates the result.
@@ -213,6 +234,22 @@ mod tests {
             bridge: "other0".to_owned(),
             ..LxcSpec::default()
         })
+    }
+
+    #[test]
+    fn a_system_that_only_an_own_build_provides_leaves_with_it() {
+        let bare = recipe("forky", &["dqlite".to_owned(), "lxd".to_owned()]).unwrap();
+        let refused = complete(&bare).unwrap_err().to_string();
+        assert!(
+            refused.contains("or give your own build with --with-file"),
+            "{refused}"
+        );
+        let built = bare.with_own_builds(vec![OwnBuild {
+            path: "/builds/lxd".into(),
+            sha256: "ab".to_owned(),
+        }]);
+        assert_eq!(complete(&built).unwrap(), built);
+        assert_eq!(without_own_builds(&built).to_string(), "forky+dqlite");
     }
 
     #[test]

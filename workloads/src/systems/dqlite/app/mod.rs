@@ -38,6 +38,7 @@ pub(super) const SOFTWARE: Software = Software {
         (Suite::Trixie, PACKAGES),
         (Suite::Forky, PACKAGES),
     ],
+    for_own_build: &[],
     program: Some(GoProgram {
         name: PROGRAM,
         toolchain: "go1.26.4",

@@ -1,4 +1,4 @@
-//! LXD's own requests: SQL, and the write of the availability probe.
+//! The product's own requests: SQL, and the write of the availability probe.
 //!
 //! `POST /internal/sql` is what `lxd sql` uses: `local` reads the database of that daemon alone, `global`
 //! goes to the leader. The probe changes the description of a project. That is one replicated row of which no
@@ -10,12 +10,14 @@ use harness_lab::Node;
 use hyper::Method;
 use serde_json::{Value, json};
 
-use super::Lxd;
+use super::{Cluster, Flavor};
 use crate::systems::rest_daemon::rest::{RestError, rows};
 
 /// The project that the probe writes to.
 pub const PROJECT: &str = "harness";
 const NOT_FOUND: u16 = 404;
+/// The status of a daemon that is starting or stopping.
+pub(super) const UNAVAILABLE: u16 = 503;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Database {
@@ -25,7 +27,7 @@ pub enum Database {
     Global,
 }
 
-impl Lxd {
+impl<F: Flavor> Cluster<F> {
     /// Runs one SQL statement through a node's daemon.
     ///
     /// # Errors
@@ -37,13 +39,21 @@ impl Lxd {
         query: &str,
         timeout: Duration,
     ) -> Result<Vec<Vec<Value>>, RestError> {
-        let database = match database {
-            Database::Local => "local",
-            Database::Global => "global",
+        let (database, precondition) = match database {
+            Database::Local => ("local", None),
+            // The handler panics if the daemon has not opened that database yet.
+            Database::Global => ("global", Some("/internal/ready")),
         };
         let body = json!({"database": database, "query": query});
         let metadata = self
-            .rest(node, &Method::POST, "/internal/sql", Some(&body), timeout)
+            .rest_if(
+                node,
+                precondition,
+                &Method::POST,
+                "/internal/sql",
+                Some(&body),
+                timeout,
+            )
             .await?;
         rows(metadata)
     }

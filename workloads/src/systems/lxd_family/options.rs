@@ -1,4 +1,4 @@
-//! LXD's options, and the preseeds built from them. No I/O.
+//! The product's options, and the preseeds built from them. No I/O.
 //!
 //! Storage pools and networks are omitted to keep joins simple. A preseed fragment can add them:
 //!
@@ -13,13 +13,14 @@
 //!     - { entity: storage-pool, name: local, key: source, value: "" }
 //! ```
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, marker::PhantomData, path::PathBuf, time::Duration};
 
 use harness_lab::yaml::Document;
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 use thiserror::Error;
 
+use super::{Flavor, flavor::Program};
 use crate::systems::rest_daemon::{check_state_folder, is_variable};
 
 /// The smallest `cluster.offline_threshold` that LXD takes, in seconds.
@@ -34,13 +35,12 @@ pub const MAX_STANDBY: usize = 5;
 pub const MIN_VOTERS: usize = 3;
 pub const FRAGMENT_LIMIT_BYTES: usize = 64 * 1024;
 
-/// The fields of `--lxd-options`. Each has a default.
+/// The fields of `--lxd-options` and `--incus-options`. Each has a default.
 ///
-/// The defaults run Debian's package in the harness's folder. For a snap, disable its service, name its
-/// programs (`/snap/lxd/current/bin/lxd` and `lxc`), and set the library path in `environment`.
+/// The defaults run Debian's package in the harness's folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct LxdOptions {
+#[serde(default, deny_unknown_fields, bound = "")]
+pub struct Options<F: Flavor> {
     /// `cluster.offline_threshold`, in seconds. LXD's heartbeat interval is half of it.
     pub offline_threshold_s: u64,
     /// `cluster.max_voters`: an odd number.
@@ -54,9 +54,11 @@ pub struct LxdOptions {
     /// The socket of the local interface; `unix.socket` in the state folder if none is named.
     pub socket: Option<PathBuf>,
     /// The daemon's program, by path or found through `PATH`.
-    pub lxd: String,
+    #[serde(alias = "lxd")]
+    pub daemon: String,
     /// The client's program.
-    pub lxc: String,
+    #[serde(alias = "lxc")]
+    pub client: String,
     /// Arguments of the daemon.
     pub arguments: Vec<String>,
     /// Variables for daemon and client beside `LXD_DIR`, such as `LD_LIBRARY_PATH`.
@@ -65,29 +67,32 @@ pub struct LxdOptions {
     pub bootstrap: Option<String>,
     /// YAML that is merged into the preseed of each joiner.
     pub join: Option<String>,
+    #[serde(skip)]
+    flavor: PhantomData<F>,
 }
 
-impl Default for LxdOptions {
+impl<F: Flavor> Default for Options<F> {
     fn default() -> Self {
         Self {
             offline_threshold_s: MIN_OFFLINE_THRESHOLD_S,
             max_voters: 3,
             max_standby: 2,
             port: 8443,
-            state_folder: PathBuf::from(super::BASE).join("data"),
+            state_folder: PathBuf::from(F::PROCESS.base).join("data"),
             socket: None,
-            lxd: "lxd".to_owned(),
-            lxc: "lxc".to_owned(),
+            daemon: F::DAEMON.to_owned(),
+            client: F::CLIENT.to_owned(),
             arguments: vec!["--group".to_owned(), "root".to_owned()],
             environment: BTreeMap::new(),
             bootstrap: None,
             join: None,
+            flavor: PhantomData,
         }
     }
 }
 
 #[derive(Debug, Error, PartialEq, Eq)]
-#[error("lxd.{field}: {message}")]
+#[error("{field}: {message}")]
 pub struct FieldError {
     pub field: &'static str,
     /// The problem and its remedy.
@@ -101,7 +106,7 @@ fn field_error(field: &'static str, message: impl Into<String>) -> FieldError {
     }
 }
 
-impl LxdOptions {
+impl<F: Flavor> Options<F> {
     /// Validates the options.
     ///
     /// # Errors
@@ -112,8 +117,9 @@ impl LxdOptions {
             return Err(field_error(
                 "offline_threshold_s",
                 format!(
-                    "{} is not from {MIN_OFFLINE_THRESHOLD_S} to {MAX_OFFLINE_THRESHOLD_S}; LXD wants more than 10",
-                    self.offline_threshold_s
+                    "{} is not from {MIN_OFFLINE_THRESHOLD_S} to {MAX_OFFLINE_THRESHOLD_S}; {} wants more than 10",
+                    self.offline_threshold_s,
+                    F::TITLE
                 ),
             ));
         }
@@ -140,7 +146,10 @@ impl LxdOptions {
         }
         check_state_folder(&self.state_folder)
             .map_err(|message| field_error("state_folder", message))?;
-        for (field, program) in [("lxd", &self.lxd), ("lxc", &self.lxc)] {
+        for (field, program) in F::PROGRAM_FIELDS
+            .into_iter()
+            .zip([&self.daemon, &self.client])
+        {
             if program.trim().is_empty() {
                 return Err(field_error(field, "is empty; name a program"));
             }
@@ -148,7 +157,7 @@ impl LxdOptions {
         if let Some(name) = self
             .environment
             .keys()
-            .find(|name| *name == "LXD_DIR" || !is_variable(name))
+            .find(|name| *name == F::STATE_VARIABLE || !is_variable(name))
         {
             return Err(field_error(
                 "environment",
@@ -159,6 +168,26 @@ impl LxdOptions {
         self.bootstrap_preseed("n1", "192.0.2.1:8443")?;
         self.join_preseed("n2", "192.0.2.2:8443", "token")?;
         Ok(())
+    }
+
+    pub(super) fn program(&self, program: Program) -> &str {
+        match program {
+            Program::Daemon => &self.daemon,
+            Program::Client => &self.client,
+        }
+    }
+
+    /// The options as `meta.json` stores them, with the product's own names for its programs.
+    #[must_use]
+    pub fn stored(&self) -> serde_json::Value {
+        let mut stored = serde_json::json!(self);
+        if let Some(fields) = stored.as_object_mut() {
+            for (shared, own) in ["daemon", "client"].into_iter().zip(F::PROGRAM_FIELDS) {
+                let program = fields.remove(shared);
+                fields.extend(program.map(|program| (own.to_owned(), program)));
+            }
+        }
+        stored
     }
 
     /// The socket of the local interface.
@@ -297,7 +326,7 @@ fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
             Ok(())
         }
         (_, _) if at.is_empty() => {
-            Err("is not a mapping; write what `lxd init --preseed` takes".to_owned())
+            Err("is not a mapping; write what `init --preseed` takes".to_owned())
         }
         (_, _) => Err(format!("sets `{at}`, which the harness sets; leave it out")),
     }
@@ -306,6 +335,7 @@ fn merge(ours: &mut Value, theirs: Value, at: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::systems::lxd::LxdOptions;
 
     fn with(change: impl FnOnce(&mut LxdOptions)) -> LxdOptions {
         let mut options = LxdOptions::default();
@@ -328,7 +358,7 @@ mod tests {
                 with(|o| o.state_folder = "/a/b/../c/d".into()),
                 "state_folder",
             ),
-            (with(|o| o.lxc = " ".into()), "lxc"),
+            (with(|o| o.client = " ".into()), "lxc"),
             (
                 with(|o| {
                     o.environment.insert("LXD_DIR".into(), "/x".into());
@@ -385,6 +415,12 @@ mod tests {
         let written = serde_yaml::to_string(&LxdOptions::default()).unwrap();
         let read: LxdOptions = serde_yaml::from_str(&written).unwrap();
         assert_eq!(read, LxdOptions::default());
+        let stored = read.stored();
+        assert_eq!(
+            (&stored["lxd"], &stored["lxc"]),
+            (&"lxd".into(), &"lxc".into())
+        );
+        assert_eq!(LxdOptions::deserialize(stored).unwrap(), read);
         assert!(serde_yaml::from_str::<LxdOptions>("offline_treshold_s: 20").is_err());
     }
 }

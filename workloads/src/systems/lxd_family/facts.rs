@@ -1,4 +1,4 @@
-//! Known behaviour of LXD's membership, from its source code and from sweeps.
+//! Known behaviour of membership in LXD and Incus, from their source code and from sweeps.
 
 use harness_core::membership::{
     ChangeKind::{Join, Remove},

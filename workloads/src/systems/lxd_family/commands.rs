@@ -1,4 +1,4 @@
-//! Runs LXD's command-line programs on a node.
+//! Runs the product's command-line programs on a node.
 //!
 //! The recovery commands are a last resort; each documents its preconditions.
 
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, capability::CapabilityError};
 
-use super::Lxd;
+use super::{Cluster, Flavor, flavor::Program};
 use crate::systems::rest_daemon::Product;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,8 +23,8 @@ pub fn error_message(stderr: &str) -> &str {
         .trim()
 }
 
-impl Lxd {
-    /// A command with the variables that LXD's programs need.
+impl<F: Flavor> Cluster<F> {
+    /// A command with the variables that the product's programs need.
     pub(super) fn command<S: Into<String>>(&self, argv: impl IntoIterator<Item = S>) -> Exec {
         let mut exec = Exec::new(argv);
         exec.env = self.options.environment();
@@ -32,28 +32,58 @@ impl Lxd {
     }
 
     /// Runs the client, `lxc`.
-    pub(super) async fn lxc(
+    pub(super) async fn client(
         &self,
         node: &Node,
         arguments: &[&str],
         timeout: Duration,
     ) -> Result<Output, TransportError> {
-        let argv = std::iter::once(self.options().lxc.as_str()).chain(arguments.iter().copied());
-        let exec = self.command(argv).timeout(timeout);
-        node.transport.exec(exec).await
+        let exec = self.invocation(Program::Client, arguments);
+        node.transport.exec(exec.timeout(timeout)).await
     }
 
-    /// Runs the daemon's program as a command.
-    pub(super) async fn lxd(
+    /// Runs `lxd init --preseed`.
+    pub(super) async fn init(
         &self,
         node: &Node,
-        arguments: &[&str],
-        stdin: &str,
+        preseed: &str,
         timeout: Duration,
     ) -> Result<Output, TransportError> {
-        let argv = std::iter::once(self.options().lxd.as_str()).chain(arguments.iter().copied());
-        let exec = self.command(argv).stdin(stdin).timeout(timeout);
-        node.transport.exec(exec).await
+        let (program, arguments) = F::INIT;
+        let exec = self.invocation(program, arguments).stdin(preseed);
+        node.transport.exec(exec.timeout(timeout)).await
+    }
+
+    /// Runs a command that must succeed. The error names it.
+    pub(super) async fn run(
+        &self,
+        node: &Node,
+        program: Program,
+        arguments: &[&str],
+        timeout: Duration,
+    ) -> Result<Output, CapabilityError> {
+        let exec = self.invocation(program, arguments).timeout(timeout);
+        let output = node.transport.exec(exec).await?;
+        succeeded(node, &self.describe(program, arguments), output)
+    }
+
+    fn invocation(&self, program: Program, arguments: &[&str]) -> Exec {
+        let program = self.options.program(program);
+        self.command(std::iter::once(program).chain(arguments.iter().copied()))
+    }
+
+    /// A command for messages, without the program's folder.
+    pub(super) fn describe(&self, program: Program, arguments: &[&str]) -> String {
+        let path = self.options.program(program);
+        let name = path.rsplit('/').next().unwrap_or(path);
+        format!("{name} {}", arguments.join(" "))
+    }
+
+    /// Runs one of the daemon's `cluster` commands.
+    async fn recovery(&self, node: &Node, arguments: &[&str]) -> Result<Output, CapabilityError> {
+        let arguments = [F::RECOVERY, arguments].concat();
+        self.run(node, Program::Daemon, &arguments, COMMAND_TIMEOUT)
+            .await
     }
 
     /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works
@@ -62,9 +92,7 @@ impl Lxd {
     /// # Errors
     /// If the command cannot be run, or does not succeed.
     pub async fn list_database(&self, node: &Node) -> Result<Vec<String>, CapabilityError> {
-        let arguments = ["cluster", "list-database"];
-        let output = self.lxd(node, &arguments, "", COMMAND_TIMEOUT).await?;
-        let output = succeeded(node, "lxd cluster list-database", output)?;
+        let output = self.recovery(node, &["list-database"]).await?;
         Ok(table_column(&output.stdout_text()))
     }
 
@@ -78,9 +106,8 @@ impl Lxd {
         node: &Node,
         address: &str,
     ) -> Result<(), CapabilityError> {
-        let arguments = ["cluster", "remove-raft-node", "-q", address];
-        let output = self.lxd(node, &arguments, "", COMMAND_TIMEOUT).await?;
-        succeeded(node, "lxd cluster remove-raft-node", output).map(drop)
+        let arguments = ["remove-raft-node", "-q", address];
+        self.recovery(node, &arguments).await.map(drop)
     }
 
     /// Makes this node the only voter of its cluster: `lxd cluster recover-from-quorum-loss -q`. Its daemon
@@ -89,9 +116,8 @@ impl Lxd {
     /// # Errors
     /// If the command cannot be run, or does not succeed.
     pub async fn recover_from_quorum_loss(&self, node: &Node) -> Result<(), CapabilityError> {
-        let arguments = ["cluster", "recover-from-quorum-loss", "-q"];
-        let output = self.lxd(node, &arguments, "", COMMAND_TIMEOUT).await?;
-        succeeded(node, "lxd cluster recover-from-quorum-loss", output).map(drop)
+        let arguments = ["recover-from-quorum-loss", "-q"];
+        self.recovery(node, &arguments).await.map(drop)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Running LXD's daemon, and forming a cluster: the first node by preseed, the others by token.
+//! Running the daemon, and forming a cluster: the first node by preseed, the others by token.
 
 use std::{
     path::{Path, PathBuf},
@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use harness_lab::{Node, capability::CapabilityError};
 use serde_json::Value;
 
-use super::{Lxd, LxdOptions, commands, rest::Database};
+use super::{Cluster, Flavor, Options, commands, flavor::Program, rest::Database};
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
@@ -17,12 +17,12 @@ use crate::systems::{
     supervised::Supervised,
 };
 
-/// Time for LXD to stop its instances before it exits.
+/// Time for the daemon to stop its instances before it exits.
 const INSTANCES_WAIT_S: u32 = 30;
 
 #[async_trait]
-impl Product for LxdOptions {
-    const PROCESS: Supervised = super::PROCESS;
+impl<F: Flavor> Product for Options<F> {
+    const PROCESS: Supervised = F::PROCESS;
     const DQLITE_PATH: &'static str = "/internal/database";
 
     fn port(&self) -> u16 {
@@ -38,12 +38,12 @@ impl Product for LxdOptions {
     }
 
     fn command_line(&self) -> (&str, Vec<String>) {
-        (&self.lxd, self.arguments.clone())
+        (&self.daemon, self.arguments.clone())
     }
 
     fn environment(&self) -> Vec<(String, String)> {
         let state = (
-            "LXD_DIR".to_owned(),
+            F::STATE_VARIABLE.to_owned(),
             self.state_folder.display().to_string(),
         );
         std::iter::once(state)
@@ -60,23 +60,23 @@ impl Product for LxdOptions {
         let command = format!(
             "env {} {} shutdown --timeout {INSTANCES_WAIT_S} </dev/null >/dev/null 2>&1 &",
             variables.join(" "),
-            quote(&self.lxd)
+            quote(&self.daemon)
         );
-        ("lxd shutdown", command)
+        (F::SHUTDOWN, command)
     }
 
-    async fn wait_ready(lxd: &Lxd, node: &Node) -> Result<(), CapabilityError> {
+    async fn wait_ready(cluster: &Cluster<F>, node: &Node) -> Result<(), CapabilityError> {
         let timeout_s = STEP_TIMEOUT.as_secs().to_string();
         let arguments = ["waitready", "--timeout", &timeout_s];
         // The program's own timeout must come first: its message says why.
         let timeout = STEP_TIMEOUT + Duration::from_secs(5);
-        let output = lxd.lxd(node, &arguments, "", timeout).await?;
-        commands::succeeded(node, "lxd waitready", output).map(drop)
+        let ready = cluster.run(node, Program::Daemon, &arguments, timeout);
+        ready.await.map(drop)
     }
 
-    async fn check_settled(lxd: &Lxd, members: &[Node]) -> Result<(), String> {
+    async fn check_settled(cluster: &Cluster<F>, members: &[Node]) -> Result<(), String> {
         let first = members.first().ok_or("there is no node")?;
-        let listed = lxd.listed(first, STEP_TIMEOUT).await;
+        let listed = cluster.listed(first, STEP_TIMEOUT).await;
         let listed = listed.map_err(|error| error.describe())?;
         let online = listed
             .iter()
@@ -86,30 +86,42 @@ impl Product for LxdOptions {
             return Err(format!("{online} of {} members are online", listed.len()));
         }
         let pending = "SELECT name FROM nodes WHERE state <> 0";
-        let pending = Self::query(lxd, first, pending, STEP_TIMEOUT).await;
+        let pending = Self::query(cluster, first, pending, STEP_TIMEOUT).await;
         let pending = pending.map_err(|error| error.describe())?;
         if !pending.is_empty() {
             return Err(format!("{} members are pending", pending.len()));
         }
-        lxd.check_roles(members, lxd.options.max_voters, lxd.options.max_standby)
+        cluster
+            .check_roles(
+                members,
+                cluster.options.max_voters,
+                cluster.options.max_standby,
+            )
             .await
     }
 
     async fn query(
-        lxd: &Lxd,
+        cluster: &Cluster<F>,
         node: &Node,
         statement: &str,
         timeout: Duration,
     ) -> Result<Vec<Vec<Value>>, RestError> {
-        lxd.sql(node, Database::Global, statement, timeout).await
+        cluster
+            .sql(node, Database::Global, statement, timeout)
+            .await
     }
 
-    async fn write(lxd: &Lxd, node: &Node, text: &str, timeout: Duration) -> Result<(), RestError> {
-        lxd.write_description(node, text, timeout).await
+    async fn write(
+        cluster: &Cluster<F>,
+        node: &Node,
+        text: &str,
+        timeout: Duration,
+    ) -> Result<(), RestError> {
+        cluster.write_description(node, text, timeout).await
     }
 }
 
-impl Lxd {
+impl<F: Flavor> Cluster<F> {
     pub(super) async fn form_cluster(&self, nodes: &[Node]) -> Result<(), SystemError> {
         let first = self.start_all(nodes).await?;
         self.bootstrap(first).await?;
@@ -117,19 +129,26 @@ impl Lxd {
     }
 
     async fn bootstrap(&self, first: &Node) -> Result<(), SystemError> {
+        let address = self.address(first);
+        if F::LISTENS_BEFORE_BOOTSTRAP {
+            self.configure(first, &[format!("core.https_address={address}")])
+                .await?;
+        }
         let preseed = self
             .options()
-            .bootstrap_preseed(first.name.as_str(), &self.address(first))
+            .bootstrap_preseed(first.name.as_str(), &address)
             .map_err(|error| not_formed(error.to_string()))?;
-        let run = self.lxd(first, &["init", "--preseed"], &preseed, STEP_TIMEOUT);
+        let run = self.init(first, &preseed, STEP_TIMEOUT);
         let output = run.await.map_err(CapabilityError::from)?;
-        commands::succeeded(first, "lxd init --preseed", output)?;
-        let settings = self.options().settings();
+        commands::succeeded(first, &self.describe(F::INIT.0, F::INIT.1), output)?;
+        Ok(self.configure(first, &self.options().settings()).await?)
+    }
+
+    /// Sets `KEY=VALUE` settings of the server.
+    async fn configure(&self, node: &Node, settings: &[String]) -> Result<(), CapabilityError> {
         let mut arguments = vec!["config", "set"];
         arguments.extend(settings.iter().map(String::as_str));
-        let run = self.lxc(first, &arguments, STEP_TIMEOUT);
-        let output = run.await.map_err(CapabilityError::from)?;
-        commands::succeeded(first, "lxc config set", output)?;
-        Ok(())
+        let set = self.run(node, Program::Client, &arguments, STEP_TIMEOUT);
+        set.await.map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! The sources of membership on each LXD node.
+//! The sources of membership on each node.
 //!
 //! | source | read from | on a stopped node |
 //! | --- | --- | --- |
@@ -26,7 +26,7 @@ use harness_lab::{
 use hyper::Method;
 
 use super::{
-    Lxd,
+    Cluster, Flavor,
     membership::not_clustered,
     rest::Database,
     rows::{
@@ -71,7 +71,7 @@ fn clustered(mut read: StoreReading) -> StoreReading {
     read
 }
 
-impl Lxd {
+impl<F: Flavor> Cluster<F> {
     async fn rows(
         &self,
         node: &Node,
@@ -104,8 +104,10 @@ impl Lxd {
             .command(["sqlite3", "-readonly", &file, &query])
             .timeout(deadline);
         let stopped = |cause: &str| {
-            let message =
-                format!("lxd is not running, and reading its database file failed: {cause}");
+            let message = format!(
+                "{} is not running, and reading its database file failed: {cause}",
+                F::PROCESS.program
+            );
             unread(UnreadKind::Stopped, message)
         };
         let output = match node.transport.exec(exec).await {
@@ -161,7 +163,12 @@ impl Lxd {
             },
             (Source::Raft, Some("socket")) => return self.raft(node, deadline).await,
             _ => {
-                let message = format!("LXD keeps no {} under {:?}", store.source, store.label);
+                let message = format!(
+                    "{} keeps no {} under {:?}",
+                    F::NAME,
+                    store.source,
+                    store.label
+                );
                 return Err(unread(UnreadKind::Error, message));
             }
         };
@@ -170,7 +177,7 @@ impl Lxd {
 }
 
 #[async_trait]
-impl Sources for Lxd {
+impl<F: Flavor> Sources for Cluster<F> {
     fn stores(&self) -> &[SourceStore] {
         &STORES
     }

@@ -1,7 +1,7 @@
-//! The errors of LXD that prove that a membership change had no effect. No I/O.
+//! The errors that prove that a membership change had no effect. No I/O.
 //!
-//! The messages follow `Error: ` in the output of `lxd init --preseed` and `lxc cluster`, on bookworm's 5.0.2
-//! and trixie's 5.0.2+git20231211. Every other error is indeterminate, including:
+//! The messages follow `Error: ` in the output of `lxd init --preseed` and `lxc cluster`, on LXD 5.0.2 and 6.9
+//! and Incus 6.0 and 7.0. Every other error is indeterminate, including:
 //! - `Failed request to add member: The cluster already has a member with name: n2`: the name is checked only
 //!   after the joiner's certificate is in the truststore, where it stays;
 //! - `Failed to update cluster trust: Existing server certificate with different name "n2" already in trust store`:
@@ -79,7 +79,25 @@ const REMOVE: [RefusalRule; 2] = [
     },
 ];
 
+/// Prefixes of messages in LXD 6, and as the tables have them. The first that matches applies.
+const REWORDED: [(&str, &str); 3] = [
+    (
+        "Failed joining cluster: Failed setting up cluster trust: Failed adding server cert to cluster: ",
+        "Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: ",
+    ),
+    ("Failed joining cluster: ", "Failed to join cluster: "),
+    (
+        "Failed configuring cluster: ",
+        "Failed to configure cluster: ",
+    ),
+];
+
 fn refusal<'a>(table: &'a [RefusalRule], message: &str) -> Option<&'a RefusalRule> {
+    // LXD 6 reworded the prefixes, but not the causes after them.
+    let reworded = REWORDED
+        .iter()
+        .find_map(|(new, old)| Some(format!("{old}{}", message.strip_prefix(new)?)));
+    let message = reworded.as_deref().unwrap_or(message);
     table.iter().find(|refusal| match refusal.how {
         Match::Whole => message == refusal.text,
         Match::Prefix => message.starts_with(refusal.text),
@@ -201,6 +219,8 @@ mod tests {
             (join, code, "Error: Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: No matching cluster join operation found\n".into(), Some(("no-such-token", true))),
             (join, code, "Error: Certificate fingerprint mismatch between join token and cluster member \"10.88.0.11:8443\"\n".into(), Some(("bad-token", true))),
             (join, code, "Error: Failed to configure cluster: ServerName is required when enabling clustering\n".into(), Some(("bad-name", true))),
+            (join, code, "Error: Failed joining cluster: This server is already clustered\n".into(), Some(("already-clustered", true))),
+            (join, code, "Error: Failed joining cluster: Failed setting up cluster trust: Failed adding server cert to cluster: No matching cluster join operation found\n".into(), Some(("no-such-token", true))),
             // The joiner's certificate stays in the truststore.
             (join, code, "Error: Failed to join cluster: Failed request to add member: The cluster already has a member with name: n2\n".into(), Some(("answered-error", false))),
             (join, code, "Error: Failed to join cluster: Failed to update cluster trust: Existing server certificate with different name \"n2\" already in trust store\n".into(), Some(("answered-error", false))),

@@ -8,6 +8,8 @@
 //! | members' certificates, local database | `certificates` of type 2 | the same | the same | the same |
 //! | a voter in the list | `database` | the same | `database-voter`, and the leader `database-leader` alone | the same |
 //!
+//! Incus 6 and 7 are as the first column.
+//!
 //! An unknown role or status makes the source unread; it is never mapped to a known one.
 
 use std::fmt::Debug;
@@ -64,7 +66,8 @@ pub(super) fn member(row: &[Value]) -> Result<Option<Member>, SourceReadError> {
     let state = match state {
         0 => MemberState::Active,
         1 => MemberState::Pending,
-        2 => MemberState::Evacuated,
+        // Incus 7 also has 3 and 4: being evacuated, and being restored.
+        2..=4 => MemberState::Evacuated,
         _ => return Err(malformed_value("a row of nodes", &row)),
     };
     Ok(Some(Member {
@@ -134,7 +137,7 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, SourceReadError> {
         unread(UnreadKind::Error, message)
     };
     let state = match status {
-        "Evacuated" => MemberState::Evacuated,
+        "Evacuated" | "Evacuating" | "Restoring" => MemberState::Evacuated,
         "Online" | "Offline" | "Blocked" => MemberState::Active,
         other => return Err(unknown("status", &other)),
     };
@@ -156,8 +159,8 @@ fn raft_role(roles: &[Value]) -> Result<Option<Role>, &Value> {
             Some("database" | "database-voter") => given = Some(Role::Voter),
             Some("database-standby") => given = Some(Role::StandBy),
             Some("database-leader") => leads = true,
-            // User-assigned roles, unrelated to raft.
-            Some("event-hub" | "ovn-chassis" | "control-plane") => {}
+            // Roles that users assign, which do not say what raft has.
+            Some("event-hub" | "ovn-chassis" | "control-plane" | "database-client") => {}
             _ => return Err(word),
         }
     }
@@ -341,6 +344,7 @@ mod tests {
             ("Offline", MemberState::Active),
             ("Blocked", MemberState::Active),
             ("Evacuated", MemberState::Evacuated),
+            ("Evacuating", MemberState::Evacuated),
         ] {
             let got = listed(&entry(&json!([]), status)).unwrap().unwrap();
             assert_eq!(got.state, Some(state));

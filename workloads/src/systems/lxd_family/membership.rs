@@ -1,4 +1,4 @@
-//! Joining and removing members of an LXD cluster, by the commands that its users use.
+//! Joining and removing members, by the commands that its users use.
 
 use std::time::Duration;
 
@@ -12,7 +12,11 @@ use hyper::Method;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{Lxd, refusals, rest::Database, token};
+use super::{
+    Cluster, Flavor, refusals,
+    rest::{Database, UNAVAILABLE},
+    token,
+};
 use crate::systems::rest_daemon::{
     obstacle::{self, Obstacle},
     rest::{RestError, op_error},
@@ -27,7 +31,7 @@ pub(super) fn not_clustered(error: &RestError) -> bool {
     error.message_contains(NOT_CLUSTERED)
 }
 
-impl Lxd {
+impl<F: Flavor> Cluster<F> {
     /// The product's own list of members, as one daemon gives it.
     pub(super) async fn listed(
         &self,
@@ -51,7 +55,7 @@ impl Lxd {
         deadline: Duration,
     ) -> Result<String, ChangeError> {
         let output = self
-            .lxc(via, &["cluster", "add", "-q", name], deadline)
+            .client(via, &["cluster", "add", "-q", name], deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
         refusals::without_membership_change(&output)?;
@@ -76,7 +80,7 @@ impl Lxd {
             .join_preseed(name, address, token)
             .map_err(|error| ChangeError::Refused(op_error("not-sent", error.to_string())))?;
         let output = self
-            .lxd(member, &["init", "--preseed"], &preseed, deadline)
+            .init(member, &preseed, deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
         refusals::join(&output)
@@ -84,7 +88,7 @@ impl Lxd {
 }
 
 #[async_trait]
-impl Membership for Lxd {
+impl<F: Flavor> Membership for Cluster<F> {
     async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         self.start_empty(node).await
     }
@@ -116,14 +120,14 @@ impl Membership for Lxd {
         let token = invitation
             .token
             .as_deref()
-            .ok_or_else(|| refused("LXD needs a token to join".to_owned()))?;
+            .ok_or_else(|| refused("a join needs a token".to_owned()))?;
         let name = member.name.as_str();
         self.join_as(member, name, &self.address(member), token, deadline)
             .await
     }
 
-    /// Each of these joins gets as far as the accept request. LXD issues tokens even for names in use, and
-    /// redirects a joiner to the leader even if the joiner is cut off from it.
+    /// Only an unwritable certificate fails a join after the leader has added the pending member. LXD issues
+    /// tokens even for names in use, and redirects a joiner to the leader even if the joiner is cut off from it.
     async fn join_against(
         &self,
         via: &Node,
@@ -144,8 +148,12 @@ impl Membership for Lxd {
             FailBy::UnreachableMember => {
                 (&member.name, own, Some(Obstacle::Cut(self.socket(other))))
             }
+            FailBy::UnwritableCertificate => {
+                let certificate = self.options().state_folder.join("cluster.crt");
+                (&member.name, own, Some(Obstacle::Folder(certificate)))
+            }
             _ => {
-                let message = format!("a join of LXD cannot fail by {fail_by}");
+                let message = format!("a join of {} cannot fail by {fail_by}", F::NAME);
                 return Err(ChangeError::Refused(op_error("not-offered", message)));
             }
         };
@@ -168,7 +176,7 @@ impl Membership for Lxd {
             arguments.push("--force");
         }
         let output = self
-            .lxc(via, &arguments, deadline)
+            .client(via, &arguments, deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
         refusals::remove(&output)
@@ -190,14 +198,14 @@ impl Membership for Lxd {
     }
 
     /// Whether the daemon can still read, through the leader, a member table that lists other nodes. False if
-    /// it is stopped, returns an error, or does not respond while members reject its certificate. The last
-    /// case is a removed daemon after a restart: it accepts requests, waits for the database and disconnects.
+    /// it is stopped, returns an error, or is not ready while members reject its certificate. The last
+    /// case is a removed daemon after a restart: it accepts requests, and waits for the database for ever.
     async fn can_access_data(&self, node: &Node, deadline: Duration) -> Result<bool, ChangeError> {
         let half = deadline / 2;
         let query = "SELECT name, address FROM nodes";
         let error = match self.sql(node, Database::Global, query, half).await {
             Ok(rows) => return Ok(rows.iter().any(|row| names_another(row, node))),
-            Err(RestError::Answer { .. }) => return Ok(false),
+            Err(RestError::Answer { code, .. }) if code != UNAVAILABLE => return Ok(false),
             Err(error) => error,
         };
         self.takes_part_unanswered(node, &error, half).await

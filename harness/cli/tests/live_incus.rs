@@ -1,0 +1,52 @@
+//! Runs on real Incus in the built-in lab.
+#![cfg(feature = "live")]
+
+mod lab;
+#[expect(dead_code, reason = "each test program uses what it needs")]
+mod support;
+
+use lab::Lab;
+use support::{Folder, checker, harness, stderr, stdout};
+
+#[test]
+fn joins_and_removes_without_faults_are_valid() {
+    let _lab = Lab::new();
+    let folder = Folder::new();
+    let arguments = [
+        "--system",
+        "incus",
+        "--changes",
+        "rejoin",
+        "--time-limit",
+        "15",
+        "--seed",
+        "1",
+    ];
+    let output = folder.run(&arguments);
+    let printed = stdout(&output) + &stderr(&output);
+    assert!(printed.contains("generation 0.1 to 6.x"), "{printed}");
+    let verdict = folder.json("verdict.json");
+    for result in verdict["results"].as_array().expect("results") {
+        // sudo disables core dumps.
+        let is_excused = result["checker"] == "crashes" && result["verdict"] == "unknown";
+        let is_clean = result["verdict"] != "invalid" && result["verdict"] != "unknown";
+        assert!(is_clean || is_excused, "{result}\n{printed}");
+    }
+    for name in [
+        "three-source-agreement",
+        "membership-progress",
+        "set-full",
+        "logs",
+    ] {
+        assert_eq!(checker(&verdict, name)["verdict"], "valid", "{name}");
+    }
+    let versions = &folder.json("meta.json")["system_versions"];
+    assert!(versions["libcowsql0"].is_string(), "{versions}");
+
+    // Only root can read the key of the built-in lab.
+    if rustix::process::geteuid().is_root() {
+        let doctor = harness().args(["doctor", "--system", "incus"]).output();
+        let lines = stdout(&doctor.expect("the binary starts"));
+        assert!(lines.contains("generation 0.1 to 6.x"), "{lines}");
+    }
+}

@@ -1,0 +1,126 @@
+//! The flags of a product, and reading them. The fields of its options file are in [`super::options`].
+
+use std::{sync::Arc, time::Duration};
+
+use harness_lab::yaml::Document;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Cluster, FieldError, Flavor, Options};
+use crate::{
+    options::{OptionError, OptionOrigin, OptionSpec, Type, Values},
+    systems::{Configured, SystemDescriptor},
+    workload,
+};
+
+/// The descriptor of a product. `options` is the result of [`options`].
+pub(crate) const fn descriptor<F: Flavor>(
+    description: &'static str,
+    options: &'static [OptionSpec],
+) -> SystemDescriptor {
+    SystemDescriptor {
+        name: F::NAME,
+        description,
+        simulated: false,
+        options,
+        software: F::SOFTWARE,
+        join_failures: F::JOIN_FAILURES,
+        workloads: workload::ALL,
+        // Most sources are read through the daemon, over TLS or its socket.
+        sample_interval_per_node: Duration::from_millis(500),
+        configure: configure::<F>,
+        restore: |config| configured(Options::<F>::deserialize(&config[F::NAME]).ok()?).ok(),
+        known_behaviour: super::facts::known_behaviour,
+        explain: |_, _| None,
+    }
+}
+
+pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 4] {
+    [
+        OptionSpec::new(
+            F::OPTIONS_FLAG,
+            Type::File,
+            "The daemon's paths, programs, environment and additions to its preseeds, from a YAML file (its fields: workloads/README.md) [default: Debian's]",
+        ),
+        OptionSpec::new(
+            "offline-threshold",
+            Type::Text("TIME"),
+            "cluster.offline_threshold, more than 10s [default: 11s]",
+        ),
+        OptionSpec::new(
+            "max-voters",
+            Type::Count("N"),
+            "cluster.max_voters, odd and at least 3 [default: 3]",
+        ),
+        OptionSpec::new(
+            "max-standby",
+            Type::Count("N"),
+            "cluster.max_standby, 0 to 5 [default: 2]",
+        ),
+    ]
+}
+
+/// Options, each with the field of the file that it overrides.
+const OVERRIDES: [(&str, &str); 3] = [
+    ("offline-threshold", "offline_threshold_s"),
+    ("max-voters", "max_voters"),
+    ("max-standby", "max_standby"),
+];
+
+fn configure<F: Flavor>(values: &mut Values) -> Result<Configured, OptionError> {
+    let in_file = |error| OptionError::new(F::OPTIONS_FLAG, error);
+    let file = values.document(F::OPTIONS_FLAG)?;
+    let mut options = match &file {
+        Some(file) => file.parse().map_err(in_file)?,
+        None => Options::<F>::default(),
+    };
+    if let Some(threshold) = values.time("offline-threshold")? {
+        if threshold.subsec_nanos() > 0 {
+            let message = format!("{} takes whole seconds, not {threshold:?}", F::TITLE);
+            return Err(OptionError::new("offline-threshold", message));
+        }
+        options.offline_threshold_s = threshold.as_secs();
+    }
+    options.max_voters = values.count("max-voters").unwrap_or(options.max_voters);
+    options.max_standby = values.count("max-standby").unwrap_or(options.max_standby);
+    let configured = configured(options.clone()).map_err(|error| {
+        let given = OVERRIDES
+            .iter()
+            .find(|(option, field)| *field == error.field && values.get(option).is_some());
+        match (given, &file) {
+            (Some((option, _)), _) => OptionError::new(option, error.message),
+            (None, Some(file)) => in_file(file.error(&[error.field.into()], error.message)),
+            (None, None) => OptionError::new(F::OPTIONS_FLAG, error),
+        }
+    })?;
+    record_implied(values, &options, file.as_ref());
+    Ok(configured)
+}
+
+/// Records the values of options that were not given, with the line of the file that sets them.
+fn record_implied<F: Flavor>(values: &mut Values, options: &Options<F>, file: Option<&Document>) {
+    let effective = [
+        json!(format!("{}s", options.offline_threshold_s)),
+        json!(options.max_voters),
+        json!(options.max_standby),
+    ];
+    for ((option, field), value) in OVERRIDES.into_iter().zip(effective) {
+        if let Some(file) = file
+            && let Some(at) = file.position(&[field.into()])
+        {
+            let line = format!("{}:{}", file.file().display(), at.line);
+            values.add(option, value, OptionOrigin::Implied(line));
+        } else {
+            values.set_default(option, value);
+        }
+    }
+}
+
+fn configured<F: Flavor>(options: Options<F>) -> Result<Configured, FieldError> {
+    options.check()?;
+    Ok(Configured {
+        software: F::SOFTWARE.first(),
+        stored: json!({ F::NAME: options.stored() }),
+        make: Arc::new(move |nodes, _| Arc::new(Cluster::on(nodes, options.clone()))),
+    })
+}

@@ -1,0 +1,158 @@
+//! What LXD and its fork Incus share: real daemons, without systemd, under the agent's supervisor.
+//!
+//! A system implements [`Flavor`], which holds everything in which the two differ. Comments here use LXD's names
+//! for programs and commands.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | [`flavor`] | the differences between the products |
+//! | [`options`], `flags` | options and preseeds; the flags that set them |
+//! | [`rest`], [`commands`] | REST requests; running the programs, recovery |
+//! | `form` | starting a daemon, forming a cluster |
+//! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
+//! | `sources`, `rows` | the sources of membership, and their format in each version |
+//! | `facts` | the crashes that are known to leave traces of a member |
+//! | `versions` | the installed version and its generation |
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use async_trait::async_trait;
+use harness_core::meta::ProcessExit;
+use harness_lab::{Node, capability::Capabilities, doctor::SystemNeeds};
+
+use super::{
+    CoreDump, System, SystemError, SystemTiming, rest_daemon::RestDaemon, save_restore::SaveRestore,
+};
+use crate::{
+    client::Clients,
+    sql::{self, SqlClients},
+    workload::Workload,
+};
+
+pub mod commands;
+mod facts;
+pub(super) mod flags;
+pub mod flavor;
+mod form;
+pub mod membership;
+pub mod options;
+pub mod refusals;
+pub mod rest;
+mod rows;
+mod sources;
+pub mod token;
+mod versions;
+
+pub use flavor::Flavor;
+pub use options::{FieldError, Options};
+
+/// A handover gives up after a minute without a leader.
+pub(super) const STOP_WAIT_S: u32 = 75;
+
+/// A product's daemons on the nodes of a lab. Cheap to clone.
+pub type Cluster<F> = RestDaemon<Options<F>>;
+
+impl<F: Flavor> Cluster<F> {
+    /// The product on these nodes.
+    ///
+    /// # Errors
+    /// If the product would reject the options.
+    pub fn new(nodes: &[Node], options: Options<F>) -> Result<Self, FieldError> {
+        options.check()?;
+        Ok(Self::on(nodes, options))
+    }
+}
+
+#[async_trait]
+impl<F: Flavor> System for Cluster<F> {
+    fn name(&self) -> &'static str {
+        F::NAME
+    }
+
+    fn handles(&self) -> Capabilities {
+        Capabilities::all(&Arc::new(self.clone()), self.options.port)
+    }
+
+    fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
+        is_crash_point::<F>(name, file)
+    }
+
+    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
+            settle: self.options.settle(),
+            max_voters: Some(self.options.max_voters),
+            heartbeat: self.options.heartbeat(),
+        })
+    }
+
+    fn needs(&self) -> Option<SystemNeeds> {
+        Some(SystemNeeds {
+            name: self.name().to_owned(),
+            programs: vec![self.options.daemon.clone(), self.options.client.clone()],
+            install: format!(
+                "{}; or name existing programs with --{}",
+                F::INSTALL,
+                F::OPTIONS_FLAG
+            ),
+            version: Some(self.version_check()),
+            ports: vec![self.options.port],
+            folder: self.options.state_folder.clone(),
+        })
+    }
+
+    async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
+        self.installed_versions(node).await
+    }
+
+    async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
+        Ok(self.remove_everything(node).await?)
+    }
+
+    async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
+        self.form_cluster(nodes).await
+    }
+
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
+        sql::prepare(self, nodes, workload)
+            .await
+            .map_err(|detail| SystemError::NotPrepared { detail })
+    }
+
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
+        Arc::new(SqlClients::new(
+            Arc::new(self.clone()),
+            nodes,
+            workload.clone(),
+        ))
+    }
+
+    fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
+        self.write_probes(nodes)
+    }
+
+    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
+        Ok(F::PROCESS.read_exits(node).await?)
+    }
+
+    async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {
+        Ok(F::PROCESS.core_dumps(node).await?)
+    }
+}
+
+/// Selects the functions in the product's cluster packages and in the cluster-related files of `main`.
+pub(super) fn is_crash_point<F: Flavor>(name: &str, file: Option<&str>) -> bool {
+    let mut packages = F::CLUSTER_PACKAGES.iter();
+    if packages.any(|package| name.contains(package)) {
+        return true;
+    }
+    let file = file.and_then(|file| file.rsplit('/').next());
+    name.starts_with("main.") && file.is_some_and(|file| file.contains("cluster"))
+}
