@@ -187,7 +187,9 @@ pub enum ServerError {
         /// From lab.yaml.
         expected: String,
     },
-    #[error("{server} does not trust us (remedy: on the server, lxc config trust add CERTIFICATE)")]
+    #[error(
+        "{server} does not trust us (remedy: on the server, lxc config trust add CERTIFICATE, or incus config trust add-certificate CERTIFICATE)"
+    )]
     Untrusted { server: String },
     /// The server lacks something that the lab needs.
     #[error("{server} has no {what} (remedy: {mend})")]

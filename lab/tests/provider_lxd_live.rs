@@ -1,7 +1,7 @@
-//! Provider `lxd` on a real LXD: startup, conformance, and cleanup that spares unrelated resources.
+//! Provider `lxd` on a real LXD and Incus: startup, conformance, and cleanup that spares unrelated resources.
 //!
-//! Needs the feature `live`, root and `lab/install lxd`. Each test starts a private server with `lab/lxd`;
-//! an installed LXD is not touched. Images come from the machine's cache.
+//! Needs the feature `live`, root and `lab/install lxd`. Each test starts a private server with `lab/lxd` or
+//! `lab/incus`; an installed one is not touched. Images come from the machine's cache.
 
 #![expect(
     clippy::unwrap_used,
@@ -18,7 +18,9 @@ use std::{
 };
 
 use harness_lab::{
-    Exec, Lab, conformance, doctor, lab,
+    Exec, Lab, conformance, doctor,
+    image::{BuildOptions, ImageStore, Recipe, Suite},
+    lab,
     provider::{
         LabError, LabSpec, NodeState, ProgressFn,
         lxd::{Https, Instance, LxdSpec, Remote, ServerError},
@@ -32,8 +34,16 @@ const CHILD_STATE: &str = "HARNESS_TEST_CHILD_STATE";
 const KILL_SUBNET: &str = "10.151.0.0/24";
 const KILL_NETWORK: &str = "hltlxdkill";
 
-/// A private LXD and a state folder, both removed on drop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Server {
+    Lxd,
+    /// Trixie's, from an image.
+    Incus,
+}
+
+/// A private server and a state folder, both removed on drop.
 struct Fixture {
+    server: Server,
     state: StateFolder,
     spec: LxdSpec,
     folder: TempDir,
@@ -41,41 +51,58 @@ struct Fixture {
 
 impl Fixture {
     fn new(network: &str, subnet: &str, nodes: usize) -> Self {
+        Self::on(Server::Lxd, network, subnet, nodes)
+    }
+
+    fn on(server: Server, network: &str, subnet: &str, nodes: usize) -> Self {
         assert!(
             rustix::process::geteuid().is_root(),
             "the live tests need root: run ./lab/test"
         );
         let folder = TempDir::new_in("/var/tmp").unwrap();
         let spec = spec(folder.path(), network, subnet, nodes);
-        let fixture = Self {
+        let mut fixture = Self {
+            server,
             state: state(folder.path()),
             spec,
             folder,
         };
         let started_at = Instant::now();
-        let started = fixture.script("start");
+        let started = match server {
+            Server::Lxd => fixture.script(&["start"]),
+            Server::Incus => fixture.script(&["start", &incus_root(&fixture.state)]),
+        };
         assert!(started.status.success(), "{started:?}");
-        eprintln!("lxd started: {:?}", started_at.elapsed());
+        let socket = String::from_utf8(started.stdout).unwrap();
+        fixture.spec.remote = Remote::Unix(socket.trim().into());
+        eprintln!("{server:?} started: {:?}", started_at.elapsed());
         fixture
     }
 
-    fn script(&self, command: &str) -> Output {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("lxd");
+    fn script(&self, arguments: &[&str]) -> Output {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(match self.server {
+            Server::Lxd => "lxd",
+            Server::Incus => "incus",
+        });
         let mut call = Command::new(script);
-        call.arg(command).env("HARNESS_STATE", self.folder.path());
+        call.args(arguments)
+            .env("HARNESS_STATE", self.folder.path());
         call.output().unwrap()
     }
 
-    /// Runs LXD's own client on our server.
+    /// Runs the server's own client.
     fn lxc(&self, args: &[&str]) -> String {
         let folder = self.folder.path().join("lxd");
-        let output = Command::new("lxc")
-            .args(args)
-            .env("LXD_CONF", folder.join("client"))
-            .env("LXD_DIR", folder)
-            .stdin(Stdio::null())
-            .output()
-            .unwrap();
+        let output = match self.server {
+            Server::Incus => self.script(&[&["client"], args].concat()),
+            Server::Lxd => Command::new("lxc")
+                .args(args)
+                .env("LXD_CONF", folder.join("client"))
+                .env("LXD_DIR", folder)
+                .stdin(Stdio::null())
+                .output()
+                .unwrap(),
+        };
         assert!(output.status.success(), "lxc {args:?}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
@@ -123,7 +150,7 @@ impl Fixture {
 
 impl Drop for Fixture {
     fn drop(&mut self) {
-        let removed = self.script("remove");
+        let removed = self.script(&["remove"]);
         let subnet = self.spec.subnet.to_string();
         // A test that failed may have left it.
         let _ = Command::new("ip")
@@ -135,7 +162,7 @@ impl Drop for Fixture {
             let left = run("sh", &["-c", "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"]);
             assert!(
                 !left.contains(&*self.folder.path().to_string_lossy()),
-                "a process of our LXD is left"
+                "a process of our server is left"
             );
         }
     }
@@ -147,6 +174,19 @@ fn state(folder: &Path) -> StateFolder {
         .images()
         .to_owned();
     StateFolder::at(folder).unwrap().with_images(images)
+}
+
+/// The root file system of the image that `--system incus` uses.
+fn incus_root(state: &StateFolder) -> String {
+    let recipe = Recipe::of("dqlite")
+        .with_system("incus")
+        .on_suite(Suite::Trixie);
+    let options = BuildOptions {
+        catalog: software::CATALOG,
+        ..BuildOptions::default()
+    };
+    let image = ImageStore::new(state).build(&recipe, &options, &mut |_| ());
+    image.unwrap().rootfs.display().to_string()
 }
 
 fn spec(folder: &Path, network: &str, subnet: &str, nodes: usize) -> LxdSpec {
@@ -177,8 +217,17 @@ async fn shell(lab: &Lab, node: &str, script: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn instances_come_up_conform_and_leave_nothing() {
-    let fixture = Fixture::new("hltlxd", "10.153.0.0/24", 3);
+async fn instances_of_lxd_come_up_conform_and_leave_nothing() {
+    instances_come_up_conform_and_leave_nothing(Server::Lxd).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn instances_of_incus_come_up_conform_and_leave_nothing() {
+    instances_come_up_conform_and_leave_nothing(Server::Incus).await;
+}
+
+async fn instances_come_up_conform_and_leave_nothing(server: Server) {
+    let fixture = Fixture::on(server, "hltlxd", "10.153.0.0/24", 3);
     fixture.lxc(&["init", "--empty", "hltlxd-other", "--storage", "default"]);
     let routing = run("sysctl", &["net.ipv4.ip_forward"]);
     let lab = fixture.up(&fixture.spec).await.unwrap();
@@ -203,7 +252,7 @@ async fn instances_come_up_conform_and_leave_nothing() {
             "mkdir /sys/fs/cgroup/freezer/t 2>/dev/null || mkdir /sys/fs/cgroup/t; echo $?",
             "0",
         ),
-        ("test -e /dev/lxd; echo $?", "1"),
+        ("test -e /dev/lxd || test -e /dev/incus; echo $?", "1"),
     ] {
         assert_eq!(shell(&lab, "n1", script).await, expected, "{script}");
     }

@@ -209,11 +209,13 @@ fn is_plain(name: &str) -> bool {
 
 pub const DEFAULT_SERVER_PORT: u16 = 8443;
 
-/// Where a server's socket is, by how it was installed: Debian's LXD, the snap, Incus.
-pub const SOCKETS: [&str; 3] = [
+/// Where a server's socket is, by how it was installed: Debian's LXD, the snap, Incus in its state folder
+/// or in its runtime folder.
+pub const SOCKETS: [&str; 4] = [
     "/var/lib/lxd/unix.socket",
     "/var/snap/lxd/common/lxd/unix.socket",
     "/var/lib/incus/unix.socket",
+    "/run/incus/unix.socket",
 ];
 
 /// Which server makes the nodes.

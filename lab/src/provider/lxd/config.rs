@@ -53,6 +53,7 @@ pub(super) fn profile(
     lab: &str,
     limits: &[(&'static str, String)],
     managed: bool,
+    guest_api_key: &str,
 ) -> Value {
     let mut config = BTreeMap::from([("boot.autostart".to_owned(), "false".to_owned())]);
     if spec.instance == Instance::Container {
@@ -61,7 +62,7 @@ pub(super) fn profile(
             ("security.nesting", "true"),
             ("security.syscalls.deny_default", "false"),
             // Nodes must not access the server's API.
-            ("security.devlxd", "false"),
+            (guest_api_key, "false"),
         ] {
             config.insert(key.to_owned(), value.to_owned());
         }
@@ -271,7 +272,13 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
             "{network}"
         );
         // The server rejects container privileges on a virtual machine.
-        let profile = profile(&spec, "b8f0a4c2d1e39677", &[("core", "1".into())], true);
+        let profile = profile(
+            &spec,
+            "b8f0a4c2d1e39677",
+            &[("core", "1".into())],
+            true,
+            "security.devlxd",
+        );
         let keys: Vec<&String> = profile["config"].as_object().unwrap().keys().collect();
         assert_eq!(keys, ["boot.autostart", LAB_KEY]);
     }
@@ -286,7 +293,8 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
         let network = network(&spec, "b8f0a4c2d1e39677");
         assert_eq!(network["bridge.mtu"], "1400");
         assert_eq!(network["ipv4.nat"], "false");
-        let profile = profile(&spec, "b8f0a4c2d1e39677", &[], false);
+        let profile = profile(&spec, "b8f0a4c2d1e39677", &[], false, "security.guestapi");
+        assert_eq!(profile["config"]["security.guestapi"], "false");
         assert_eq!(profile["config"]["security.nesting"], "false");
         assert_eq!(profile["config"]["security.privileged"], "true");
         assert_eq!(profile["devices"]["eth0"]["parent"], "harnesslxd");

@@ -66,9 +66,11 @@ pub(super) async fn ensure(
     let sent = send(client, &folder, image, compress).await;
     state::remove_folder(&folder)?;
     match sent {
-        Ok(fingerprint) => Ok(fingerprint),
-        // The upload fails if another lab uploaded the same image meanwhile.
-        Err(error) => find(client, &image.name).await?.ok_or(error),
+        // The server refuses the upload if another lab uploaded the same image meanwhile.
+        Err(
+            error @ LabError::Server(ServerError::Operation { .. } | ServerError::Refused { .. }),
+        ) => find(client, &image.name).await?.ok_or(error),
+        sent => sent,
     }
 }
 
@@ -102,11 +104,8 @@ async fn send(
     // Report tar's error first: it would be the cause of the upload's.
     tar.await
         .map_err(|error| LabError::Panicked(error.to_string()))??;
-    let answer = sent?;
-    match answer
-        .pointer("/metadata/fingerprint")
-        .and_then(|f| f.as_str())
-    {
+    // The client returns the operation's metadata.
+    match sent?["fingerprint"].as_str() {
         Some(fingerprint) => Ok(fingerprint.to_owned()),
         None => Err(ServerError::BadResponse {
             call: "POST /1.0/images".to_owned(),

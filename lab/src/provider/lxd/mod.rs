@@ -142,6 +142,7 @@ impl LxdProvider {
         spec: &LxdSpec,
         lab: &str,
         managed: bool,
+        server: &server::LxdServerInfo,
     ) -> Result<(), LabError> {
         // A remote server may have lower limits. If it refuses even `core`, the first start detects that.
         let limits = if spec.remote.is_local() {
@@ -149,7 +150,7 @@ impl LxdProvider {
         } else {
             vec![("core", "unlimited".to_owned())]
         };
-        let profile = config::profile(spec, lab, &limits, managed);
+        let profile = config::profile(spec, lab, &limits, managed, server.guest_api_key());
         let path = format!("/1.0/profiles/{}", spec.network);
         match client.find::<Marked>(&path).await? {
             None => client.post("/1.0/profiles", &profile).await?,
@@ -277,7 +278,7 @@ impl Provider for LxdProvider {
         }
         settle::wait_for_operations(&client, &spec.instance_name("")).await?;
         let managed = Self::network_up(&client, &spec, &lab.id, &server).await?;
-        Self::profile_up(&client, &spec, &lab.id, managed).await?;
+        Self::profile_up(&client, &spec, &lab.id, managed, &server).await?;
         let fingerprint = self.image_up(&client, &spec, lab, progress).await?;
         self.start_all(client, &spec, fingerprint, lab, progress)
             .await?;

@@ -67,6 +67,22 @@ impl LxdServerInfo {
         format!("{server} {server_version} ({driver}{cluster})")
     }
 
+    /// The instance key that gives a guest a socket to the server. Each server refuses the other's name for it.
+    pub(super) fn guest_api_key(&self) -> &'static str {
+        match self.environment.server.as_str() {
+            "incus" => "security.guestapi",
+            _ => "security.devlxd",
+        }
+    }
+
+    /// The server's command-line client, for remedies.
+    fn client_program(&self) -> &'static str {
+        match self.environment.server.as_str() {
+            "incus" => "incus",
+            _ => "lxc",
+        }
+    }
+
     pub(super) fn clustered(&self) -> bool {
         self.environment.server_clustered
     }
@@ -99,6 +115,7 @@ pub(super) async fn inspect(
     spec: &LxdSpec,
 ) -> Result<(LxdServerInfo, Vec<ServerError>), ServerError> {
     let server = open(client).await?;
+    let program = server.client_program();
     let mut lacks = Vec::new();
     let mut lack = |what: String, remedy: &str| {
         lacks.push(ServerError::Lacks {
@@ -116,7 +133,7 @@ pub(super) async fn inspect(
     if !has(client, &format!("/1.0/projects/{}", spec.project)).await? {
         lack(
             format!("project {}", spec.project),
-            "lxc project create, or another `project` in lab.yaml",
+            &format!("{program} project create, or another `project` in lab.yaml"),
         );
         // The other checks need the project.
         return Ok((server, lacks));
@@ -124,7 +141,7 @@ pub(super) async fn inspect(
     if !has(client, &format!("/1.0/storage-pools/{}", spec.pool)).await? {
         lack(
             format!("storage pool {}", spec.pool),
-            "lxc storage create, or another `pool` in lab.yaml",
+            &format!("{program} storage create, or another `pool` in lab.yaml"),
         );
     }
     if let Some(network) = &spec.attach
@@ -132,7 +149,7 @@ pub(super) async fn inspect(
     {
         lack(
             format!("network {network}"),
-            "lxc network create, or no `attach` in lab.yaml: then one is made",
+            &format!("{program} network create, or no `attach` in lab.yaml: then one is made"),
         );
     }
     if spec.instance == Instance::VirtualMachine {
@@ -152,7 +169,9 @@ pub(super) async fn inspect(
         {
             lack(
                 format!("image {image}"),
-                "lxc image copy it there with --vm and --alias, or another `image` in lab.yaml",
+                &format!(
+                    "{program} image copy it there with --vm and --alias, or another `image` in lab.yaml"
+                ),
             );
         }
     }
