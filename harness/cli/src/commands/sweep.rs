@@ -35,7 +35,7 @@ pub(super) use arguments::{fail_by, members, op, points};
 
 use super::lab;
 use crate::{
-    args::SweepArgs,
+    args::{LabChoice, SweepArgs},
     failure::{Failure, chain, write_remedy},
     heal,
     options::{ChosenSystem, parse_time},
@@ -161,7 +161,11 @@ async fn create_sweep(
     let head = SweepHead {
         format_version: sweep::FORMAT_VERSION,
         system: options.system.descriptor.name.to_owned(),
-        system_arguments: options.system.arguments.clone(),
+        system_arguments: [
+            options.system.arguments.clone(),
+            image_arguments(&options.args.choice),
+        ]
+        .concat(),
         system_config: options.system.configured.stored.clone(),
         system_versions,
         suite: up
@@ -199,6 +203,17 @@ async fn create_sweep(
         .map_err(|error| Failure::usage(format!("results: {}: {error}", folder.display())))?;
     let journal = Journal::create(&folder, head).map_err(|error| Failure::usage(chain(&error)))?;
     Ok((folder, journal))
+}
+
+/// The options that chose the system's build. Crash points are specific to it, so their commands repeat them.
+fn image_arguments(choice: &LabChoice) -> Vec<String> {
+    let suite = choice.suite.iter().map(|suite| ("--suite", suite.clone()));
+    let builds = choice.with_file.iter();
+    let builds = builds.map(|path| ("--with-file", path.display().to_string()));
+    suite
+        .chain(builds)
+        .flat_map(|(flag, value)| [flag.to_owned(), value])
+        .collect()
 }
 
 pub(super) async fn versions(

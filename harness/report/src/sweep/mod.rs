@@ -23,9 +23,13 @@ pub fn short(function: &str) -> &str {
 }
 
 /// Names the step that repaired the cluster; empty if the fault was not injected.
-fn repaired_by(outcome: &PointSummary) -> &'static str {
+fn repaired_by(sweep: &Sweep, outcome: &PointSummary) -> &'static str {
+    // `--no-mends` leaves no attempts.
+    let was_tried =
+        |result: &PointResult| !result.mends.is_empty() && PointSummary::of(result) == *outcome;
     match (outcome.struck, outcome.mended_by) {
         (false, _) => "",
+        (_, None) if !sweep.results.iter().any(was_tried) => "(not tried)",
         (_, None) => "nothing",
         (_, Some(RepairKind::Restart)) => "the restart",
         (_, Some(RepairKind::Retry)) => "a retry",
@@ -102,7 +106,7 @@ pub fn minimal(sweep: &Sweep) -> String {
             outcome.outcome,
             left(&outcome),
             outcome.own,
-            match repaired_by(&outcome) {
+            match repaired_by(sweep, &outcome) {
                 "" => "nothing (no fault)",
                 by => by,
             },
@@ -287,6 +291,15 @@ points  from                         to                  operation  left        
             ]
         );
         assert!(text.contains("repaired by a forced removal"), "{text}");
+    }
+
+    #[test]
+    fn skipped_repairs_do_not_read_as_failed_ones() {
+        let mut sweep = sweep();
+        sweep.results[2].mends[0].agrees = false;
+        assert!(minimal(&sweep).contains("repaired by nothing\n"));
+        sweep.results[2].mends.clear();
+        assert!(minimal(&sweep).contains("repaired by (not tried)\n"));
     }
 
     #[test]

@@ -71,7 +71,7 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
         outcome: range.came.outcome.clone(),
         left: left(&range.came).to_owned(),
         own: range.came.own.clone(),
-        mended: repaired_by(&range.came),
+        mended: repaired_by(sweep, &range.came),
         invalid: range.invalid.join(", "),
         struck: range.came.struck,
     });

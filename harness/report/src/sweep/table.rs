@@ -58,7 +58,7 @@ pub fn table(sweep: &Sweep) -> String {
             },
             range.came.outcome.clone(),
             format!("{}{own}", left(&range.came)),
-            repaired_by(&range.came).to_owned(),
+            repaired_by(sweep, &range.came).to_owned(),
         ]
     }))
     .collect();
