@@ -2,7 +2,8 @@
 //!
 //! Contract:
 //! - a machine is changed only after its owner's explicit consent, and only by adding what is ours:
-//!   the marker, the agent's folder, the table `inet harness`;
+//!   the marker, the agent's folder, the table `inet harness`, and the systems' processes and data in
+//!   `/srv/harness`;
 //! - the one exception is the agent's binary, which is uploaded to read the marker;
 //! - `down` removes exactly that, and never the machine or what was on it before;
 //! - a machine that belongs to another lab is refused, consent or not;
@@ -98,6 +99,32 @@ fn forget_damage() -> String {
     format!(
         "for notes in {FAULT_NOTES}/*/; do\n  [ -e \"$notes/file\" ] || continue\n  \
          sh \"$notes/heal\" >/dev/null 2>&1 || [ $? != {DATA_LEFT} ] || rm -rf \"$notes\"\ndone\n"
+    )
+}
+
+/// Holds a folder for each system, with its data, log and `pid` file.
+const SYSTEMS_FOLDER: &str = "/srv/harness";
+
+/// A script that kills the systems that were left running, and removes their folders and the empty one of faults.
+fn remove_systems() -> String {
+    format!(
+        r#"
+for file in {SYSTEMS_FOLDER}/*/pid; do
+  pid= start= n=0
+  [ -e "$file" ] && read -r pid start <"$file" || [ -n "$start" ] || continue
+  # The start time distinguishes it from a later process with the same id.
+  while stat=$(cat "/proc/$pid/stat" 2>/dev/null) && set -- ${{stat##*) }} && [ "$1" != Z ] && [ "${{20}}" = "$start" ]; do
+    n=$((n+1)); [ $n -le 100 ] || {{ echo "process $pid does not end" >&2; exit 1; }}
+    kill -KILL "$pid" || true
+    sleep 0.1
+  done
+  # Its supervisor writes the exit record.
+  [ $n = 0 ] || sleep 0.5
+done
+cut -d' ' -f2 /proc/mounts | grep '^{SYSTEMS_FOLDER}/' | sort -r | while read -r at; do umount -l "$at"; done
+if mountpoint -q {SYSTEMS_FOLDER}; then rm -rf {SYSTEMS_FOLDER}/*; else rm -rf {SYSTEMS_FOLDER}; fi
+rmdir {FAULT_NOTES} 2>/dev/null && rmdir "$(dirname {FAULT_NOTES})" 2>/dev/null || true
+"#
     )
 }
 
@@ -325,11 +352,18 @@ async fn release(node: Node, lab: String) -> Result<Option<String>, LabError> {
         }
         Err(error) => return Err(error.into()),
     }
-    let restore = format!("{AGENT_FOLDERS}{}{RESTORE}", forget_damage());
+    let restore = format!(
+        "{AGENT_FOLDERS}{}{}{RESTORE}",
+        forget_damage(),
+        remove_systems()
+    );
     let ended = node.transport.exec(Exec::shell(restore)).await?;
     node.transport.close().await;
     if ended.status.success() {
-        return Ok(Some(format!("marker, agent and table of {}", node.name)));
+        return Ok(Some(format!(
+            "marker, agent, table and data of {}",
+            node.name
+        )));
     }
     let detail = crate::host::last_lines(&ended.stderr_text());
     Err(LabError::Restore {
@@ -371,6 +405,36 @@ mod tests {
     use std::{fs, process::Command};
 
     use super::*;
+
+    #[test]
+    fn a_system_left_running_is_killed_but_not_a_process_that_reuses_its_id() {
+        let folder = tempfile::tempdir().unwrap();
+        let systems = folder.path().join("systems");
+        let mut processes = ["left-running", "ended"].map(|name| {
+            let process = Command::new("sleep").arg("60").spawn().unwrap();
+            let stat = fs::read_to_string(format!("/proc/{}/stat", process.id())).unwrap();
+            let start = stat.split(' ').nth(21).filter(|_| name == "left-running");
+            fs::create_dir_all(systems.join(name)).unwrap();
+            let record = format!("{} {}\n", process.id(), start.unwrap_or("1"));
+            fs::write(systems.join(name).join("pid"), record).unwrap();
+            process
+        });
+        let script = remove_systems()
+            .replace(SYSTEMS_FOLDER, systems.to_str().unwrap())
+            .replace(
+                FAULT_NOTES,
+                folder.path().join("no/faults").to_str().unwrap(),
+            );
+        let ended = Command::new("/bin/sh").args(["-ec", &script]).status();
+        let is_alive = processes.each_mut().map(|process| {
+            let is_alive = process.try_wait().unwrap().is_none();
+            let _ = process.kill();
+            process.wait().unwrap();
+            is_alive
+        });
+        assert!(ended.unwrap().success());
+        assert_eq!((is_alive, systems.exists()), ([false, true], false));
+    }
 
     #[test]
     fn copies_of_damaged_files_go_unless_they_are_still_needed() {
