@@ -124,6 +124,11 @@ async fn run(node: &Node, script: String) -> Result<(), String> {
     }
 }
 
+/// Removes the obstacle, if any.
+pub(crate) async fn remove(joiner: &Node) -> Result<(), String> {
+    run(joiner, TAKE_DOWN.to_owned()).await
+}
+
 /// Runs a join with the obstacle installed on the joiner.
 pub(crate) async fn during(
     joiner: &Node,
@@ -137,7 +142,7 @@ pub(crate) async fn during(
         Ok(()) => join.await,
         Err(message) => Err(ChangeError::Refused(op_error("no-obstacle", message))),
     };
-    match run(joiner, TAKE_DOWN.to_owned()).await {
+    match remove(joiner).await {
         Ok(()) => joined,
         Err(message) => Err(ChangeError::Indeterminate(op_error(
             "obstacle-stays",
