@@ -199,7 +199,14 @@ impl Judging<'_> {
     ) -> Result<JudgedFile, JudgeError> {
         let path = path.to_owned();
         let Some(name) = self.checker else {
-            return Err(JudgeError::FileWithoutChecker { path });
+            // No checker would help with a file that is not a text.
+            let bytes = path.is_file().then(|| open(&path).ok()).flatten();
+            return Err(
+                match bytes.map(|bytes| format::refuse_no_text((*bytes).as_ref())) {
+                    Some(Err(source)) => JudgeError::Parse { path, source },
+                    _ => JudgeError::FileWithoutChecker { path },
+                },
+            );
         };
         let checker = registry::checker(name, &self.options)?;
         let loading = LimitedBudget::start(self.limits.memory_only());

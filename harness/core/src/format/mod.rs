@@ -206,7 +206,8 @@ pub fn spend_for_events(
     })
 }
 
-fn refuse_no_text(bytes: &[u8]) -> Result<(), FormatError> {
+/// Refuses compressed, binary and UTF-16 input, with the way to get a text.
+pub fn refuse_no_text(bytes: &[u8]) -> Result<(), FormatError> {
     match detect_non_utf8(bytes) {
         Some((what, mend)) => Err(FormatError::NoText { what, mend }),
         None => Ok(()),
