@@ -98,8 +98,9 @@ const EXEMPT: &[(&str, &str)] = &[
         "workloads/src/systems/lxd_family/options.rs",
         "alias = \"lxd\"",
     ),
-    // LXD is a provider of labs too.
+    // LXD and Incus are providers of labs too.
     ("lab/src/", "lxd"),
+    ("lab/src/provider/lxd/", "incus"),
     // The released default of lab.yaml, and a released key of --json.
     ("lab/src/", "const DEFAULT_SYSTEM"),
     ("harness/cli/src/commands/run/dry.rs", "\"lxd\": null"),
