@@ -1,0 +1,4 @@
+# Incus without faults, on both releases.
+seeds: 10
+matrix:
+  - { system: incus, suite: [trixie, forky] }
