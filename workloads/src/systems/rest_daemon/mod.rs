@@ -29,6 +29,7 @@ pub(super) mod obstacle;
 mod process;
 pub(super) mod reading;
 pub mod rest;
+mod tls;
 pub(super) mod wire;
 
 /// Time for the roles of a new or restored cluster to settle.
@@ -97,6 +98,7 @@ pub struct RestDaemon<P> {
     pub(super) options: Arc<P>,
     pub(super) nodes: Arc<[Node]>,
     pub(super) disk: Arc<raft_disk::FolderReader>,
+    tls: Arc<tls::Clients>,
 }
 
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
@@ -139,6 +141,7 @@ impl<P: Product> RestDaemon<P> {
             options: Arc::new(options),
             nodes: nodes.into(),
             disk: Arc::default(),
+            tls: Arc::default(),
         }
     }
 

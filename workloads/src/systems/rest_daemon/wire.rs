@@ -9,7 +9,7 @@
 //! | readers of `raft` | the node itself | each node's own view, also a follower's |
 //! | data clients | the node itself, then its leader | cut off if the node is partitioned or no longer trusted |
 
-use std::{io, net::SocketAddr, path::Path, pin::Pin, time::Duration};
+use std::{io, net::SocketAddr, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::client::{
@@ -20,11 +20,6 @@ use harness_lab::{
     Address, Node, NodeStream, TransportError,
     capability::{CapabilityError, Leader, ProcessEvidence, Transfer},
 };
-use openssl::{
-    pkey::PKey,
-    ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion},
-    x509::X509,
-};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,
@@ -32,7 +27,7 @@ use tokio::{
 };
 use tokio_openssl::SslStream;
 
-use super::{Product, RestDaemon};
+use super::{Product, RestDaemon, tls::Credentials};
 use crate::{
     sql::{LeaderConnector, Stream},
     systems::node_queries::{most_common_answer, socket_address},
@@ -90,30 +85,20 @@ impl<P: Product> RestDaemon<P> {
 
     /// Starts TLS with the node's certificate. The peer must present the cluster certificate.
     async fn tls(&self, node: &Node, stream: Box<dyn NodeStream>) -> io::Result<SslStream<Stream>> {
-        let own = self.pem(node, "server.crt").await?;
+        let certificate = self.pem(node, "server.crt").await?;
         let key = self.pem(node, "server.key").await?;
         // An unclustered daemon presents its server certificate.
-        let expected = match self.pem(node, "cluster.crt").await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => own.clone(),
+        let peer = match self.pem(node, "cluster.crt").await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => certificate.clone(),
             read => read?,
         };
-        let mut context = SslContext::builder(SslMethod::tls_client())?;
-        context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
-        let own = X509::from_pem(&own)?;
-        context.set_certificate(&own)?;
-        let key = PKey::private_key_from_pem(&key)?;
-        context.set_private_key(&key)?;
-        // The certificate is self-signed; it is compared with the expected one below, before data is sent.
-        context.set_verify(SslVerifyMode::NONE);
-        let ssl = Ssl::new(&context.build())?;
-        let mut stream = SslStream::new(ssl, stream)?;
-        Pin::new(&mut stream).connect().await.map_err(other)?;
-        let expected = X509::from_pem(&expected)?.to_der()?;
-        let shown = stream.ssl().peer_certificate();
-        if shown.map(|shown| shown.to_der()).transpose()? != Some(expected) {
-            return Err(other("the peer did not present the cluster certificate"));
-        }
-        Ok(stream)
+        let credentials = Credentials {
+            certificate,
+            key,
+            peer,
+        };
+        let client = self.tls.of(node.ordinal, credentials)?;
+        client.connect(stream).await
     }
 
     /// A stream of dqlite's protocol from a node to the member at an address.

@@ -1,0 +1,82 @@
+//! TLS from a node, with the certificates in its state folder.
+//!
+//! The files are read for each connection, because a join, a removal or a wipe replaces them. They are parsed only
+//! when they have changed: that costs more than the handshake, and clients without a leader connect many times.
+
+use std::{
+    collections::HashMap,
+    io,
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use openssl::{
+    pkey::PKey,
+    ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion},
+    x509::X509,
+};
+use tokio_openssl::SslStream;
+
+use crate::sql::Stream;
+
+/// A node's files, in PEM.
+#[derive(PartialEq, Eq)]
+pub(super) struct Credentials {
+    pub certificate: Vec<u8>,
+    pub key: Vec<u8>,
+    /// The certificate that the peer must present.
+    pub peer: Vec<u8>,
+}
+
+pub(super) struct Client {
+    credentials: Credentials,
+    context: SslContext,
+    peer_der: Vec<u8>,
+}
+
+impl Client {
+    fn new(credentials: Credentials) -> io::Result<Self> {
+        let mut context = SslContext::builder(SslMethod::tls_client())?;
+        context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
+        let certificate = X509::from_pem(&credentials.certificate)?;
+        context.set_certificate(&certificate)?;
+        let key = PKey::private_key_from_pem(&credentials.key)?;
+        context.set_private_key(&key)?;
+        // The certificate is self-signed; `connect` compares it with the expected one before data is sent.
+        context.set_verify(SslVerifyMode::NONE);
+        Ok(Self {
+            context: context.build(),
+            peer_der: X509::from_pem(&credentials.peer)?.to_der()?,
+            credentials,
+        })
+    }
+
+    pub(super) async fn connect(&self, stream: Stream) -> io::Result<SslStream<Stream>> {
+        let mut stream = SslStream::new(Ssl::new(&self.context)?, stream)?;
+        let connected = Pin::new(&mut stream).connect().await;
+        connected.map_err(io::Error::other)?;
+        let shown = stream.ssl().peer_certificate();
+        if shown.map(|shown| shown.to_der()).transpose()?.as_ref() != Some(&self.peer_der) {
+            return Err(io::Error::other(
+                "the peer did not present the cluster certificate",
+            ));
+        }
+        Ok(stream)
+    }
+}
+
+/// The latest client of each node, by its ordinal.
+#[derive(Default)]
+pub(super) struct Clients(Mutex<HashMap<usize, Arc<Client>>>);
+
+impl Clients {
+    pub(super) fn of(&self, node: usize, credentials: Credentials) -> io::Result<Arc<Client>> {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(client) = known.get(&node).filter(|it| it.credentials == credentials) {
+            return Ok(Arc::clone(client));
+        }
+        let client = Arc::new(Client::new(credentials)?);
+        known.insert(node, Arc::clone(&client));
+        Ok(client)
+    }
+}
