@@ -17,7 +17,7 @@ pub use table::table;
 /// A name without the path of its package: `cluster.Join`.
 #[must_use]
 pub fn short(function: &str) -> &str {
-    let end = function.find('(').unwrap_or(function.len());
+    let end = function.find(['(', '[']).unwrap_or(function.len());
     let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
     &function[start..]
 }

@@ -229,7 +229,7 @@ fn point_verdict(results: &[CheckResult], is_injected: bool) -> Verdict {
 
 /// A function's name for a folder: without the path of its package.
 fn short(function: &str) -> &str {
-    let end = function.find('(').unwrap_or(function.len());
+    let end = function.find(['(', '[']).unwrap_or(function.len());
     let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
     &function[start..]
 }

@@ -132,6 +132,11 @@ mod tests {
                 None,
                 false,
             ),
+            (
+                "github.com/canonical/lxd/lxd/db/query.Select[github.com/canonical/lxd/lxd/db/cluster.Operation]",
+                None,
+                false,
+            ),
             ("main.rebalanceMemberRoles", api, true),
             ("main.clusterPutJoin.func3.5", None, false),
             (

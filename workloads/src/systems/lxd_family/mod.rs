@@ -149,6 +149,8 @@ impl<F: Flavor> System for Cluster<F> {
 
 /// Selects the functions in the product's cluster packages and in the cluster-related files of `main`.
 pub(super) fn is_crash_point<F: Flavor>(name: &str, file: Option<&str>) -> bool {
+    // The type arguments of a generic function name other packages.
+    let name = name.split('[').next().unwrap_or(name);
     let mut packages = F::CLUSTER_PACKAGES.iter();
     if packages.any(|package| name.contains(package)) {
         return true;

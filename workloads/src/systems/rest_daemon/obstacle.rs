@@ -178,7 +178,7 @@ mod tests {
                 Obstacle::PortTaken("10.0.0.4:8443".parse().unwrap()),
                 "perl -M",
             ),
-            (Obstacle::Folder("/a/b".into()), "mkdir '/a/b'"),
+            (Obstacle::Folder("/a b".into()), "mkdir '/a b'"),
             (Obstacle::File("/a/b".into(), "x"), "mkdir -p \"$(dirname"),
         ] {
             let script = install_script(obstacle);
