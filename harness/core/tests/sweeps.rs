@@ -102,6 +102,20 @@ fn a_revert_that_was_broken_off_leaves_the_certificate_whatever_made_the_join_fa
 }
 
 #[test]
+fn the_revert_of_incus_removes_the_pending_member_only_if_it_is_not_interrupted() {
+    let sweep = of("incus-7.0.2-failed-join-unwritable-certificate-joiner-revert-kill.json");
+    let is_request = |name: &str| name.ends_with(".DeletePendingClusterMember");
+    let mut results = sweep.results.iter();
+    let at_request = results.find(|result| is_request(&result.point.function));
+    let left = |result| PointSummary::of(result).left;
+    assert_eq!(
+        at_request.map(left).as_deref(),
+        Some("database (pending) + truststore, not raft")
+    );
+    assert_eq!(results.map(left).collect::<Vec<_>>(), ["nothing"; 2]);
+}
+
+#[test]
 fn unusable_name_counts_as_unrepaired() {
     let sweep = joins("trixie");
     let early = &sweep.results[0];
