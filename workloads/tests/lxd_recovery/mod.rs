@@ -104,6 +104,12 @@ pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
         tokio::time::sleep(AGAIN).await;
     }
     eprintln!("recovered, a write after {:?}", started.elapsed());
+    // The database opens before the daemon is ready, which the harness's queries wait for.
+    shell(
+        n3,
+        "LXD_DIR=/srv/harness/lxd/data lxd waitready --timeout 20",
+    )
+    .await;
     let read = "SELECT description FROM projects WHERE name = 'default'";
     let rows = lxd.sql(n3, Database::Global, read, READ).await.unwrap();
     assert_eq!(rows, [[json!("recovered")]]);

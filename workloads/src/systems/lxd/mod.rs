@@ -4,7 +4,7 @@
 //! - setting `cluster.offline_threshold` before the bootstrap makes the handler panic. The client sees `EOF`,
 //!   the value is stored anyway, and every later PUT of settings fails the same way, so it is set afterwards;
 //! - LXD issues a token even for a name in use. The join fails with "already has a member with name", and
-//!   leaves the joiner's certificate in the truststore under that name (see [`refusals`]);
+//!   leaves the joiner's certificate in the truststore under that name (see [`lxd_family::refusals`]);
 //! - trixie's requires `server_name` in a joiner's preseed; bookworm's accepts it but reads it from the
 //!   token;
 //! - a removed member resets itself and can rejoin without a wipe;
