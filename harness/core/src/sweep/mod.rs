@@ -151,6 +151,14 @@ pub struct CrashPoint {
     pub traced: Option<TraceCoverage>,
 }
 
+/// A function's name without the path of its package: `cluster.Join`.
+#[must_use]
+pub fn short_name(function: &str) -> &str {
+    let end = function.find(['(', '[']).unwrap_or(function.len());
+    let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
+    &function[start..]
+}
+
 /// How many traces entered a point. A point missing from some traces is nondeterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceCoverage {
@@ -465,6 +473,13 @@ mod tests {
         assert_eq!((whole.points[1].at_ns, whole.points[1].hits), (Some(20), 2));
         assert_eq!((whole.points[3].at_ns, whole.points[3].hits), (Some(20), 2));
         assert_eq!((whole.entered, whole.idle, whole.took_ms), (8, 4, 5));
+    }
+
+    #[test]
+    fn a_short_name_keeps_paths_in_type_arguments() {
+        assert_eq!(short_name("a.org/b/cluster.Join"), "cluster.Join");
+        assert_eq!(short_name("a.org/db.Map[a.org/b.T]"), "db.Map[a.org/b.T]");
+        assert_eq!(short_name("main.f"), "main.f");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_core::sweep::{
-    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead,
+    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead, short_name,
 };
 
 use crate::text::shell_word;
@@ -14,17 +14,8 @@ mod table;
 pub use page::page;
 pub use table::table;
 
-/// A name without the path of its package: `cluster.Join`.
-#[must_use]
-pub fn short(function: &str) -> &str {
-    let end = function.find(['(', '[']).unwrap_or(function.len());
-    let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
-    &function[start..]
-}
-
 /// Names the step that repaired the cluster; empty if the fault was not injected.
 fn repaired_by(sweep: &Sweep, outcome: &PointSummary) -> &'static str {
-    // `--no-mends` leaves no attempts.
     let was_tried =
         |result: &PointResult| !result.mends.is_empty() && PointSummary::of(result) == *outcome;
     match (outcome.struck, outcome.mended_by) {
@@ -102,7 +93,7 @@ pub fn minimal(sweep: &Sweep) -> String {
         let outcome = PointSummary::of(result);
         out.push_str(&format!(
             "# {}: {}, {}; own view: {}; repaired by {}\n{}\n",
-            short(&result.point.function),
+            short_name(&result.point.function),
             outcome.outcome,
             left(&outcome),
             outcome.own,

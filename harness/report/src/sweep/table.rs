@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use harness_core::sweep::Sweep;
+use harness_core::sweep::{Sweep, short_name};
 
-use super::{left, numbers, repaired_by, short, title};
+use super::{left, numbers, repaired_by, title};
 
 /// Columns before the last one are never wider than this.
 const COLUMN_LIMIT: usize = 60;
@@ -51,10 +51,10 @@ pub fn table(sweep: &Sweep) -> String {
         };
         [
             numbers(range),
-            short(&range.from).to_owned(),
+            short_name(&range.from).to_owned(),
             match range.first == range.last {
                 true => String::new(),
-                false => short(&range.to).to_owned(),
+                false => short_name(&range.to).to_owned(),
             },
             range.came.outcome.clone(),
             format!("{}{own}", left(&range.came)),

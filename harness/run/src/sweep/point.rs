@@ -8,7 +8,7 @@ use harness_core::{
     membership::{JOIN, JoinValue, REMOVE, RemoveValue},
     meta::FunctionEntry,
     seed::Seed,
-    sweep::{CrashPoint, FailBy, OpEnd, PointResult, SweepFault, SweepOp, Victim},
+    sweep::{CrashPoint, FailBy, OpEnd, PointResult, SweepFault, SweepOp, Victim, short_name},
     verdict::{CheckResult, Verdict},
 };
 use harness_nemesis::{faults, plan::Schedule};
@@ -227,13 +227,6 @@ fn point_verdict(results: &[CheckResult], is_injected: bool) -> Verdict {
     Verdict::merge(judged.map(|result| result.verdict).chain(missed))
 }
 
-/// A function's name for a folder: without the path of its package.
-fn short(function: &str) -> &str {
-    let end = function.find(['(', '[']).unwrap_or(function.len());
-    let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
-    &function[start..]
-}
-
 /// Tries one point.
 pub(super) async fn attempt(
     context: &SweepContext,
@@ -247,7 +240,7 @@ pub(super) async fn attempt(
     context.check_cancelled()?;
     let victim = cell.victim(request).await?;
     let plan = plan(request, cell, victim.name.as_str(), point);
-    let name = format!("{:03}-{}", point.number, short(&point.function));
+    let name = format!("{:03}-{}", point.number, short_name(&point.function));
     let done = conduct(context, cell, &name, plan).await?;
     let (run, verdict, invalid) = judged(done.run).await?;
     let left = inspect::left(request, cell, &run.views);
