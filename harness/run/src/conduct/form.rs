@@ -73,10 +73,9 @@ pub(super) fn record_versions(meta: &mut Meta, system: &dyn System, nodes: &[Nod
     meta.system_versions = versions(nodes);
     let check = system.needs().and_then(|needs| needs.version);
     let version = meta.system_versions.get(system.name());
-    let generation = check
+    meta.system_generation = check
         .zip(version)
-        .map(|(check, version)| (check.generation)(version));
-    meta.system_generation = generation.map(|found| found.unwrap_or("unknown").to_owned());
+        .map(|(check, version)| check.describe(version).to_owned());
 }
 
 /// The distinct versions of each package across the nodes, comma-separated.

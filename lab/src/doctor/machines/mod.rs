@@ -59,6 +59,14 @@ pub struct VersionCheck {
     pub generation: fn(&str) -> Option<&'static str>,
 }
 
+impl VersionCheck {
+    /// The generation of a version as users see it.
+    #[must_use]
+    pub fn describe(&self, version: &str) -> &'static str {
+        (self.generation)(version).unwrap_or("unknown")
+    }
+}
+
 /// The result of one check on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct MachineFinding {

@@ -2,7 +2,7 @@
 
 use super::{
     super::kernel_checks::{HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck},
-    CheckStatus, MachineFinding, SystemNeeds,
+    CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
 };
 use crate::{host::shell_quote, provider::ssh::NEEDS};
 
@@ -14,13 +14,13 @@ const SPACE_FAIL_KIB: u64 = 100 << 10;
 const SPACE_WARN_KIB: u64 = 1 << 20;
 
 /// What a check that passes says.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) enum PassDetail {
     /// The last line of its output.
     Output,
     Fixed(&'static str),
     /// That line, which is a version, with its generation. No output means that there is nothing to report.
-    Generation(fn(&str) -> Option<&'static str>),
+    Generation(VersionCheck),
 }
 
 #[derive(Clone)]
@@ -97,7 +97,7 @@ pub(super) fn version(needs: &SystemNeeds) -> Option<ShellCheck> {
             version.command
         ),
         needs_root: false,
-        pass_detail: PassDetail::Generation(version.generation),
+        pass_detail: PassDetail::Generation(version.clone()),
         lacks: None,
         failure_status: CheckStatus::Fail,
         remedy: "install the libraries that it needs, or set LD_LIBRARY_PATH under `environment` in the system's options file".to_owned(),
@@ -214,12 +214,12 @@ pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFi
     for (number, check) in checks {
         let output = lines.iter().find(|(of, ..)| of == number);
         let finding = match output {
-            Some((_, 0, output)) => match check.pass_detail {
+            Some((_, 0, output)) => match &check.pass_detail {
                 PassDetail::Output => MachineFinding::pass(&check.name, *output),
-                PassDetail::Fixed(detail) => MachineFinding::pass(&check.name, detail),
+                PassDetail::Fixed(detail) => MachineFinding::pass(&check.name, *detail),
                 PassDetail::Generation(_) if output.is_empty() => continue,
-                PassDetail::Generation(generation) => {
-                    let generation = generation(output).unwrap_or("unknown");
+                PassDetail::Generation(version) => {
+                    let generation = version.describe(output);
                     MachineFinding::pass(&check.name, format!("{output}, generation {generation}"))
                 }
             },
@@ -340,7 +340,7 @@ mod tests {
             name: "shell".into(),
             programs: vec!["sh".into(), "no such program".into()],
             install: "apt-get install it".into(),
-            version: Some(super::super::VersionCheck {
+            version: Some(VersionCheck {
                 command: "echo 6.9".into(),
                 generation: |version| (version == "6.9").then_some("new"),
             }),

@@ -20,6 +20,19 @@ use crate::systems::{
 /// Time for the daemon to stop its instances before it exits.
 const INSTANCES_WAIT_S: u32 = 30;
 
+impl<F: Flavor> Options<F> {
+    /// The daemon's program with its environment, as the start of a shell command.
+    pub(super) fn daemon_in_shell(&self) -> String {
+        let variables = self.environment().into_iter();
+        let words: Vec<String> = variables
+            .map(|(name, value)| format!("{name}={value}"))
+            .chain([self.daemon.clone()])
+            .map(|word| quote(&word))
+            .collect();
+        format!("env {}", words.join(" "))
+    }
+}
+
 #[async_trait]
 impl<F: Flavor> Product for Options<F> {
     const PROCESS: Supervised = F::PROCESS;
@@ -53,14 +66,9 @@ impl<F: Flavor> Product for Options<F> {
 
     /// Stops the instances and hands the member's role over.
     fn stop_command(&self) -> (&'static str, String) {
-        let variables = self.environment().into_iter();
-        let variables: Vec<String> = variables
-            .map(|(name, value)| quote(&format!("{name}={value}")))
-            .collect();
         let command = format!(
-            "env {} {} shutdown --timeout {INSTANCES_WAIT_S} </dev/null >/dev/null 2>&1 &",
-            variables.join(" "),
-            quote(&self.daemon)
+            "{} shutdown --timeout {INSTANCES_WAIT_S} </dev/null >/dev/null 2>&1 &",
+            self.daemon_in_shell()
         );
         (F::SHUTDOWN, command)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use harness_lab::{ExitStatus, Node, capability::CapabilityError, doctor::VersionCheck};
 
 use super::{Cluster, Flavor};
-use crate::systems::{SystemError, packages, rest_daemon::Product, scripts::quote};
+use crate::systems::{SystemError, packages};
 
 /// The exit code of the script if a program is missing.
 const NOT_FOUND: i32 = 3;
@@ -43,14 +43,8 @@ fn with_program<F: Flavor>(
 
 impl<F: Flavor> Cluster<F> {
     pub(super) fn version_check(&self) -> VersionCheck {
-        let variables = self.options.environment().into_iter();
-        let words: Vec<String> = variables
-            .map(|(name, value)| format!("{name}={value}"))
-            .chain([self.options.daemon.clone()])
-            .map(|word| quote(&word))
-            .collect();
         VersionCheck {
-            command: format!("env {} --version", words.join(" ")),
+            command: format!("{} --version", self.options.daemon_in_shell()),
             generation: generation::<F>,
         }
     }
