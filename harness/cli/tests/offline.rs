@@ -551,6 +551,20 @@ fn doctor_reports_status_and_remedy() {
     }
 }
 
+#[test]
+fn doctor_only_warns_of_a_bad_system_in_the_environment() {
+    let output = harness()
+        .args(["doctor", "--json"])
+        .envs([("HARNESS_SYSTEM", "lxd"), ("HARNESS_LXD_OPTIONS", "gone")])
+        .output()
+        .unwrap();
+    let checks: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let mut checks = checks["checks"].as_array().expect("checks").iter();
+    let system = checks.find(|check| check["name"] == "system").unwrap();
+    assert_eq!(system["status"], "warn");
+    assert!(system["mend"].as_str().unwrap().contains("gone"));
+}
+
 /// A change to these snapshots is a change to the user interface.
 #[test]
 fn help_is_as_documented() {

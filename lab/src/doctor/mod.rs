@@ -62,7 +62,8 @@ impl Check {
         }
     }
 
-    fn warn(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn warn(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
         let mend = Some(mend.into());
         Self {
             name: name.to_owned(),

@@ -25,8 +25,12 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         LabSpec::Lxd(spec) => (spec.subnet, spec.network_of_nodes()),
         LabSpec::Ssh(_) => (Subnet::default(), DEFAULT_BRIDGE),
     };
-    let system = args.system_options.configure(&args.system)?;
-    let system = system.configured.on(&[]).needs();
+    // Containers are checked without the system, so a bad HARNESS_SYSTEM must not hide the other findings.
+    let (system, warning) = match args.system_options.configure(&args.system) {
+        Ok(system) => (system.configured.on(&[]).needs(), None),
+        Err(failure) if matches!(lab, LabSpec::Ssh(_)) => return Err(failure),
+        Err(failure) => (None, Some(unusable_system(failure))),
+    };
     let mut checks = doctor::examine(&Subject {
         state: &state,
         results: &args.results,
@@ -35,6 +39,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         lab: Some(&lab),
         system: system.as_ref(),
     });
+    checks.extend(warning);
     harness_nemesis::catalog::name_dependent_faults(&mut checks);
     let worst = doctor::worst(&checks);
     if args.json {
@@ -49,6 +54,11 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
         CheckStatus::Pass | CheckStatus::Warn => Exit::Valid,
         CheckStatus::Fail => Exit::Unknown,
     })
+}
+
+fn unusable_system(failure: Failure) -> Check {
+    let detail = "its name or options are not valid, so its version was not checked";
+    Check::warn("system", detail, failure.message)
 }
 
 /// Formats a check as status, name, detail and, after an arrow, the remedy.
