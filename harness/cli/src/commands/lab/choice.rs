@@ -124,7 +124,7 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
         {
             *image = image.with_systems([]);
         }
-        *image = complete(&image.with_system(software.name))?;
+        *image = complete_for(choice, &image.with_system(software.name))?;
     }
     Ok(spec)
 }
@@ -134,7 +134,7 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
     let mut spec = chosen_spec(choice)?;
     if with.is_empty() {
         if let Some(image) = built_image(&mut spec) {
-            complete(image)?;
+            complete_for(choice, image)?;
         }
         return Ok(spec);
     }
@@ -147,7 +147,7 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
         .iter()
         .find_map(|name| other_suite(choice, image, Software::named(name, catalog()).ok()?));
     let suite = suite.unwrap_or(image.suite());
-    *image = complete(&image.on_suite(suite).with_systems(systems(with)))?;
+    *image = complete_for(choice, &image.on_suite(suite).with_systems(systems(with)))?;
     Ok(spec)
 }
 
@@ -177,6 +177,14 @@ pub fn complete(recipe: &Recipe) -> Result<Recipe, Failure> {
         .resolve(catalog())
         .and_then(|contents| contents.require_programs().map(|()| contents.recipe));
     checked.map_err(|error| Failure::usage(chain(&error)))
+}
+
+/// Like [`complete`]; the error names the lab.yaml if the suite comes from there.
+fn complete_for(choice: &LabChoice, recipe: &Recipe) -> Result<Recipe, Failure> {
+    complete(recipe).map_err(|failure| match (&choice.lab, &choice.suite) {
+        (Some(file), None) => Failure::usage(format!("{}: {}", file.display(), failure.message)),
+        _ => failure,
+    })
 }
 
 /// Applies `--nodes` and `--suite` to a lab and validates the result.
