@@ -184,6 +184,13 @@ fn a_joiner_killed_inside_its_join_is_half_a_member() {
     for point in ["Accept", "WriteCert", "ReplaceRaftNodes", "RemoveAll"] {
         assert!(known.contains(point), "{known}");
     }
+
+    run.faults.clear();
+    let results = run.judge();
+    let agreement = results
+        .iter()
+        .find(|result| result.checker == "three-source-agreement");
+    assert_eq!(agreement.unwrap().witnesses[0].explanation, None);
 }
 
 fn unread(run: &mut ModelRun, node: &str, source: Source, kind: UnreadKind) {

@@ -117,7 +117,9 @@ fn disagreement(
         .map(|node| analysis.name(*node).to_owned()))
     .on([name.to_owned()])
     .caused_by(analysis, cause.as_ref());
+    // Without a fault, a list of crashes would send the reader looking for one.
     let known = analysis.input.meta.known_behaviour.as_ref();
+    let known = known.filter(|_| !analysis.input.faults.is_empty());
     let change = cause.map(|cause| cause.kind);
     finding.explanation = known.and_then(|known| known.explain_leftovers(change, found, pending));
     Some(finding)
