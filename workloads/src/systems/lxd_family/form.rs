@@ -64,10 +64,12 @@ impl<F: Flavor> Product for Options<F> {
             .collect()
     }
 
-    /// Stops the instances and hands the member's role over.
+    /// Stops the instances and hands the member's role over. The request is repeated while a daemon that is
+    /// starting does not listen yet.
     fn stop_command(&self) -> (&'static str, String) {
         let command = format!(
-            "{} shutdown --timeout {INSTANCES_WAIT_S} </dev/null >/dev/null 2>&1 &",
+            "while alive && {} shutdown --timeout {INSTANCES_WAIT_S} 2>&1 | grep -q 'dial unix'; \
+             do sleep 0.2; done </dev/null >/dev/null 2>&1 &",
             self.daemon_in_shell()
         );
         (F::SHUTDOWN, command)

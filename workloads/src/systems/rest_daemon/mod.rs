@@ -65,8 +65,8 @@ pub trait Product: Clone + Send + Sync + 'static {
 
     fn environment(&self) -> Vec<(String, String)>;
 
-    /// A graceful stop: its name in evidence, and a shell command that starts it. The process id is in
-    /// `$pid`.
+    /// A graceful stop: its name in evidence, and a shell command that starts it. The command can use
+    /// `$pid` and the function `alive`.
     fn stop_command(&self) -> (&'static str, String);
 
     /// Waits until a daemon that was just started takes requests.
