@@ -98,11 +98,12 @@ cat "$base/exit.json" 2>/dev/null || true
     )
 }
 
-/// Stops the process with a command that can use `$pid`. Leaves a marker file, so that a concurrent start
-/// waits for the stop.
+/// Stops the process with a command that can use `$pid` and `alive`. Leaves a marker file with the uptime, so
+/// that a concurrent start waits for the stop.
 #[must_use]
 pub fn stop(base: &str, command: &str, wait_s: u32) -> String {
-    end(base, command, ": >\"$base/stopping\"", wait_s)
+    let mark = r#"cut -d. -f1 /proc/uptime >"$base/stopping""#;
+    end(base, command, mark, wait_s)
 }
 
 /// Delays a command until an instant of the node's monotonic clock, and prints the lateness. The shell's
@@ -159,16 +160,19 @@ pub fn resume(base: &str) -> String {
     change_state(base, "CONT", "!=")
 }
 
-/// Waits up to `stop_wait_s` for a pending stop, mounts the data folder, and archives the last exit record.
+/// Kills a process that has not stopped `stop_wait_s` after it was asked to, mounts the data folder, and archives
+/// the last exit record.
 #[must_use]
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
         r#"{find}
 mkdir -p "$base/data"
 if [ -e "$base/stopping" ]; then
-  n=0
-  while alive && [ $n -lt {turns} ]; do n=$((n+1)); sleep 0.02; done
+  read -r asked <"$base/stopping" || asked=$(cut -d. -f1 /proc/uptime)
+  while alive && read -r now _ </proc/uptime && [ $((${{now%.*}} - asked)) -le {stop_wait_s} ]; do sleep 0.02; done
   alive && kill -KILL "$pid"
+  n=0
+  while alive && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi
@@ -180,7 +184,7 @@ echo absent
         find = find(base),
         mount = MOUNT_DATA,
         layer = MOUNT_LAYER,
-        turns = stop_wait_s * 50
+        kill_turns = KILL_WAIT_S * 50
     )
 }
 

@@ -432,6 +432,52 @@ mod tests {
             String::from_utf8_lossy(&output.stdout).into_owned()
         }
 
+        /// Starts `sleep` as the process of a new base folder.
+        fn sleeper() -> tempfile::TempDir {
+            let base = tempfile::tempdir().unwrap();
+            let (at, argv) = (
+                base.path().to_str().unwrap(),
+                ["sleep".into(), "300".into()],
+            );
+            run(&scripts::start(at, "log", &[], &argv, ":", 5), base.path());
+            base
+        }
+
+        #[test]
+        fn a_start_does_not_wait_again_for_a_stop_that_is_overdue() {
+            let folder = sleeper();
+            let (base, at) = (folder.path(), folder.path().to_str().unwrap());
+            let ignored = parse(&run(&scripts::stop(at, ":", 0), base));
+            assert!(matches!(ignored, Some(ScriptStatus::Alive(_))));
+            let marker = base.join("stopping");
+            let asked = std::fs::read_to_string(&marker).unwrap();
+            let earlier = asked.trim().parse::<i64>().unwrap() - 1000;
+            std::fs::write(marker, format!("{earlier}\n")).unwrap();
+            let ended = run(&scripts::before_start(at, 200), base);
+            assert_eq!(parse(&ended), Some(ScriptStatus::Absent));
+            let record = std::fs::read_to_string("/proc/uptime").unwrap();
+            let now: i64 = record.split('.').next().unwrap().parse().unwrap();
+            assert!(now - earlier < 1200, "it waited the whole time again");
+        }
+
+        #[test]
+        fn lxd_is_asked_to_stop_until_it_listens() {
+            use crate::systems::{lxd::LxdFlavor, lxd_family::Options, rest_daemon::Product};
+
+            let folder = sleeper();
+            let (base, at) = (folder.path(), folder.path().to_str().unwrap());
+            // `sh shutdown` runs this file in place of `lxd shutdown`.
+            let client = "[ -e asked ] || { : >asked; echo 'Error: dial unix: connection refused' >&2; exit 1; }
+                read -r pid _ <pid; kill $pid";
+            std::fs::write(base.join("shutdown"), client).unwrap();
+            let mut options = Options::<LxdFlavor>::default();
+            options.daemon = "sh".to_owned();
+            let stop = scripts::stop(at, &options.stop_command().1, 10);
+            let ended = parse(&run(&format!("cd {at}\n{stop}"), base));
+            run(&scripts::kill(at), base);
+            assert!(matches!(ended, Some(ScriptStatus::Gone(_))), "{ended:?}");
+        }
+
         #[test]
         fn pause_resume_kill_and_wipe_are_seen() {
             let base = std::env::temp_dir().join(format!("harness-paths-{}", std::process::id()));
