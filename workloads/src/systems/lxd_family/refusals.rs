@@ -21,6 +21,8 @@ use super::commands::error_message;
 enum Match {
     Whole,
     Prefix,
+    /// The message begins with the text and ends with this; a name stands between them.
+    UpTo(&'static str),
 }
 
 /// An error kind, the message that identifies it, and the reason why it proves that nothing changed.
@@ -64,12 +66,22 @@ const JOIN: [RefusalRule; 5] = [
     },
 ];
 
-const REMOVE: [RefusalRule; 2] = [
+const LOOKED_UP_FIRST: &str =
+    "the leader looks the member up before it acts; a member that is pending is not found either";
+
+const REMOVE: [RefusalRule; 3] = [
     RefusalRule {
         kind: "not-found",
         how: Match::Whole,
         text: "Cluster member not found",
-        why: "the leader looks the member up before it acts; a member that is pending is not found either",
+        why: LOOKED_UP_FIRST,
+    },
+    // Incus 7.
+    RefusalRule {
+        kind: "not-found",
+        how: Match::UpTo("\": Cluster member not found"),
+        text: "Failed to get member \"",
+        why: LOOKED_UP_FIRST,
     },
     RefusalRule {
         kind: "not-clustered",
@@ -101,6 +113,7 @@ fn refusal<'a>(table: &'a [RefusalRule], message: &str) -> Option<&'a RefusalRul
     table.iter().find(|refusal| match refusal.how {
         Match::Whole => message == refusal.text,
         Match::Prefix => message.starts_with(refusal.text),
+        Match::UpTo(end) => message.starts_with(refusal.text) && message.ends_with(end),
     })
 }
 
@@ -233,6 +246,9 @@ mod tests {
             (remove, code, format!("{hint}Error: Cluster member not found\n"), Some(("not-found", true))),
             (remove, code, "Error: Server is not clustered\n".into(), Some(("not-clustered", true))),
             (remove, code, "Error: Failed to cleanup the member: Put \"https://10.88.0.14:8443/1.0/cluster\": Unable to connect to: 10.88.0.14:8443 ([dial tcp 10.88.0.14:8443: connect: connection refused])\n".into(), Some(("answered-error", false))),
+            (remove, code, "Error: Failed to get member \"n4\": Cluster member not found\n".into(), Some(("not-found", true))),
+            (remove, code, "Error: Failed to get member \"n4\": database is locked\n".into(), Some(("answered-error", false))),
+            (remove, code, "Error: Failed to remove member from database: Failed to get member \"n4\": Cluster member not found\n".into(), Some(("answered-error", false))),
             // The same message with a prefix is a different error.
             (remove, code, "Error: Failed to remove member from database: Cluster member not found\n".into(), Some(("answered-error", false))),
             (without_membership_change, code, "Error: This server is not clustered\n".into(), Some(("answered-error", true))),
