@@ -27,8 +27,10 @@ const SSH_PORT: u16 = 2222;
 const SYSTEM_PORTS: &str = "8001, 9001";
 
 /// Lists what a machine has: files, mounts, processes, addresses, firewall, queues and control groups.
+/// A new IPv6 address is `tentative` for its first seconds.
 const INVENTORY: &str = "sudo sh -c 'find / -xdev ! -path \"/run/sudo*\" ! -path \"/var/log/*\"; find /run /dev/shm /sys/fs/cgroup/ -name \"harness*\"; \
-    cut -d\" \" -f2 /proc/mounts; ps -eo comm= | grep -vE \"^(sshd|sudo|sh|ps|grep)\"; ip -o address; nft -s list ruleset; tc qdisc'";
+    cut -d\" \" -f2 /proc/mounts; ps -eo comm= | grep -vE \"^(sshd|sudo|sh|ps|grep)\"; \
+    ip -o address | sed \"s/ tentative//\"; nft -s list ruleset; tc qdisc'";
 
 fn succeed(command: &mut Command) -> String {
     let output = command.stdin(Stdio::null()).output().unwrap();
