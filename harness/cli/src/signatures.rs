@@ -1,19 +1,12 @@
-//! Signatures of stored runs, the shortest command that repeats a run, and the file of known signatures.
-
-use std::path::Path;
+//! Signatures of stored runs, and the shortest command that repeats a run.
 
 use harness_core::meta::Meta;
-use harness_lab::yaml::{Document, YamlError};
 pub use harness_report::signature::Signature;
-use harness_report::{
-    signature::{ID_DIGITS, signatures},
-    text::shell_word,
-};
+use harness_report::{signature::signatures, text::shell_word};
 use harness_run::load::LoadedRun;
 use harness_workloads::options::{Values, unquoted};
-use serde::{Deserialize, Serialize};
 
-use crate::{failure::Failure, options::RunConfig};
+use crate::options::RunConfig;
 
 /// Options whose default depends on the lab that happens to be up, or on chance.
 const ALWAYS_GIVEN: [&str; 3] = ["nodes", "suite", "seed"];
@@ -67,101 +60,4 @@ pub fn without_defaults(meta: &Meta, arguments: &[String]) -> Vec<String> {
         }
     }
     kept
-}
-
-/// A file of failures that are known.
-///
-/// ```yaml
-/// known:
-///   - id: 1a2b3c4d
-///     title: A joiner that dies stays pending
-///     link: https://example.org/issues/1
-///   - words: member left pending    # every signature whose words contain this
-///     system: lxd
-/// ```
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct KnownSignatures {
-    #[serde(default)]
-    pub known: Vec<KnownSignature>,
-}
-
-/// Matches a signature if all of `id`, `words` and `system` that are given do.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct KnownSignature {
-    pub id: Option<String>,
-    pub words: Option<String>,
-    pub system: Option<String>,
-    pub title: Option<String>,
-    /// An `http` or `https` address, so it is safe as the target of a link.
-    pub link: Option<String>,
-}
-
-impl KnownSignatures {
-    pub fn read(file: &Path) -> Result<Self, Failure> {
-        Document::read(file)
-            .and_then(|document| Self::parse(&document))
-            .map_err(|error| Failure::usage(error.to_string()))
-    }
-
-    fn parse(document: &Document) -> Result<Self, YamlError> {
-        let file: Self = document.parse()?;
-        for (index, entry) in file.known.iter().enumerate() {
-            if let Some((field, problem)) = entry.problem() {
-                return Err(document.error(&["known".into(), index.into(), field.into()], problem));
-            }
-        }
-        Ok(file)
-    }
-
-    /// The first entry that matches.
-    pub fn find(&self, signature: &Signature) -> Option<&KnownSignature> {
-        self.known.iter().find(|entry| {
-            entry
-                .id
-                .as_ref()
-                .is_none_or(|id| id.eq_ignore_ascii_case(&signature.id))
-                && entry
-                    .words
-                    .as_ref()
-                    .is_none_or(|words| signature.words.contains(words))
-                && entry
-                    .system
-                    .as_ref()
-                    .is_none_or(|system| *system == signature.system)
-        })
-    }
-}
-
-impl KnownSignature {
-    /// The first bad field, and the remedy.
-    fn problem(&self) -> Option<(&'static str, &'static str)> {
-        let is_id =
-            |id: &String| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let is_link = |link: &String| link.starts_with("https://") || link.starts_with("http://");
-        if self.id.is_none()
-            && self
-                .words
-                .as_ref()
-                .is_none_or(|words| words.trim().is_empty())
-        {
-            Some((
-                "id",
-                "this entry would match every failure; give id or words, as harness show RUN prints them",
-            ))
-        } else if !self.id.as_ref().is_none_or(is_id) {
-            Some((
-                "id",
-                "an id has 8 hexadecimal digits; copy it from harness show RUN",
-            ))
-        } else if !self.link.as_ref().is_none_or(is_link) {
-            Some((
-                "link",
-                "a link starts with https:// or http://; put other text in title",
-            ))
-        } else {
-            None
-        }
-    }
 }

@@ -231,3 +231,54 @@ fn the_time_budget_ends_a_run_which_then_does_not_count() {
     assert_eq!(summary["state"], "budget-spent");
     assert_eq!(summary["runs"], json!([]));
 }
+
+#[test]
+fn a_narrowed_entry_leaves_the_other_runs_of_its_signature_new() {
+    let folder = Folder::with_campaign(
+        "known: k.yaml\nmatrix: {plant: broken-total, settings: [{scenario: s.yaml}, {nodes: 3}]}",
+    );
+    folder.write("s.yaml", "title: t\nreproduced: [{checker: bank}]");
+    folder.write("k.yaml", "known: [{words: bank, scenario: s}]");
+    let summary = folder.campaign("c.yaml --jobs 2 --fail-on new", 1);
+    let group = &summary["signatures"][0];
+    assert_eq!(group["runs"], json!([1, 2]));
+    assert_eq!(group["known_runs"], json!([1]));
+    assert_eq!(group["command"], summary["runs"][1]["command"]);
+    for name in ["report.html", "summary.md"] {
+        assert!(folder.stored(name).contains("known in 1 of its 2 runs"));
+    }
+
+    folder.write(
+        "k.yaml",
+        r"known: [{words: bank, scenario: s}, {words: bank, log: '^torn \d+$'}]",
+    );
+    folder.campaign("report --fail-on new", 1);
+    let logs = format!(
+        "results/{}/logs/n1",
+        summary["runs"][1]["folder"].as_str().unwrap()
+    );
+    fs::create_dir_all(folder.path().join(&logs)).unwrap();
+    folder.write(&format!("{logs}/daemon.log"), "started\ntorn 17\n");
+    folder.campaign("report --fail-on new", 0);
+    fs::remove_dir_all(folder.path().join("results/runs")).unwrap();
+    fs::remove_file(folder.path().join("k.yaml")).unwrap();
+    folder.campaign("report --fail-on new", 0);
+}
+
+#[test]
+fn names_in_any_script_stay_distinct_and_a_mistyped_system_gets_a_warning() {
+    let folder = Folder::new();
+    folder.write("k.yaml", "known: [{words: bank, system: lxdd}]");
+    let earlier = ["Ночная", "夜间", "Ночная", "../夜间"].map(|name| {
+        let text = format!("{SIM}name: {name}\nknown: k.yaml\nmatrix: {{time-limit: 500ms}}");
+        folder.write("c.yaml", &text);
+        let summary = folder.campaign("c.yaml", 0);
+        assert_eq!(summary["name"], name);
+        summary["earlier_campaigns"].clone()
+    });
+    assert_eq!(earlier, [0, 0, 1, 0]);
+    for line in ["campaign c.yaml --dry-run", "campaign report"] {
+        let warning = stderr(&folder.call(line, 0));
+        assert!(warning.contains("k.yaml:1:23: known[0].system: this entry never matches"));
+    }
+}

@@ -2,6 +2,7 @@
 
 mod execute;
 mod file;
+mod known;
 mod merge;
 mod plan;
 mod stored;
@@ -26,10 +27,10 @@ use crate::{
     args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput, FailOn},
     failure::Failure,
     pool::{Labs, Pool},
-    signatures::KnownSignatures,
     terminal,
 };
 use file::CampaignFile;
+use known::KnownSignatures;
 use stored::StoredCampaign;
 
 pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
@@ -40,6 +41,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
         (Some(CampaignCommand::Report { campaign, output }), ..) => {
             let mut campaign = open(campaign, output)?;
             campaign.reread_runs();
+            campaign.observe_runs();
             let exit = conclude(&campaign, output)?;
             // Like `harness report`, unless a verdict was asked for.
             Ok(output.fail_on.map_or(Exit::Valid, |_| exit))
@@ -65,21 +67,24 @@ fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
         .known
         .as_deref()
         .map(KnownSignatures::read)
-        .transpose()?;
+        .transpose()?
+        .unwrap_or_default();
     let labs = allot(args, &mut plan)?;
     if args.dry_run {
+        print_warnings(&known);
         print_plan(&plan, args.output.json);
         return Ok(Exit::Valid);
     }
     let pool = Pool::open(labs, plan.jobs)?;
     plan.started_wall_ns = clock::wall_ns();
-    let campaign = StoredCampaign::create(&args.output.results, plan, known.unwrap_or_default())?;
+    let campaign = StoredCampaign::create(&args.output.results, plan, known)?;
     campaign.write(stored::SOURCE, file.text())?;
     run(campaign, pool, labs, &args.output)
 }
 
 fn resume(which: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
     let mut campaign = open(which, &args.output)?;
+    campaign.observe_runs();
     let labs = allot(args, &mut campaign.plan)?;
     let pool = Pool::open(labs, campaign.plan.jobs)?;
     campaign.plan.state = CampaignState::Unfinished;
@@ -155,6 +160,7 @@ fn run(
 
 /// Stores the campaign, writes its reports, and prints its summary.
 fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, Failure> {
+    print_warnings(&campaign.known);
     campaign.save()?;
     let summary = campaign.write_reports()?;
     let folder = display_path(&campaign.folder).display().to_string();
@@ -187,6 +193,12 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
         crate::catalog::refresh_index(campaign.results());
     }
     Ok(summary.exit(campaign.plan.fail_on_known))
+}
+
+fn print_warnings(known: &KnownSignatures) {
+    for warning in &known.warnings {
+        terminal::eprint(&format!("warning: {warning}"));
+    }
 }
 
 fn outline(plan: &CampaignPlan) -> String {

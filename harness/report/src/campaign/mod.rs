@@ -6,7 +6,12 @@ pub mod page;
 mod summary;
 pub mod text;
 
-use std::{collections::BTreeMap, fmt, path::PathBuf, str::FromStr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    path::PathBuf,
+    str::FromStr,
+};
 
 use harness_core::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -135,6 +140,12 @@ pub struct CampaignRun {
     pub reason: Option<String>,
     pub signatures: Vec<Signature>,
     pub versions: String,
+    /// As `--scenario` names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scenario: Option<String>,
+    /// The `log` patterns of known signatures that were found in its logs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub logged: BTreeSet<String>,
     pub command: String,
     /// Relative to the results folder.
     pub folder: Option<String>,

@@ -31,6 +31,9 @@ pub struct CampaignSummary {
     pub spent_ms: u64,
     pub jobs: usize,
     pub counts: RunCounts,
+    /// Whether no run is valid or invalid, or fewer than are unknown or errors.
+    #[serde(default)]
+    pub mostly_unknown: bool,
     /// New ones first, then the most frequent.
     pub signatures: Vec<SignatureGroup>,
     /// The id of the campaign of this name before this one.
@@ -126,8 +129,11 @@ pub struct SignatureGroup {
     pub system: String,
     pub words: String,
     pub symptoms: BTreeSet<String>,
-    /// `None` for a new signature.
+    /// `None` for a new signature: one that is not known in all of its runs.
     pub known: Option<KnownAs>,
+    /// The numbers of the runs in which it is known. Versions, seeds and command of a new signature leave them out.
+    #[serde(default)]
+    pub known_runs: Vec<usize>,
     /// Among the judged runs of its system.
     pub rate: SignatureRate,
     /// By the label of each configuration that showed it.
@@ -150,13 +156,24 @@ pub struct SignatureGroup {
 }
 
 impl CampaignSummary {
-    /// # Panics
-    /// If a run names a configuration that the plan lacks.
+    /// Like [`Self::with_known_runs`], for signatures that are known in every run or in none.
     #[must_use]
     pub fn new(
         plan: &CampaignPlan,
         runs: Vec<CampaignRun>,
         known: &dyn Fn(&Signature) -> Option<KnownAs>,
+        history: &SignatureHistory,
+    ) -> Self {
+        Self::with_known_runs(plan, runs, &|_, signature| known(signature), history)
+    }
+
+    /// # Panics
+    /// If a run names a configuration that the plan lacks.
+    #[must_use]
+    pub fn with_known_runs(
+        plan: &CampaignPlan,
+        runs: Vec<CampaignRun>,
+        known: &dyn Fn(&CampaignRun, &Signature) -> Option<KnownAs>,
         history: &SignatureHistory,
     ) -> Self {
         let (counts, configurations) = count(plan, &runs);
@@ -204,6 +221,7 @@ impl CampaignSummary {
                 .fold(plan.spent_ms, u64::max),
             jobs: plan.jobs,
             counts,
+            mostly_unknown: counts.valid + counts.invalid < (counts.unknown + counts.errors).max(1),
             signatures,
             previous: earlier.last().map(|past| past.id.clone()),
             earlier_campaigns: earlier.len(),
@@ -275,16 +293,24 @@ fn group(
     seen: &[Sighting<'_>],
     configurations: &[ConfigurationSummary],
     earlier: &[&PastCampaign],
-    known: &dyn Fn(&Signature) -> Option<KnownAs>,
+    known: &dyn Fn(&CampaignRun, &Signature) -> Option<KnownAs>,
 ) -> Option<SignatureGroup> {
-    let (_, signature) = *seen.first()?;
+    let (first, signature) = *seen.first()?;
     let runs = || seen.iter().map(|(run, _)| *run);
+    let (known_in, new_in): (Vec<_>, Vec<_>) =
+        runs().partition(|run| known(run, signature).is_some());
+    let shown = if new_in.is_empty() {
+        &known_in
+    } else {
+        &new_in
+    };
+    let shown = || shown.iter().copied();
     let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
     for run in runs() {
         *counts.entry(run.configuration).or_default() += 1;
     }
     let rate_in = |at: usize| SignatureRate::new(counts[&at], configurations[at].counts.judged());
-    let example = runs().min_by(|a, b| {
+    let example = shown().min_by(|a, b| {
         let reliability = |run: &CampaignRun| rate_in(run.configuration).low;
         let size = |run: &CampaignRun| (run.command.len(), run.signatures.len());
         reliability(b)
@@ -309,7 +335,8 @@ fn group(
             .iter()
             .flat_map(|(_, it)| it.symptoms.clone())
             .collect(),
-        known: known(signature),
+        known: known(first, signature).filter(|_| new_in.is_empty()),
+        known_runs: known_in.iter().map(|run| run.number).collect(),
         rate: SignatureRate::new(seen.len(), of_system.map(|it| it.counts.judged()).sum()),
         configurations: counts
             .keys()
@@ -319,11 +346,11 @@ fn group(
         last_seen_wall_ns: times().max()?,
         previous: past.last().copied().flatten().map(|it| it.rate),
         earlier_campaigns: past.iter().flatten().count(),
-        versions: runs()
+        versions: shown()
             .map(|run| run.versions.clone())
             .filter(|it| !it.is_empty())
             .collect(),
-        seeds: runs()
+        seeds: shown()
             .map(|run| &run.seed)
             .filter(|seed| distinct.insert(*seed))
             .cloned()

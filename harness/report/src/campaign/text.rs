@@ -23,6 +23,7 @@ impl CampaignSummary {
         let new = self.new_signatures() as u64;
         match (new, self.signatures.len() as u64 - new) {
             _ if self.counts.judged() == 0 => "no run was judged".to_owned(),
+            (0, _) if self.mostly_unknown => "most runs are unknown or errors".to_owned(),
             (0, 0) => "no failure found".to_owned(),
             (0, known) => format!("nothing new, {}", counted(known, "known signature")),
             (new, known) => format!("{}, {known} known", counted(new, "new signature")),
@@ -156,6 +157,18 @@ impl SignatureGroup {
         if self.known.is_some() { "known" } else { "new" }
     }
 
+    /// For a new signature that a narrowed entry explains in some of its runs.
+    #[must_use]
+    pub fn partly_known(&self) -> Option<String> {
+        (self.known.is_none() && !self.known_runs.is_empty()).then(|| {
+            format!(
+                "known in {} of its {} runs; seeds and command are of the rest",
+                self.known_runs.len(),
+                self.runs.len()
+            )
+        })
+    }
+
     #[must_use]
     pub fn seed_list(&self) -> String {
         shortened(self.seeds.clone()).join(", ")
@@ -201,7 +214,7 @@ pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
             .iter()
             .flat_map(|it| [it.title.clone(), it.link.clone()])
             .flatten();
-        let details = known.chain([
+        let details = known.chain(group.partly_known()).chain([
             format!("{} · seeds {}", group.rate, group.seed_list()),
             summary.past_of(group),
             group.command.clone(),
@@ -230,7 +243,10 @@ pub fn markdown(summary: &CampaignSummary) -> String {
         text += "\n| status | signature | failure | runs of its system (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
         for group in &summary.signatures {
             let status = match &group.known {
-                None => "**new**".to_owned(),
+                None => match group.partly_known() {
+                    Some(partly) => format!("**new** ({partly})"),
+                    None => "**new**".to_owned(),
+                },
                 Some(known) => match &known.link {
                     Some(link) => {
                         format!("known: [{}](<{}>)", escaped(known.name()), escaped(link))

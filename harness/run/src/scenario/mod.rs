@@ -250,7 +250,8 @@ pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a s
     format!("no {what} is called {name:?}; {remedy}")
 }
 
-fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
+/// Compiles a regular expression for logs and answers. The error has a remedy.
+pub fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
     let built = regex::bytes::RegexBuilder::new(text)
         .multi_line(true)
         // Logs need not be UTF-8, and the binary has no Unicode tables for `\d` or `(?i)`.

@@ -173,6 +173,8 @@ impl<'a> Scheduler<'a> {
 
     fn record(&mut self, mut run: CampaignRun) -> Result<(), Failure> {
         run.spent_ms = self.spent_ms();
+        let results = self.campaign.results();
+        self.campaign.known.observe(&mut run, results);
         self.ended += 1;
         self.running -= 1;
         self.errors_in_a_row = run.verdict.map_or(self.errors_in_a_row + 1, |_| 0);
@@ -191,7 +193,7 @@ impl<'a> Scheduler<'a> {
             let status = self
                 .campaign
                 .known
-                .find(signature)
+                .find(&run, signature)
                 .map_or("new", |_| "known");
             format!("{status} {} {}", signature.id, signature.words)
         }));

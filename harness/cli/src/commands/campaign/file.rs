@@ -11,7 +11,7 @@ use std::{
 use clap::Args as _;
 use harness_core::{seed::Seed, suggest::nearest};
 use harness_lab::yaml::{Document, YamlError, YamlStep};
-use harness_report::text::slug;
+use harness_report::text::{VALUE_CHARS, one_line, slug};
 use harness_workloads::options::positive_time;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
@@ -114,9 +114,18 @@ impl CampaignFile {
         self.document.text()
     }
 
+    /// Histories hold plain names as slugs. Any other name stays as written, because its slug would lose letters.
     pub fn name(&self) -> String {
         let stem = self.document.file().file_stem().unwrap_or_default();
-        slug(self.raw.name.as_deref().unwrap_or(&stem.to_string_lossy()))
+        let stem = stem.to_string_lossy();
+        let name = self.raw.name.as_deref().unwrap_or(&stem);
+        let is_plain = name.is_ascii()
+            && name.len() <= VALUE_CHARS
+            && name.contains(|letter: char| letter.is_ascii_alphanumeric());
+        match is_plain || name.trim().is_empty() {
+            true => slug(name),
+            false => one_line(name.trim()),
+        }
     }
 
     pub fn time_budget(&self) -> Result<Option<Duration>, YamlError> {

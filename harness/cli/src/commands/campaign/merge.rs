@@ -39,6 +39,7 @@ pub fn merge(named: &[PathBuf], output: &CampaignOutput) -> Result<StoredCampaig
         }
         merged.runs.extend(shard.runs.clone());
     }
+    merged.observe_runs();
     Ok(merged)
 }
 

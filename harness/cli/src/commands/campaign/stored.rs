@@ -11,9 +11,12 @@ use std::{
 };
 
 use harness_core::{text::decode, verdict::Verdict};
-use harness_report::campaign::{
-    CampaignPlan, CampaignRun, CampaignSummary, FORMAT_VERSION, KnownAs, SignatureHistory, page,
-    text,
+use harness_report::{
+    campaign::{
+        CampaignPlan, CampaignRun, CampaignSummary, FORMAT_VERSION, KnownAs, SignatureHistory,
+        page, text,
+    },
+    text::slug,
 };
 use harness_run::{
     files::{self, FileOwner},
@@ -24,10 +27,11 @@ use harness_run::{
 use rustix::fs::{FlockOperation, flock};
 use serde::{Serialize, de::DeserializeOwned};
 
+use super::known::{KnownSignatures, scenario_of};
 use crate::{
     commands::results::PAGE,
     failure::{Failure, is_unwritable, write_remedy},
-    signatures::{self, KnownSignatures, Signature},
+    signatures::{self, Signature},
 };
 
 const CAMPAIGNS: &str = "campaigns";
@@ -168,7 +172,7 @@ impl StoredCampaign {
             "{}-{:06}-{}{}",
             utc::compact(plan.started_wall_ns),
             plan.started_wall_ns / 1000 % 1_000_000,
-            plan.name,
+            slug(&plan.name),
             shard.unwrap_or_default()
         );
         let folder = results.join(CAMPAIGNS).join(&plan.id);
@@ -208,7 +212,6 @@ impl StoredCampaign {
             .runs
             .iter()
             .any(|run| run.configuration >= plan.configurations.len())
-            || plan.name.contains('/')
         {
             return Err(Failure::usage(format!(
                 "{} is damaged; {remedy}",
@@ -285,17 +288,25 @@ impl StoredCampaign {
         }
     }
 
+    /// Completes the runs' records for the known signatures, which may have changed since the runs ended.
+    pub fn observe_runs(&mut self) {
+        let results = self.results().to_owned();
+        for run in self.runs.values_mut() {
+            self.known.observe(run, &results);
+        }
+    }
+
     /// Writes `campaign.json`, `summary.md` and the page.
     pub fn write_reports(&self) -> Result<CampaignSummary, Failure> {
-        let known = |signature: &Signature| {
-            let entry = self.known.find(signature)?.clone();
+        let known = |run: &CampaignRun, signature: &Signature| {
+            let entry = self.known.find(run, signature)?.clone();
             Some(KnownAs {
                 title: entry.title,
                 link: entry.link,
             })
         };
         let history = read_history(&self.plan, self.results())?;
-        let summary = CampaignSummary::new(
+        let summary = CampaignSummary::with_known_runs(
             &self.plan,
             self.runs.values().cloned().collect(),
             &known,
@@ -383,6 +394,7 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
         None => "no checker applied".to_owned(),
     });
     run.signatures = signatures::of_run(stored);
+    run.scenario = scenario_of(stored);
     let packages = stored
         .meta
         .system_versions
