@@ -12,7 +12,14 @@ use serde_json::Value;
 use crate::frozen::{CommandLine, Difference, NewKeys, compare, lines, only_corrections};
 
 /// The options in `run --help` depend on `--system` and `--workload`, so each value is tried.
-const SYSTEMS: [&str; 3] = ["dqlite", "lxd", "sim"];
+const SYSTEMS: [&str; 6] = [
+    "dqlite",
+    "dqlite@app",
+    "lxd",
+    "incus",
+    "microcluster",
+    "sim",
+];
 const WORKLOADS: [&str; 5] = ["membership", "register", "set", "bank", "append"];
 
 #[derive(Deserialize)]

@@ -5,7 +5,7 @@ use std::{
     fs,
     io::Write as _,
     path::{Path, PathBuf},
-    process::{Command, Output, Stdio},
+    process::{Child, Command, Output, Stdio},
 };
 
 use serde::{Deserialize, de::DeserializeOwned};
@@ -15,16 +15,22 @@ use serde_json::Value;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Maximum number of differences that a failed test prints.
 const SHOWN_MAX: usize = 20;
+/// The folder of each release, below [`folder`].
+const RELEASES: [&str; 2] = [".", "ae00627"];
 
 /// `results/golden/released`.
 pub fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released")
 }
 
-/// The lines of a frozen file, each a JSON value.
+/// The lines of the frozen files of that name in all releases, each a JSON value.
 pub fn lines<T: DeserializeOwned>(file: &str) -> Vec<T> {
-    let path = folder().join(file);
-    let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{file}: {error}"));
+    let paths = RELEASES.map(|release| folder().join(release).join(file));
+    let text: String = paths
+        .iter()
+        .filter(|path| path.exists())
+        .map(|path| fs::read_to_string(path).unwrap_or_else(|error| panic!("{file}: {error}")))
+        .collect();
     let lines: Vec<T> = text
         .lines()
         .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{file}: {error}")))
@@ -46,6 +52,8 @@ pub struct CommandLine {
     pub runs: bool,
     /// Which folder of `states` is the state folder; an empty one if none.
     pub state: Option<String>,
+    /// Archives that are unpacked into the copy of `inputs`.
+    pub archives: Vec<String>,
 }
 
 impl CommandLine {
@@ -75,20 +83,31 @@ impl CommandLine {
     /// Runs the command in a scratch folder with copies of the inputs and a clean environment.
     pub fn run(&self) -> Output {
         let scratch = tempfile::tempdir().expect("a temporary folder");
-        let work = scratch.path().join("work");
+        let (work, state) = self.prepare(scratch.path());
+        self.run_in(&work, &state)
+    }
+
+    /// Makes the command's current folder and state folder in `scratch`.
+    pub fn prepare(&self, scratch: &Path) -> (PathBuf, PathBuf) {
+        let work = scratch.join("work");
         copy(&folder().join("inputs"), &work);
         if self.runs {
             copy(&folder().join("runs"), &work.join("results/runs"));
         }
-        let state = scratch.path().join("state");
+        for archive in &self.archives {
+            let file = fs::File::open(folder().join(archive)).expect("an archive");
+            let unpacked = tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(&work);
+            unpacked.unwrap_or_else(|error| panic!("{archive}: {error}"));
+        }
+        let state = scratch.join("state");
         if let Some(stored) = &self.state {
             copy(&folder().join("states").join(stored), &state);
         }
-        self.run_in(&work, &state)
+        (work, state)
     }
 
-    pub fn run_in(&self, work: &Path, state: &Path) -> Output {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_harness"))
+    pub fn spawn_in(&self, work: &Path, state: &Path) -> Child {
+        Command::new(env!("CARGO_BIN_EXE_harness"))
             .args(&self.arguments)
             .current_dir(work.join(&self.folder))
             .env_clear()
@@ -100,7 +119,11 @@ impl CommandLine {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .expect("the binary starts");
+            .expect("the binary starts")
+    }
+
+    pub fn run_in(&self, work: &Path, state: &Path) -> Output {
+        let mut child = self.spawn_in(work, state);
         let mut stdin = child.stdin.take().expect("a pipe");
         // A command that reads no input may have ended already.
         let _ = stdin.write_all(self.stdin.as_bytes());

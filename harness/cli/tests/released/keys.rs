@@ -7,15 +7,17 @@ use serde_json::Value;
 
 use crate::frozen::{CommandLine, Difference, lines, only_corrections};
 
+/// The types of each key's values, by its path: `results[].checker`.
+pub type KeyTypes = BTreeMap<String, BTreeSet<String>>;
+
 #[derive(Deserialize)]
 struct ReleasedKeys {
     #[serde(flatten)]
     command: CommandLine,
-    /// The types of each key's values, by its path: `results[].checker`.
-    keys: BTreeMap<String, BTreeSet<String>>,
+    keys: KeyTypes,
 }
 
-fn collect(value: &Value, path: &str, keys: &mut BTreeMap<String, BTreeSet<String>>) {
+fn collect(value: &Value, path: &str, keys: &mut KeyTypes) {
     let name = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -47,19 +49,24 @@ pub fn assert_unchanged(frozen: &str, environment: &BTreeMap<String, String>) {
     for mut printed in lines::<ReleasedKeys>(&format!("{frozen}.jsonl")) {
         let name = printed.command.name();
         printed.command.environment.extend(environment.clone());
-        let mut now = BTreeMap::new();
-        collect(&printed.command.json(), "", &mut now);
-        for (path, types) in &printed.keys {
-            let now = now.get(path).cloned().unwrap_or_default();
-            if now.is_empty() || !now.is_subset(types) {
-                found.push(Difference {
-                    case: name.clone(),
-                    place: path.clone(),
-                    released: types.iter().cloned().collect(),
-                    now: now.into_iter().collect(),
-                });
-            }
-        }
+        compare_keys(&name, &printed.keys, &printed.command.json(), &mut found);
     }
     only_corrections(frozen, found);
+}
+
+/// Appends to `found` each released key that `value` lacks, or has with another type.
+pub fn compare_keys(case: &str, released: &KeyTypes, value: &Value, found: &mut Vec<Difference>) {
+    let mut now = BTreeMap::new();
+    collect(value, "", &mut now);
+    for (path, types) in released {
+        let now = now.get(path).cloned().unwrap_or_default();
+        if now.is_empty() || !now.is_subset(types) {
+            found.push(Difference {
+                case: case.to_owned(),
+                place: path.clone(),
+                released: types.iter().cloned().collect(),
+                now: now.into_iter().collect(),
+            });
+        }
+    }
 }

@@ -1,11 +1,14 @@
-//! Compares this binary with the output of release 8534c11, frozen in `results/golden/released`. A difference
-//! is a defect unless `corrections.yaml` lists it.
+//! Compares this binary with the output of the releases 8534c11 and ae00627, frozen in
+//! `results/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
 
+mod answers;
 mod commands;
 mod exits;
 mod frozen;
 mod keys;
+mod libraries;
 mod plans;
+mod routes;
 mod stored;
 
 #[test]

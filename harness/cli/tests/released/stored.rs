@@ -19,8 +19,10 @@ use crate::frozen::{CommandLine, NewKeys, compare, copy, folder, lines, only_cor
 /// How the released binary judged a stored run.
 #[derive(Deserialize)]
 struct ReleasedVerdict {
-    /// Its folder in `results/golden`.
+    /// Its folder in `results/golden`, or in the archives.
     run: String,
+    #[serde(default)]
+    archives: Vec<String>,
     exit: i32,
     verdict: String,
     /// The verdict of each checker and invariant.
@@ -32,12 +34,18 @@ fn stored_runs_are_judged_as_released() {
     let mut found = Vec::new();
     for judged in lines::<ReleasedVerdict>("verdicts.jsonl") {
         let scratch = tempfile::tempdir().expect("a temporary folder");
-        copy(
-            &folder().join("..").join(&judged.run),
-            &scratch.path().join("run"),
-        );
-        let check = CommandLine::of(&["check", "--dry-run", "--json", "run"]);
-        let output = check.run_in(scratch.path(), &scratch.path().join("state"));
+        let check = CommandLine {
+            archives: judged.archives,
+            ..CommandLine::of(&["check", "--dry-run", "--json", &judged.run])
+        };
+        let (work, state) = check.prepare(scratch.path());
+        if check.archives.is_empty() {
+            copy(
+                &folder().join("..").join(&judged.run),
+                &work.join(&judged.run),
+            );
+        }
+        let output = check.run_in(&work, &state);
         let now: Value = serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{}: {error}", judged.run));
         let results = now["results"].as_array().into_iter().flatten();
