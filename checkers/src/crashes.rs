@@ -1,19 +1,20 @@
 //! Checks that no process of the system crashed.
 //!
-//! - An unexpected exit by a crash signal (SIGSEGV, SIGABRT, …) is **invalid**, with or without a core dump.
+//! - An exit by a crash signal (SIGSEGV, SIGABRT, …) is **invalid**, with or without a core dump, and also
+//!   while the process is being stopped: the harness sends no such signal.
 //! - An unexpected exit with a non-zero code or by any other signal is **invalid**. For SIGKILL, the note
 //!   names the OOM killer as a possible cause.
 //! - An unexpected exit with code 0 is a **warning**. `availability` and the data checkers judge its effects.
 //! - A core dump is **invalid** even if the exit was expected, since SIGKILL and SIGTERM leave none.
 //!
-//! The harness never changes the machine's `core_pattern`, and a core dump is the only trace of a crashed
-//! helper process. So if no crash is found, the verdict is still `unknown` where core dumps would have been
-//! lost or a node's data was not collected.
+//! The exit statuses decide: if no crash is found, the verdict is `unknown` only where they were not read. A core
+//! dump adds the crashes of helper processes. Many machines keep none, and the harness never changes their
+//! `core_pattern`, so that is a **warning**.
 
 use std::collections::BTreeMap;
 
 use harness_core::{
-    meta::{NodeData, NodeMeta, ProcessExit},
+    meta::{NodeData, ProcessExit},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
@@ -67,6 +68,8 @@ struct CrashEvidence {
 const SIGSEGV: i32 = 11;
 /// Witness kind for a core file found on a node.
 const CORE_DUMP: &str = "core-dump";
+/// Note kind for nodes on which a core dump would not have been found.
+pub const CORES_LOST: &str = "cores-lost";
 
 /// Linux signals that a program's own error raises.
 const CRASH_SIGNALS: [(i32, &str, &str); 7] = [
@@ -107,9 +110,6 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
         .signal
         .and_then(|signal| CRASH_SIGNALS.iter().find(|(number, ..)| *number == signal));
     if let Some((_, name, meaning)) = own {
-        if exit.expected && !exit.core {
-            return None;
-        }
         return Some((
             "crash",
             format!(
@@ -161,6 +161,32 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
             ),
         )),
     }
+}
+
+/// The nodes on which a core dump would not have been found, by reason. Leaves out those of `unread`.
+fn cores_lost<'a>(
+    input: &CheckInput<'a>,
+    unread: &BTreeMap<&str, String>,
+) -> BTreeMap<String, Vec<&'a str>> {
+    let not_searched: BTreeMap<&str, String> = reach::unread(input, NodeData::CoreDumps)
+        .into_iter()
+        .collect();
+    let mut lost: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for node in &input.meta.nodes {
+        let name = node.name.as_str();
+        let why = match (node.cores_visible, not_searched.get(name)) {
+            _ if unread.contains_key(name) => continue,
+            (Some(true), None) => continue,
+            (Some(true), Some(why)) => why.as_str(),
+            _ if !node.cores_reason.is_empty() => node.cores_reason.as_str(),
+            (Some(false), _) => "no reason was recorded",
+            (None, _) => "this was not checked",
+        };
+        lost.entry(words::excerpt(why.as_bytes()))
+            .or_default()
+            .push(name);
+    }
+    lost
 }
 
 impl Checker for Crashes {
@@ -215,8 +241,8 @@ impl Checker for Crashes {
         } else {
             Severity::Warning
         };
-        let lacking = [NodeData::CoreDumps, NodeData::Exits].map(|what| reach::unread(input, what));
-        let unread: BTreeMap<&str, String> = lacking.into_iter().flatten().collect();
+        let unread: BTreeMap<&str, String> =
+            reach::unread(input, NodeData::Exits).into_iter().collect();
         for (node, why) in &unread {
             let text = format!(
                 "the exit status of processes on {node} was not read: {}",
@@ -224,23 +250,17 @@ impl Checker for Crashes {
             );
             result.notes.push(words::note("not-read", severity, text));
         }
-        let blind: Vec<&NodeMeta> = meta
-            .nodes
-            .iter()
-            .filter(|node| node.cores_visible != Some(true))
-            .collect();
-        for node in &blind {
-            let why = match (node.cores_visible, node.cores_reason.as_str()) {
-                (_, reason) if !reason.is_empty() => words::excerpt(reason.as_bytes()),
-                (Some(_), _) => "no reason was recorded".to_owned(),
-                (None, _) => "this was not checked".to_owned(),
-            };
-            result.notes.push(words::note(
-                "cores-lost",
-                severity,
-                format!("a core dump on {} would have been lost: {why}", node.name),
-            ));
+        let lost = cores_lost(input, &unread);
+        for (why, nodes) in &lost {
+            let text = format!(
+                "a core dump on {} would have been lost: {why}",
+                nodes.join(", ")
+            );
+            result
+                .notes
+                .push(words::note(CORES_LOST, Severity::Warning, text));
         }
+        let blind: usize = lost.values().map(Vec::len).sum();
         (result.verdict, result.summary) = if let Some(CrashEvidence { text, .. }) = found.first() {
             let more = if found.len() > 1 {
                 format!(" (and {} more)", found.len() - 1)
@@ -264,20 +284,15 @@ impl Checker for Crashes {
                     names.join(", ")
                 ),
             )
-        } else if !blind.is_empty() {
-            let names: Vec<&str> = blind.iter().map(|node| node.name.as_str()).collect();
-            (
-                Verdict::Unknown,
-                format!(
-                    "no process died unexpectedly, but core dumps would have been lost on {}",
-                    names.join(", ")
-                ),
-            )
         } else {
+            let cores = match blind {
+                0 => ", no core dumps".to_owned(),
+                _ => format!("; core dumps would have been lost on {blind}"),
+            };
             (
                 Verdict::Valid,
                 format!(
-                    "no process died unexpectedly on {}, no core dumps",
+                    "no process died unexpectedly on {}{cores}",
                     words::plural(meta.nodes.len(), "node", "nodes")
                 ),
             )
@@ -316,7 +331,7 @@ impl Checker for Crashes {
             ("exit_count", json!(exits)),
             ("crash_count", json!(crashes)),
             ("core_dump_count", json!(cores)),
-            ("nodes_where_cores_are_lost", json!(blind.len())),
+            ("nodes_where_cores_are_lost", json!(blind)),
         ] {
             result.figures.insert(name.to_owned(), value);
         }

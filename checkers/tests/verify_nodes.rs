@@ -162,6 +162,7 @@ fn crash_witnesses_are_verified() {
     let guilty = [
         exit(Some(11), None, true, false),
         exit(Some(6), None, false, false),
+        exit(Some(6), None, false, true),
         exit(Some(15), None, true, true),
         exit(Some(9), None, false, false),
         exit(Some(15), None, false, false),

@@ -13,6 +13,7 @@ pub mod access;
 pub mod agent;
 pub mod capability;
 pub mod conformance;
+pub mod cores;
 pub mod doctor;
 mod error;
 mod host;

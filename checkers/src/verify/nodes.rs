@@ -76,9 +76,7 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
             .signal
             .is_some_and(|signal| CRASH_SIGNALS.contains(&signal));
         match witness.kind.as_str() {
-            // A requested stop is a crash only if it dumps core.
-            "crash" if exit.expected => exit.core,
-            "crash" => own,
+            "crash" => own || (exit.expected && exit.core),
             "killed" => !exit.expected && exit.signal == Some(SIGKILL),
             "exit" => {
                 let well = exit.signal.is_none() && exit.code == Some(0);

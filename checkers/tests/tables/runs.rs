@@ -183,8 +183,19 @@ fn crashes() {
             Some(true),
             Verdict::Valid,
         ),
-        (vec![], Some(false), Verdict::Unknown),
-        (vec![], None, Verdict::Unknown),
+        // The verdict is the same where core dumps are lost.
+        (
+            vec![exit(None, Some(6), false, true)],
+            Some(false),
+            Verdict::Invalid,
+        ),
+        (
+            vec![exit(None, Some(15), false, true)],
+            Some(false),
+            Verdict::Valid,
+        ),
+        (vec![], Some(false), Verdict::Valid),
+        (vec![], None, Verdict::Valid),
     ];
     for (exits, cores_visible, verdict) in table {
         let node = NodeMeta {
@@ -205,6 +216,16 @@ fn crashes() {
             result.summary
         );
         assert_eq!(result.witnesses.is_empty(), verdict != Verdict::Invalid);
+        let lost = result.notes.iter().filter(|note| note.kind == "cores-lost");
+        let lost: Vec<_> = lost.map(|note| (note.severity, &*note.text)).collect();
+        let warning = (
+            harness_core::verdict::Severity::Warning,
+            "a core dump on n1 would have been lost: piped away",
+        );
+        assert_eq!(
+            lost,
+            Vec::from_iter((cores_visible != Some(true)).then_some(warning))
+        );
     }
     let node = NodeMeta {
         name: "n1".into(),

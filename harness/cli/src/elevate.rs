@@ -82,7 +82,7 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
 }
 
 /// Lifts the core size limit that sudo sets to 0 and that nodes inherit. This fails without
-/// `CAP_SYS_RESOURCE`; the `crashes` checker then reports that dumps would have been lost.
+/// `CAP_SYS_RESOURCE`; the `crashes` checker then warns that dumps would have been lost.
 fn allow_core_dumps() {
     use rustix::process::{Resource, Rlimit, setrlimit};
     let unlimited = Rlimit {

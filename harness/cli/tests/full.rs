@@ -4,7 +4,6 @@
 //! that each verdict has a witness, and that the lab is left clean.
 #![cfg(feature = "full")]
 
-mod cores;
 mod joiner;
 mod support;
 
@@ -13,7 +12,6 @@ use std::{
     process::{Command, Output},
 };
 
-use cores::code;
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
@@ -268,7 +266,7 @@ fn what_cargo_installs_works_in_any_folder() {
         .current_dir(nowhere.path())
         .output()
         .expect("the installed binary starts");
-    assert_eq!(code(&results, &run), 0, "{}", stderr(&run));
+    expect_code(&run, 0);
     assert!(results.latest().join("report.html").exists());
 }
 

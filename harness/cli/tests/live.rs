@@ -2,7 +2,6 @@
 #![cfg(feature = "live")]
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-mod cores;
 mod process;
 mod support;
 
@@ -12,7 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cores::code;
 use process::{signal, worker};
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
@@ -98,7 +96,12 @@ fn every_workload_is_valid_without_faults() {
             "--nemesis",
             "none",
         ]);
-        assert_eq!(code(&folder, &output), 0, "{workload}: {}", stderr(&output));
+        assert_eq!(
+            output.status.code().expect("an exit code"),
+            0,
+            "{workload}: {}",
+            stderr(&output)
+        );
         let meta = folder.json("meta.json");
         assert_eq!(meta["nodes"].as_array().unwrap().len(), 5);
         assert_eq!(meta["simulated"], false);
@@ -118,7 +121,7 @@ fn bank_under_partitions_is_judged_and_reported() {
         "30",
     ]);
     assert!(
-        [0, 1].contains(&code(&folder, &output)),
+        [0, 1].contains(&output.status.code().expect("an exit code")),
         "{}",
         stderr(&output)
     );
@@ -157,7 +160,7 @@ fn bank_under_partitions_is_judged_and_reported() {
 fn membership_under_partitions_is_judged() {
     let folder = Folder::new();
     let output = folder.run(&["--nemesis=partition", "--time-limit=30", "--seed=0x97107f"]);
-    let code = code(&folder, &output);
+    let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
     let meta = folder.json("meta.json");
     assert_eq!(meta["workload"], "membership");
@@ -177,8 +180,7 @@ fn membership_under_partitions_is_judged() {
     }
     // No checker may lack data.
     for result in verdict["results"].as_array().unwrap() {
-        let known = result["verdict"] != "unknown" || result["checker"] == "crashes";
-        assert!(known, "{result}");
+        assert_ne!(result["verdict"], "unknown", "{result}");
     }
     let views = std::fs::read_to_string(folder.latest().join("views.jsonl")).unwrap();
     for node in ["n1", "n2", "n3", "n4", "n5"] {
@@ -195,7 +197,7 @@ fn members_that_join_at_once_are_judged() {
     // Initial members, two that join, the canary.
     let output = folder.run(&["--nodes", "6", "--parallel-join", "2", "--time-limit", "15"]);
     // dqlite sometimes lets one of the changes time out, which makes the run invalid.
-    let code = code(&folder, &output);
+    let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{}", stderr(&output));
     let options = &folder.json("meta.json")["workload_options"];
     assert_eq!(options["canary"], "n6");
@@ -236,11 +238,10 @@ fn members_that_join_at_once_are_judged() {
 #[test]
 fn process_faults_are_observed_and_healed() {
     let nemesis = "kill:minority@at=2s,pause:leader@at=8s,stop:one@at=14s,partition:one@at=20s,kill:one@at=21s";
-    let (folder, verdict) = bank_under(nemesis, 5, "27");
-    let visible = folder.json("meta.json")["nodes"][0]["cores_visible"] != false;
+    let verdict = bank_under(nemesis, 5, "27");
     assert_eq!(
         checker(&verdict, "crashes")["verdict"],
-        if visible { "valid" } else { "unknown" },
+        "valid",
         "{verdict}"
     );
 }
@@ -265,7 +266,7 @@ fn every_partition_target_is_observed() {
 }
 
 /// Runs scheduled faults of 3 s each and asserts that all are observed and healed.
-fn bank_under(nemesis: &str, faults: usize, time_limit: &str) -> (Folder, Value) {
+fn bank_under(nemesis: &str, faults: usize, time_limit: &str) -> Value {
     let folder = Folder::new();
     let arguments = [
         "--nemesis",
@@ -278,7 +279,7 @@ fn bank_under(nemesis: &str, faults: usize, time_limit: &str) -> (Folder, Value)
         "2s",
     ];
     let output = bank(&folder, &arguments);
-    let code = code(&folder, &output);
+    let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
     let verdict = folder.json("verdict.json");
     let judged = checker(&verdict, "faults");
@@ -288,7 +289,7 @@ fn bank_under(nemesis: &str, faults: usize, time_limit: &str) -> (Folder, Value)
         let count = ledger.matches(&format!("\"step\":\"{step}\"")).count();
         assert_eq!(count, faults, "{step}: {ledger}");
     }
-    (folder, verdict)
+    verdict
 }
 
 /// Ctrl-C in the middle of a partition: healed, judged, reported, exit 130.
@@ -341,7 +342,7 @@ fn a_killed_harness_leaves_a_ledger_that_heals() {
     expect_code(&lab(&["heal"]), 0);
     expect_code(&lab(&["status"]), 0);
     let output = bank(&folder, &["--time-limit", "5"]);
-    assert_eq!(code(&folder, &output), 0, "{}", stderr(&output));
+    expect_code(&output, 0);
 }
 
 /// The same with killed and paused processes: the ledger's scripts bring them back.
@@ -481,7 +482,11 @@ fn machines_of_an_inventory_are_adopted_and_run() {
         "--results",
         results,
     ]);
-    assert!([0, 1].contains(&code(&folder, &ran)), "{}", stderr(&ran));
+    assert!(
+        [0, 1].contains(&ran.status.code().expect("an exit code")),
+        "{}",
+        stderr(&ran)
+    );
     assert_eq!(folder.json("meta.json")["provider"], "ssh");
     expect_code(&run_separately(&["lab", "down"]), 0);
     // `lab down` removed the markers, so the built-in lab has to be created again.

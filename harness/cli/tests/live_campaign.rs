@@ -86,12 +86,7 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
             .join(run["folder"].as_str().unwrap());
         let meta: Value =
             serde_json::from_slice(&fs::read(stored.join("meta.json")).unwrap()).unwrap();
-        // sudo can disable core dumps, which makes `crashes` unknown.
-        let reason = run["reason"].as_str().unwrap_or_default();
-        let only_cores = meta["nodes"][0]["cores_visible"] == false
-            && reason.starts_with("crashes: ")
-            && !reason.contains("also unknown");
-        assert!(run["verdict"] == "valid" || only_cores, "{run}");
+        assert_eq!(run["verdict"], "valid", "{run}");
         addresses.insert(meta["nodes"][0]["address"].to_string());
         commands.insert(
             meta["repeat"]

@@ -1,10 +1,8 @@
 //! Function triggers in whole runs on real dqlite. Needs root or `sudo -n`.
 #![cfg(feature = "live")]
 
-mod cores;
 mod support;
 
-use cores::code;
 use serde_json::Value;
 use support::{Folder, checker, expect_code, harness, stderr};
 
@@ -35,7 +33,7 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
         "30",
     ]);
     // The system's verdict is not asserted.
-    let code = code(&folder, &output);
+    let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
     let verdict = folder.json("verdict.json");
     assert_eq!(checker(&verdict, "faults")["verdict"], "valid");

@@ -27,10 +27,8 @@ fn joins_and_removes_without_faults_are_valid() {
     assert!(printed.contains("generation 0.1 to 6.x"), "{printed}");
     let verdict = folder.json("verdict.json");
     for result in verdict["results"].as_array().expect("results") {
-        // sudo disables core dumps.
-        let is_excused = result["checker"] == "crashes" && result["verdict"] == "unknown";
         let is_clean = result["verdict"] != "invalid" && result["verdict"] != "unknown";
-        assert!(is_clean || is_excused, "{result}\n{printed}");
+        assert!(is_clean, "{result}\n{printed}");
     }
     for name in [
         "three-source-agreement",

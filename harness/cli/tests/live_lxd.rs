@@ -37,8 +37,7 @@ fn joins_and_removes_one_after_the_other_are_judged() {
     let (output, verdict) = run(&folder, &["--changes", "rejoin", "--time-limit", "25"]);
     for result in verdict["results"].as_array().expect("results") {
         let name = result["checker"].as_str().expect("a name");
-        // sudo disables core dumps.
-        let looked = result["verdict"] != "unknown" || name == "crashes";
+        let looked = result["verdict"] != "unknown";
         assert!(looked, "{name}: {result}\n{}", stderr(&output));
         let proven = !result["witnesses"]
             .as_array()

@@ -211,7 +211,7 @@ fn the_main_job_runs_on_locked_down_machines_and_leaves_nothing() {
     let run = "run --lab lab.yaml --nemesis partition:one,kill:one,clock --time-limit 20 --interval 4s/3s --seed 1 --leave-running";
     let output = site.harness(&run.split(' ').collect::<Vec<_>>());
     let printed = stdout(&output) + &stderr(&output);
-    // dqlite has failures of its own under faults, and sudo disables core dumps.
+    // dqlite has failures of its own under faults.
     assert!(matches!(output.status.code(), Some(0..=2)), "{printed}");
     assert!(
         !printed.contains("do not connect to each other"),

@@ -2,7 +2,6 @@
 #![cfg(feature = "live")]
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
-mod cores;
 mod process;
 mod support;
 
@@ -12,7 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cores::code;
 use process::{signal, worker};
 use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
@@ -215,7 +213,7 @@ fn a_partition_heals_where_nodes_do_not_reach_each_other_by_ssh() {
     let output = run(&folder, "partition:one", &short);
     let opened = lab(&["exec", "all", "--", "nft", "delete table inet site"]);
     expect_code(&opened, 0);
-    assert_eq!(code(&folder, &output), 0, "{}", stderr(&output));
+    expect_code(&output, 0);
     let verdict = folder.json("verdict.json");
     assert_eq!(checker(&verdict, "faults")["verdict"], "valid", "{verdict}");
     let ledger = ledger(&folder);
@@ -245,7 +243,7 @@ fn damage_that_a_killed_run_left_is_named_and_goes_with_the_next_run() {
     }
     let folder = Folder::new();
     let next = run(&folder, "none", &["--time-limit", "3"]);
-    assert_eq!(code(&folder, &next), 0, "{}", stderr(&next));
+    expect_code(&next, 0);
     let healed = lab(&["heal"]);
     expect_code(&healed, 0);
     assert!(

@@ -43,8 +43,7 @@ fn own_builds_are_installed_recorded_and_not_inherited() {
             ]
             .concat(),
         );
-        // Under sudo, `crashes` can be unknown.
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
         folder.json("meta.json")
     };
     lab(&["down"]);

@@ -14,7 +14,7 @@ use harness_core::{
     membership,
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
-use harness_lab::{Exec, Node, TransportError, image::OWN_BUILDS_FILE, remedy};
+use harness_lab::{Exec, Node, TransportError, cores, image::OWN_BUILDS_FILE, remedy};
 use harness_nemesis::{fault::ExitAfterFault, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
@@ -123,7 +123,8 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
         Err(error) => remarks.push(format!("clock of {}: {error}", node.name)),
     }
     let script = format!(
-        "uname -r; cat /proc/sys/kernel/core_pattern; ulimit -c; cat {OWN_BUILDS_FILE} 2>/dev/null; true"
+        "uname -r; {}; cat {OWN_BUILDS_FILE} 2>/dev/null; true",
+        cores::SETTINGS_SCRIPT
     );
     match node
         .transport
@@ -134,44 +135,17 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
             let text = output.stdout_text();
             let mut lines = text.lines();
             meta.kernel = lines.next().unwrap_or_default().to_owned();
-            let pattern = lines.next().unwrap_or_default();
-            let limit = lines.next().unwrap_or_default();
+            let lost = cores::loss(lines.next().unwrap_or_default());
             for (hash, name) in lines.filter_map(|line| line.split_once(' ')) {
                 meta.versions
                     .insert(format!("own build {name}"), hash.to_owned());
             }
-            let lost = cores_lost(pattern, limit);
             meta.cores_visible = Some(lost.is_none());
-            meta.cores_reason = lost.unwrap_or_default();
+            meta.cores_reason = lost.map(|loss| loss.why).unwrap_or_default();
         }
         Err(error) => remarks.push(format!("kernel of {}: {error}", node.name)),
     }
     (meta, remarks)
-}
-
-/// Why a core dump would not be found on the node; none if it would.
-fn cores_lost(pattern: &str, limit: &str) -> Option<String> {
-    if pattern.starts_with('|') {
-        return Some(format!(
-            "core_pattern pipes dumps to {pattern:?}, outside of the nodes"
-        ));
-    }
-    if pattern.is_empty() {
-        return Some("core_pattern is empty, so no dump is written".to_owned());
-    }
-    if pattern.contains('/') {
-        return Some(format!(
-            "core_pattern puts dumps at {pattern:?}, where the harness does not look"
-        ));
-    }
-    match limit.trim() {
-        "unlimited" => None,
-        "0" => Some("the limit of core dumps is 0 on the node".to_owned()),
-        other => other
-            .parse::<u64>()
-            .is_err()
-            .then(|| format!("the limit of core dumps is unknown ({other:?})")),
-    }
 }
 
 #[derive(Debug, Default)]
@@ -534,20 +508,6 @@ mod tests {
                 expected,
                 "{exit:?} at {at_s} s on {node}"
             );
-        }
-    }
-
-    #[test]
-    fn invisible_core_dumps_are_detected() {
-        assert_eq!(cores_lost("core", "unlimited"), None);
-        for (pattern, limit) in [
-            ("|/usr/share/apport/apport %p", "unlimited"),
-            ("/var/crash/core.%p", "unlimited"),
-            ("core", "0"),
-            ("", "unlimited"),
-            ("core", "?"),
-        ] {
-            assert!(cores_lost(pattern, limit).is_some(), "{pattern} {limit}");
         }
     }
 }

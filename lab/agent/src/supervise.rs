@@ -12,6 +12,7 @@
 //!
 //! Invariants:
 //! - `pid_file` holds `PID STARTTIME` before the program's first instruction;
+//! - the program may write core dumps as large as the node permits;
 //! - if exec fails, the caller gets the errno;
 //! - the supervisor shares no pipe, terminal or session with the agent, so it gets no SIGHUP and survives
 //!   the death of the agent or sshd;
@@ -33,7 +34,10 @@ use std::{
 };
 
 use harness_core::frame::message::{End, Failure, SpawnRequest};
-use rustix::{io::Errno, process::setsid};
+use rustix::{
+    io::Errno,
+    process::{Resource, Rlimit, getrlimit, setrlimit, setsid},
+};
 use serde::Serialize;
 
 use crate::{
@@ -320,6 +324,7 @@ fn become_program(argv: &[String]) -> io::Result<std::convert::Infallible> {
     // If the supervisor dies or gives up, the gate closes and the program never starts.
     gate.read_exact(&mut byte)?;
     setsid()?;
+    allow_core_dumps();
     let [program, arguments @ ..] = argv else {
         return Err(Errno::INVAL.into());
     };
@@ -327,4 +332,17 @@ fn become_program(argv: &[String]) -> io::Result<std::convert::Infallible> {
     let errno = error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
     gate.write_all(&errno.to_be_bytes())?;
     Err(error)
+}
+
+/// A login's soft limit is usually 0, and sudo's hard limit too. Raising the hard one needs `CAP_SYS_RESOURCE`.
+fn allow_core_dumps() {
+    let raise_to = |limit| {
+        let both = Rlimit {
+            current: limit,
+            maximum: limit,
+        };
+        setrlimit(Resource::Core, both)
+    };
+    // A run reads the resulting limit, and warns if it is 0.
+    let _ = raise_to(None).or_else(|_| raise_to(getrlimit(Resource::Core).maximum));
 }

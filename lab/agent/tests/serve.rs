@@ -426,3 +426,19 @@ fn output_that_credit_never_comes_for_is_counted() {
     data_until_end(&mut agent, 2, false);
     assert!(started.elapsed() < Duration::from_secs(2));
 }
+
+#[test]
+fn a_daemon_may_dump_core_although_the_login_may_not() {
+    let folder = tempfile::tempdir().unwrap();
+    let login = "ulimit -Hc >hard; ulimit -Sc 0; \
+        exec \"$0\" supervise-inner --pid-file ./pid --log-file ./log --exit-file ./exit -- sh -c 'ulimit -Sc'";
+    let supervisor = Command::new("sh")
+        .args(["-c", login, AGENT])
+        .current_dir(folder.path())
+        .output()
+        .unwrap();
+    assert!(supervisor.status.success(), "{supervisor:?}");
+    let read = |file| fs::read_to_string(folder.path().join(file)).unwrap();
+    let (hard, soft) = (read("hard"), read("log"));
+    assert!(soft == hard || soft == "unlimited\n", "{soft} of {hard}");
+}

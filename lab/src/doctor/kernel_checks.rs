@@ -11,7 +11,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::{Check, CheckStatus, Subject};
 use crate::{
-    agent_image,
+    agent_image, cores,
     host::{self, QUICK_TIMEOUT},
 };
 
@@ -95,8 +95,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
         process_clock(),
         uprobe(),
         bpf(),
-        core_pattern(),
-        core_limit(),
+        core_dumps(),
     ]
 }
 
@@ -420,47 +419,23 @@ fn bpf() -> Check {
     )
 }
 
-fn core_pattern() -> Check {
-    let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap_or_default();
-    judge_core_pattern(pattern.trim())
+/// Containers share this machine's `core_pattern`, and inherit the limit.
+fn core_dumps() -> Check {
+    let settings = host::run("sh", &["-c", cores::SETTINGS_SCRIPT], QUICK_TIMEOUT);
+    judge_core_settings(&settings.unwrap_or_default())
 }
 
-/// Reports where core dumps go. The pattern is machine-wide, so the harness never sets it.
-fn judge_core_pattern(pattern: &str) -> Check {
-    const NAME: &str = "core dumps";
-    const REMEDY: &str =
-        "if you may change it: sysctl kernel.core_pattern=core (harness never does)";
-    match pattern.chars().next() {
-        None => Check::warn(
-            NAME,
-            "core_pattern is empty: cores are lost unless core_uses_pid is set",
-            REMEDY,
-        ),
-        Some('|') => {
-            let program = pattern[1..].split(' ').next().unwrap_or_default();
-            let detail = format!(
-                "cores go to {program} on this machine, not to the node's files; a run's verdict on cores will be unknown"
-            );
-            Check::warn(NAME, detail, REMEDY)
-        }
-        Some('/') if pattern.starts_with("/dev/null") => {
-            Check::warn(NAME, "cores are thrown away", REMEDY)
-        }
-        Some('/') => Check::pass(NAME, format!("{pattern} in the node's own file system")),
-        Some(_) => Check::pass(NAME, format!("{pattern} in the process' working folder")),
-    }
-}
+pub(super) const CORE_DUMPS: &str = "core dumps";
 
-fn core_limit() -> Check {
-    const NAME: &str = "core limit";
-    match rustix::process::getrlimit(rustix::process::Resource::Core).maximum {
-        None => Check::pass(NAME, "unlimited"),
-        Some(0) => Check::warn(
-            NAME,
-            "the hard limit is 0, and nodes inherit it",
-            "ulimit -Hc unlimited, in whatever starts harness",
+/// Judges the output of [`cores::SETTINGS_SCRIPT`].
+pub(super) fn judge_core_settings(settings: &str) -> Check {
+    match cores::loss(settings) {
+        None => Check::pass(CORE_DUMPS, "are written where a run finds them"),
+        Some(loss) => Check::warn(
+            CORE_DUMPS,
+            format!("{}; runs judge crashes by exit status alone", loss.why),
+            loss.remedy,
         ),
-        Some(limit) => Check::pass(NAME, format!("{} MiB", limit >> 20)),
     }
 }
 
@@ -469,20 +444,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn core_patterns_that_lose_cores_warn() {
-        let table = [
-            ("core", CheckStatus::Pass),
-            ("core.%p", CheckStatus::Pass),
-            ("/var/crash/core.%p", CheckStatus::Pass),
-            ("", CheckStatus::Warn),
-            ("/dev/null", CheckStatus::Warn),
-            (
-                "|/usr/lib/systemd/systemd-coredump %P %u",
-                CheckStatus::Warn,
-            ),
-        ];
-        for (pattern, status) in table {
-            assert_eq!(judge_core_pattern(pattern).status, status, "{pattern}");
+    fn core_dumps_that_a_run_would_miss_are_a_warning() {
+        for (settings, status) in [
+            ("unlimited core", CheckStatus::Pass),
+            ("0 core", CheckStatus::Warn),
+            ("unlimited /var/crash/core.%p", CheckStatus::Warn),
+            ("unlimited |/bin/false %P", CheckStatus::Warn),
+        ] {
+            assert_eq!(judge_core_settings(settings).status, status, "{settings}");
         }
     }
 

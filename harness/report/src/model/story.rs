@@ -247,9 +247,12 @@ fn remedy_for(check: &CheckView, folder: &str) -> String {
         format!(
             "Judge the stored run with a larger limit, --timeout or --memory: harness check {folder}."
         )
-    } else if about(&["core dump", "core_pattern"]) {
-        "Enable core dumps on the nodes (harness doctor shows what is missing), then repeat the run."
-            .to_owned()
+    } else if check
+        .summary
+        .contains("but core dumps would have been lost")
+    {
+        // A verdict that an earlier release stored.
+        format!("Judge the stored run again, by exit statuses: harness check {folder}.")
     } else if about(&[
         "not observed",
         "never took hold",

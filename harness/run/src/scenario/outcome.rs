@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use harness_checkers::crashes::CORES_LOST;
 use harness_checkers::registry;
 use harness_core::{
     history::Outcome,
@@ -407,11 +408,11 @@ impl StoredTry<'_> {
                 Truth::False,
                 format!("{name} found something else: {summary}"),
             ),
-            // Under sudo, core dumps are off and that checker is never valid. Exit statuses still show a crash.
-            Verdict::Unknown
-                if name == "crashes" && kind != Some("core-dump") && self.gap().is_none() =>
+            Verdict::Valid
+                if kind == Some("core-dump")
+                    && result.notes.iter().any(|note| note.kind == CORES_LOST) =>
             {
-                (Truth::False, "no process crashed".to_owned())
+                (Truth::Undecided, format!("{name}: {summary}"))
             }
             Verdict::Unknown => (Truth::Undecided, format!("{name} is unknown: {summary}")),
             verdict => (Truth::False, format!("{name} is {}", verdict.as_str())),

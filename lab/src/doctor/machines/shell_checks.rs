@@ -1,10 +1,12 @@
 //! The checks of a machine: one shell command each, all run by one shell.
 
 use super::{
-    super::kernel_checks::{HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck},
-    CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
+    super::kernel_checks::{
+        CORE_DUMPS, HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck, judge_core_settings,
+    },
+    Check, CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
 };
-use crate::{host::shell_quote, provider::ssh::NEEDS};
+use crate::{cores, host::shell_quote, provider::ssh::NEEDS};
 
 /// Prefix of result lines. Other output, such as a login banner, is ignored.
 const LINE: &str = "harness-look";
@@ -21,6 +23,8 @@ pub(super) enum PassDetail {
     Fixed(&'static str),
     /// That line, which is a version, with its generation. No output means that there is nothing to report.
     Generation(VersionCheck),
+    /// The result of a function of that line, which may also be a warning.
+    Judged(fn(&str) -> Check),
 }
 
 #[derive(Clone)]
@@ -53,6 +57,7 @@ pub(super) fn all(needs: &SystemNeeds) -> Vec<ShellCheck> {
     checks.extend(version(needs));
     checks.extend(space(needs));
     checks.push(clock_service());
+    checks.push(core_dumps());
     checks.extend([
         trial(&NFTABLES, NFTABLES.remedy),
         trial(&NETEM, "harness faults shows, once the lab is up, whether the agent's relay replaces it; otherwise use a kernel with sch_netem"),
@@ -149,6 +154,18 @@ fn clock_service() -> ShellCheck {
     }
 }
 
+fn core_dumps() -> ShellCheck {
+    ShellCheck {
+        name: CORE_DUMPS.to_owned(),
+        script: cores::SETTINGS_SCRIPT.to_owned(),
+        needs_root: true,
+        pass_detail: PassDetail::Judged(judge_core_settings),
+        lacks: None,
+        failure_status: CheckStatus::Warn,
+        remedy: "check that /bin/sh works there for this user".to_owned(),
+    }
+}
+
 /// Runs a kernel check on the machine, in a new network namespace, unless that would load a module.
 fn trial(trial: &NamespaceCheck, remedy: &str) -> ShellCheck {
     let loadable = trial.module.map(loadable).unwrap_or_default();
@@ -217,6 +234,15 @@ pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFi
             Some((_, 0, output)) => match &check.pass_detail {
                 PassDetail::Output => MachineFinding::pass(&check.name, *output),
                 PassDetail::Fixed(detail) => MachineFinding::pass(&check.name, *detail),
+                PassDetail::Judged(judge) => {
+                    let judged = judge(output);
+                    MachineFinding {
+                        name: judged.name,
+                        status: judged.status,
+                        detail: judged.detail,
+                        remedy: judged.mend,
+                    }
+                }
                 PassDetail::Generation(_) if output.is_empty() => continue,
                 PassDetail::Generation(version) => {
                     let generation = version.describe(output);
@@ -352,6 +378,8 @@ mod tests {
         let findings = read(&numbered, &run(&script(&numbered)));
         let of = |name: &str| findings.iter().find(|it| it.name == name).unwrap();
         assert_eq!(of("shell").detail, "there is no no such program");
+        let here = judge_core_settings(&run(cores::SETTINGS_SCRIPT));
+        assert_eq!(of(CORE_DUMPS).detail, here.detail);
         assert_eq!(of("shell version").detail, "6.9, generation new");
         assert_eq!(of("shell").remedy.as_deref(), Some("apt-get install it"));
         assert!(

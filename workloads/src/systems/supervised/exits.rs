@@ -1,7 +1,7 @@
 //! How supervised processes ended: the exit records and core dumps on a node.
 
 use harness_core::meta::ProcessExit;
-use harness_lab::{Node, capability::CapabilityError};
+use harness_lab::{Node, capability::CapabilityError, cores::FIND_NAMES};
 use serde::Deserialize;
 
 use super::{SCRIPT_TIMEOUT, Supervised, script};
@@ -76,7 +76,7 @@ impl Supervised {
             node,
             "look for core dumps",
             format!(
-                "find / {} /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f \\( -name core -o -name 'core.*' -o -name '*.core' \\) -printf '%T@ %p\\n' 2>/dev/null || true",
+                "find / {} /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f {FIND_NAMES} -printf '%T@ %p\\n' 2>/dev/null || true",
                 self.base
             ),
             SCRIPT_TIMEOUT * 2,
