@@ -99,6 +99,8 @@ pub(super) struct NodeConfig<'a> {
     pub host_key: &'a str,
     /// The node's initial files.
     pub files: &'a [NodeFile],
+    /// Whether the server accepts `lxc.cgroup.*`.
+    pub cgroup_v1: bool,
 }
 
 impl NodeConfig<'_> {
@@ -149,6 +151,9 @@ impl NodeConfig<'_> {
             // No gateway: a node reaches the other nodes and the server, and nothing else.
             ("net.0.ipv4.address", &self.cidr()),
         ] {
+            if key.starts_with("cgroup.") && !self.cgroup_v1 {
+                continue;
+            }
             // Writing to a string cannot fail.
             let _ = writeln!(text, "lxc.{key} = {value}");
         }
@@ -207,7 +212,7 @@ mod tests {
     use super::*;
     use crate::provider::lxd::{DEFAULT_SUBNET, Remote};
 
-    fn instance(spec: &LxdSpec, fingerprint: Option<&str>) -> Value {
+    fn instance(spec: &LxdSpec, fingerprint: Option<&str>, cgroup_v1: bool) -> Value {
         let files = [NodeFile {
             path: "/etc/harness-node",
             mode: 0o644,
@@ -220,6 +225,7 @@ mod tests {
             address: Ipv4Addr::new(10, 85, 0, 11),
             host_key: "ssh-ed25519 AAAA",
             files: &files,
+            cgroup_v1,
         };
         config.instance(fingerprint)
     }
@@ -230,7 +236,8 @@ mod tests {
 
     #[test]
     fn a_container_is_as_in_the_golden_text_and_not_prepared_yet() {
-        let instance = instance(&spec(), Some("0c3a"));
+        let on_liblxc_7 = instance(&spec(), Some("0c3a"), false);
+        let instance = instance(&spec(), Some("0c3a"), true);
         let golden = "\
 lxc.init.cmd = /usr/local/lib/harness/node-init
 lxc.uts.name = n1
@@ -244,6 +251,10 @@ lxc.cgroup2.devices.allow = a
 lxc.net.0.ipv4.address = 10.85.0.11/24
 ";
         assert_eq!(instance["config"]["raw.lxc"], golden);
+        assert_eq!(
+            on_liblxc_7["config"]["raw.lxc"],
+            golden.replace("lxc.cgroup.devices.allow = a\n", "")
+        );
         assert_eq!(instance["config"][LAB_KEY], "b8f0a4c2d1e39677");
         assert_eq!(instance["name"], "harnesslxd-n1");
         assert!(instance["config"].get(PREPARED_KEY).is_none());
@@ -254,7 +265,7 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
         let mut spec = spec();
         spec.instance = Instance::VirtualMachine;
         spec.server_image = Some("debian/12/cloud".into());
-        let instance = instance(&spec, None);
+        let instance = instance(&spec, None, true);
         assert!(instance["config"].get("raw.lxc").is_none());
         assert_eq!(instance["config"][PREPARED_KEY], "true");
         assert_eq!(instance["source"]["alias"], "debian/12/cloud");

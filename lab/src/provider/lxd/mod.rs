@@ -192,6 +192,7 @@ impl LxdProvider {
         &self,
         client: ApiClient,
         spec: &LxdSpec,
+        server: &server::LxdServerInfo,
         fingerprint: Option<String>,
         lab: &mut LabRecord,
         progress: &ProgressFn,
@@ -202,6 +203,7 @@ impl LxdProvider {
             spec: spec.clone(),
             lab: lab.id.clone(),
             fingerprint,
+            cgroup_v1: server.accepts_cgroup_v1(),
             authorized: blocking(move || keys::ensure(&state)).await?,
             hosts: identity::hosts_file(&lab.nodes),
             existing: node::list_quiet(&client, spec).await?,
@@ -280,7 +282,7 @@ impl Provider for LxdProvider {
         let managed = Self::network_up(&client, &spec, &lab.id, &server).await?;
         Self::profile_up(&client, &spec, &lab.id, managed, &server).await?;
         let fingerprint = self.image_up(&client, &spec, lab, progress).await?;
-        self.start_all(client, &spec, fingerprint, lab, progress)
+        self.start_all(client, &spec, &server, fingerprint, lab, progress)
             .await?;
         identity::write_ssh_config(&self.state, &lab.nodes)?;
         Ok(())

@@ -92,6 +92,8 @@ pub(super) struct InstanceSetup {
     pub(super) lab: String,
     /// Our image on the server; containers only.
     pub(super) fingerprint: Option<String>,
+    /// Whether the server accepts `lxc.cgroup.*`.
+    pub(super) cgroup_v1: bool,
     pub(super) authorized: String,
     pub(super) hosts: String,
     pub(super) existing: Vec<ListedInstance>,
@@ -206,6 +208,7 @@ impl InstanceSetup {
             address,
             host_key: &host_key.public,
             files: &files,
+            cgroup_v1: self.cgroup_v1,
         };
         let path = match self.spec.target_of(node.ordinal) {
             Some(target) => format!("/1.0/instances?target={target}"),

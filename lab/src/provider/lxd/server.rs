@@ -12,6 +12,9 @@ const EXTENSIONS: [&str; 4] = [
     "cloud_init",
 ];
 
+/// The first major version of liblxc that refuses the keys of cgroup v1.
+const LIBLXC_WITHOUT_CGROUP_V1: u32 = 7;
+
 /// `GET /1.0` (only the fields in use).
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct LxdServerInfo {
@@ -31,6 +34,8 @@ struct Environment {
     server_clustered: bool,
     /// Such as `lxc` or `lxc | qemu`.
     driver: String,
+    /// In the order of `driver`, such as `7.0.0 | 10.0.2`.
+    driver_version: String,
 }
 
 /// `GET /1.0/cluster/members` (only the fields in use).
@@ -62,6 +67,7 @@ impl LxdServerInfo {
             server_version,
             driver,
             server_clustered,
+            ..
         } = &self.environment;
         let cluster = if *server_clustered { ", clustered" } else { "" };
         format!("{server} {server_version} ({driver}{cluster})")
@@ -73,6 +79,19 @@ impl LxdServerInfo {
             "incus" => "security.guestapi",
             _ => "security.devlxd",
         }
+    }
+
+    /// Whether the server's liblxc accepts `lxc.cgroup.*`. Its version decides, not that of LXD or Incus.
+    pub(super) fn accepts_cgroup_v1(&self) -> bool {
+        let Environment {
+            driver,
+            driver_version,
+            ..
+        } = &self.environment;
+        let mut drivers = driver.split('|').zip(driver_version.split('|'));
+        let liblxc = drivers.find(|(name, _)| name.trim() == "lxc");
+        let major = liblxc.and_then(|(_, version)| version.trim().split('.').next()?.parse().ok());
+        major.is_none_or(|major: u32| major < LIBLXC_WITHOUT_CGROUP_V1)
     }
 
     /// The server's command-line client, for remedies.
@@ -203,4 +222,26 @@ pub(super) async fn members(
 
 async fn has(client: &ApiClient, path: &str) -> Result<bool, ServerError> {
     Ok(client.find::<Named>(path).await?.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn liblxc_7_accepts_no_keys_of_cgroup_v1() {
+        for (driver, version, accepts) in [
+            ("lxc", "5.0.2", true),
+            ("lxc | qemu", "6.0.4 | 10.0.2", true),
+            ("qemu | lxc", "10.0.2 | 6.0.4", true),
+            ("lxc", "7.0.0", false),
+            ("qemu | lxc", "6.2.0 | 10.1.0~git", false),
+            ("lxc", "", true),
+        ] {
+            let environment = serde_json::json!({ "driver": driver, "driver_version": version });
+            let server = serde_json::json!({ "auth": "trusted", "environment": environment });
+            let server: LxdServerInfo = serde_json::from_value(server).unwrap();
+            assert_eq!(server.accepts_cgroup_v1(), accepts, "{driver} {version}");
+        }
+    }
 }
