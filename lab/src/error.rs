@@ -60,6 +60,17 @@ pub enum LabError {
         /// The command that removes it.
         removal: String,
     },
+    /// The controller's firewall drops traffic on the nodes' bridge.
+    #[error(
+        "{from} cannot reach {to}, because traffic between nodes passes this machine's firewall: {cause} (remedy: {remedy})"
+    )]
+    Firewall {
+        from: String,
+        to: String,
+        cause: String,
+        /// Commands that allow the traffic of the lab's bridge alone.
+        remedy: String,
+    },
     /// The server of provider `lxd`.
     #[error(transparent)]
     Server(#[from] ServerError),

@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
-    BoxFuture,
+    BoxFuture, firewall,
     image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
     node::Node,
@@ -210,6 +210,10 @@ async fn bring_up(
         .await?;
     let mut lab = Lab::of(record);
     lab.connect().await?;
+    // A partition that a killed run left would be mistaken for the firewall.
+    if matches!(state.active_ledger(), Ok(None)) {
+        firewall::check_lab(&lab).await?;
+    }
     lab.record.phase = LabPhase::Up;
     state.write_lab(lock, &lab.record)?;
     for node in &lab.nodes {

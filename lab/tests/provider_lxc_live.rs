@@ -443,3 +443,57 @@ async fn child_of_the_kill_test() {
         .unwrap();
     std::thread::sleep(Duration::from_secs(60));
 }
+
+/// Set for the copy of this program that has a network namespace of its own.
+const OWN_NETWORK: &str = "HARNESS_TEST_OWN_NETWORK";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_firewall_that_drops_bridged_traffic_is_found_and_its_remedy_works() {
+    if std::env::var_os(OWN_NETWORK).is_none() {
+        // The image is built here, where a mirror can be reached.
+        let fixture = Fixture::new("hltwall", "10.190.0.0/24", 2);
+        let (spec, options) = (LabSpec::Lxc(fixture.spec.clone()), software::up_options());
+        lab::make_image(&fixture.state, &spec, &options, &quiet())
+            .await
+            .unwrap();
+        let name = "a_firewall_that_drops_bridged_traffic_is_found_and_its_remedy_works";
+        let inside = Command::new("unshare")
+            .arg("--net")
+            .arg(std::env::current_exe().unwrap())
+            .args(["--exact", name])
+            .env(OWN_NETWORK, "1")
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&inside.stdout);
+        assert!(printed.contains("ok. 1 passed"), "{printed}");
+        return;
+    }
+    let sh = |script: &str| {
+        let status = Command::new("sh").args(["-ec", script]).status().unwrap();
+        assert!(status.success(), "{script}");
+    };
+    // Without br_netfilter, only a table for bridges sees the traffic.
+    let family = match fs::write("/proc/sys/net/bridge/bridge-nf-call-iptables", "1") {
+        Ok(()) => "inet",
+        Err(_) => "bridge",
+    };
+    sh(&format!(
+        "nft 'add table {family} site; add chain {family} site pass {{ type filter hook forward priority 0; policy drop; }}'"
+    ));
+    let fixture = Fixture::new("hltwall", "10.190.0.0/24", 2);
+    let refused = fixture.up().await;
+    let Err(LabError::Firewall { cause, remedy, .. }) = refused else {
+        panic!("{refused:?}");
+    };
+    assert!(cause.contains(&format!("table {family} site")), "{cause}");
+    // A rule that is not understood does no harm, because the connection decides.
+    sh(&format!("nft add rule {family} site pass accept"));
+    fixture.up().await.unwrap();
+    sh(&format!(
+        "nft flush chain {family} site pass; {}",
+        remedy.replace("sudo ", "")
+    ));
+    let lab = fixture.up().await.unwrap();
+    shell(&lab, "n1", "timeout 5 bash -c '</dev/tcp/10.190.0.12/22'").await;
+    fixture.down().await;
+}

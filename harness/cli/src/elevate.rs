@@ -1,12 +1,11 @@
 //! Becoming root for the built-in lab: containers, bridges and overlays need it.
 //!
-//! An unprivileged command re-executes itself under `sudo -n`, which never prompts. Results belong to the
-//! invoking user; the state folder belongs to root.
+//! An unprivileged command re-executes itself under sudo, which may ask for a password only on a terminal.
+//! Results belong to the invoking user; the state folder belongs to root.
 
-use std::{
-    os::unix::process::CommandExt,
-    process::{Command, Stdio},
-};
+use std::{os::unix::process::CommandExt, process::Command};
+
+use harness_lab::sudo::{REMEDY, Sudo};
 
 use crate::failure::Failure;
 
@@ -43,28 +42,24 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         allow_core_dumps();
         return Ok(());
     }
-    let remedy = "run it as root, or allow `sudo -n` for this user";
-    if was_elevated() {
-        return Err(Failure::usage(format!(
-            "{why} needs root, and sudo did not grant it; {remedy}"
-        )));
+    let refused =
+        |obstacle: &str| Failure::usage(format!("{why} needs root, and {obstacle}; {REMEDY}"));
+    let sudo = Sudo::probe();
+    if let Some(obstacle) = sudo.obstacle() {
+        return Err(refused(obstacle));
     }
-    let allowed = Command::new("sudo")
-        .args(["-n", "true"])
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    if !allowed.is_ok_and(|status| status.success()) {
-        return Err(Failure::usage(format!(
-            "{why} needs root, and `sudo -n` is not allowed here; {remedy}"
-        )));
+    if was_elevated() || (sudo == Sudo::MayAsk && !authenticate(why)) {
+        return Err(refused("sudo did not grant it"));
     }
     let program = std::env::current_exe().map_err(|error| {
         Failure::harness(format!("cannot find the harness executable: {error}"))
     })?;
     let mut command = Command::new("sudo");
-    command.args(["-n", "env"]).arg(format!("{ELEVATED}=1"));
+    // A sudo that remembers no password has to ask again.
+    if sudo == Sudo::Granted {
+        command.arg("-n");
+    }
+    command.arg("env").arg(format!("{ELEVATED}=1"));
     for (name, value) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text != ELEVATED && (text.starts_with("HARNESS_") || PASSED.contains(&text.as_ref())) {
@@ -79,6 +74,14 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
         .args(std::env::args_os().skip(1))
         .exec();
     Err(Failure::harness(format!("sudo cannot be started: {error}")))
+}
+
+/// Lets sudo ask for the password. This is a call of its own, because sudo exits with 1 after a wrong one,
+/// which from the harness means "invalid".
+fn authenticate(why: &str) -> bool {
+    let prompt = format!("[sudo] {why} needs root; password for %p: ");
+    let asked = Command::new("sudo").args(["-p", &prompt, "true"]).status();
+    asked.is_ok_and(|status| status.success())
 }
 
 /// Lifts the core size limit that sudo sets to 0 and that nodes inherit. This fails without

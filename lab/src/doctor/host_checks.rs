@@ -11,11 +11,12 @@ use rustix::fs::{Access, access};
 
 use super::{Check, Subject};
 use crate::{
-    host::{self, QUICK_TIMEOUT},
-    image::{self, Suite, free_bytes},
+    firewall, host,
+    image::{self, Suite, free_bytes, keyring},
     keys,
     provider::{check_subnet, routes},
     state::STATE_VARIABLE,
+    sudo::{self, Sudo},
 };
 
 /// Space below which a lab cannot be made, in bytes.
@@ -41,7 +42,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
         )
     }));
     checks.push(scripts());
-    checks.push(keyring());
+    checks.push(debian_keyring(keyring::path()));
     checks.push(space("disk of the state", subject.state.root()));
     checks.push(space("disk of the images", subject.state.images()));
     checks.push(space("disk of the results", subject.results));
@@ -49,7 +50,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
     checks.push(clock());
     checks.push(key_pair(subject));
     checks.push(subnet(subject));
-    checks.push(bridge_filter());
+    checks.push(bridge_filter(subject.bridge));
     checks
 }
 
@@ -111,12 +112,14 @@ fn root() -> Check {
     if rustix::process::geteuid().is_root() {
         return Check::pass(NAME, "running as root");
     }
-    match host::run("sudo", &["-n", "true"], QUICK_TIMEOUT) {
-        Ok(_) => Check::pass(NAME, "sudo works without a password"),
-        Err(error) => Check::fail(
+    let sudo = Sudo::probe();
+    match sudo.obstacle() {
+        Some(obstacle) => Check::fail(NAME, format!("not root, and {obstacle}"), sudo::REMEDY),
+        None if sudo == Sudo::Granted => Check::pass(NAME, "sudo works without asking"),
+        None => Check::warn(
             NAME,
-            format!("neither root nor sudo without a password: {error}"),
-            "run as root, or let this user use sudo without a password",
+            "sudo will ask for a password, so the lab starts only from a terminal",
+            "sudo -v shows whether this user may use it; unattended runs need root, or sudo without a password",
         ),
     }
 }
@@ -139,18 +142,35 @@ fn scripts() -> Check {
     Check::warn(NAME, detail, "install a newer debootstrap")
 }
 
-fn keyring() -> Check {
+fn debian_keyring(path: Option<&Path>) -> Check {
     const NAME: &str = "debian's keyring";
-    match image::keyring() {
-        Some(path) => Check::pass(NAME, path.display().to_string()),
-        None => Check::fail(
+    let Some((path, keys)) = path.and_then(|path| Some((path.display(), fs::read(path).ok()?)))
+    else {
+        return Check::fail(
             NAME,
             format!(
                 "none of {} is there, so packages cannot be checked",
-                image::KEYRINGS.join(", ")
+                keyring::PATHS.join(", ")
             ),
             "lab/install, or apt-get install debian-archive-keyring",
-        ),
+        );
+    };
+    let missing = keyring::missing_signers(&keys);
+    let lacks = format!("{path} has no key of Debian {}", missing.join(" or "));
+    if missing.is_empty() {
+        Check::pass(NAME, path.to_string())
+    } else if missing == keyring::SIGNERS {
+        Check::fail(
+            NAME,
+            format!("{lacks}, so no image can be built"),
+            keyring::UPDATE_REMEDY,
+        )
+    } else {
+        Check::warn(
+            NAME,
+            format!("{lacks}, which a suite may come to need"),
+            keyring::UPDATE_REMEDY,
+        )
     }
 }
 
@@ -275,37 +295,25 @@ fn subnet(subject: &Subject<'_>) -> Check {
     }
 }
 
-/// With the bridge filter on, traffic between nodes passes the host's firewall.
-fn bridge_filter() -> Check {
+fn bridge_filter(bridge: &str) -> Check {
     const NAME: &str = "bridge filter";
-    const SWITCH: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
-    if fs::read_to_string(SWITCH).unwrap_or_default().trim() != "1" {
-        return Check::pass(
+    match firewall::suspicion(bridge) {
+        None => Check::pass(
             NAME,
-            "traffic between nodes does not pass this machine's firewall",
-        );
-    }
-    let chains = host::run("nft", &["-j", "list", "chains"], QUICK_TIMEOUT).unwrap_or_default();
-    let legacy = fs::read_to_string("/proc/net/ip_tables_names").unwrap_or_default();
-    if !drops_forwarded(&chains) && legacy.trim().is_empty() {
-        return Check::pass(
+            "this machine's firewall lets traffic between nodes through",
+        ),
+        Some(suspicion) => Check::warn(
             NAME,
-            "traffic between nodes passes this machine's firewall, which lets it through",
-        );
+            format!(
+                "traffic between nodes passes this machine's firewall: {}",
+                suspicion.cause
+            ),
+            format!(
+                "if `harness lab up` finds the nodes cut off: {}",
+                suspicion.remedy
+            ),
+        ),
     }
-    Check::warn(
-        NAME,
-        "traffic between nodes passes this machine's firewall, which may drop it",
-        "if nodes cannot reach each other: sysctl net.bridge.bridge-nf-call-iptables=0, or allow the bridge",
-    )
-}
-
-/// Whether `nft -j list chains` shows a forward chain with policy `drop`.
-fn drops_forwarded(chains: &str) -> bool {
-    let chains: serde_json::Value = serde_json::from_str(chains).unwrap_or_default();
-    let all = chains["nftables"].as_array().into_iter().flatten();
-    all.map(|entry| &entry["chain"])
-        .any(|chain| chain["hook"] == "forward" && chain["policy"] == "drop")
 }
 
 #[cfg(test)]
@@ -321,19 +329,28 @@ mod tests {
     }
 
     #[test]
-    fn a_firewall_that_drops_what_is_forwarded_is_seen() {
-        let chain = |hook: &str, policy: &str| {
-            format!(
-                r#"{{"nftables":[{{"metainfo":{{}}}},{{"chain":{{"hook":"{hook}","policy":"{policy}"}}}}]}}"#
-            )
-        };
-        assert!(drops_forwarded(&chain("forward", "drop")));
-        for harmless in [
-            chain("forward", "accept"),
-            chain("input", "drop"),
-            String::new(),
+    fn a_keyring_needs_the_keys_that_sign_the_suites() {
+        use crate::doctor::CheckStatus::{Fail, Pass, Warn};
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (releases, status, detail) in [
+            (
+                &["10/buster", "11/bullseye"][..],
+                Fail,
+                "12/bookworm or 13/trixie",
+            ),
+            (&["11/bullseye", "12/bookworm"], Warn, "Debian 13/trixie"),
+            (&["12/bookworm", "13/trixie"], Pass, ""),
         ] {
-            assert!(!drops_forwarded(&harmless), "{harmless}");
+            let mut keys = Vec::new();
+            for release in releases {
+                keys.extend([0x99, 0xff, 0xb4, 0x49]);
+                keys.extend(format!("Debian Archive Automatic Signing Key ({release})").bytes());
+            }
+            fs::write(file.path(), keys).unwrap();
+            let check = debian_keyring(Some(file.path()));
+            assert_eq!(check.status, status, "{check:?}");
+            assert!(check.detail.contains(detail), "{check:?}");
         }
+        assert_eq!(debian_keyring(None).status, Fail);
     }
 }

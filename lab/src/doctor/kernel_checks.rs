@@ -1,6 +1,7 @@
 //! Checks of the kernel features that nodes and faults need.
 
 use std::{
+    env::consts::ARCH,
     fs::{self, File},
     io::Write,
     os::fd::{AsRawFd, OwnedFd},
@@ -54,7 +55,7 @@ impl KernelFeature {
             Self::LoopDevices => loop_devices(),
             Self::Fuse => fuse(),
             Self::ProcessClock => process_clock(),
-            Self::Uprobes => uprobe(),
+            Self::Uprobes => uprobe(ARCH),
             Self::Bpf => bpf(),
         }
     }
@@ -93,7 +94,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
         fuse(),
         cgroup(),
         process_clock(),
-        uprobe(),
+        uprobe(ARCH),
         bpf(),
         core_dumps(),
     ]
@@ -383,8 +384,20 @@ fn agent_in_memory() -> Result<OwnedFd, String> {
     Ok(file.into())
 }
 
-fn uprobe() -> Check {
+/// The only architecture on which the agent sets probes, as `uname -m` and Rust name it.
+pub(super) const PROBE_ARCHITECTURE: &str = "x86_64";
+
+fn uprobe(architecture: &str) -> Check {
     const NAME: &str = KernelFeature::Uprobes.name();
+    if architecture != PROBE_ARCHITECTURE {
+        return Check::warn(
+            NAME,
+            format!(
+                "the agent sets none on {architecture}, so crash points at a function's entry are not possible"
+            ),
+            "use machines of x86-64",
+        );
+    }
     match fs::read_to_string("/sys/bus/event_source/devices/uprobe/type") {
         Ok(kind) => Check::pass(
             NAME,
@@ -453,6 +466,13 @@ mod tests {
         ] {
             assert_eq!(judge_core_settings(settings).status, status, "{settings}");
         }
+    }
+
+    #[test]
+    fn probes_are_not_offered_on_arm64() {
+        let check = uprobe("aarch64");
+        assert_eq!(check.status, CheckStatus::Warn);
+        assert!(check.detail.contains("aarch64"), "{check:?}");
     }
 
     #[test]

@@ -19,28 +19,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{BuildOptions, BuildPhase, BuildProgress, Contents, ImageError, Suite};
+use super::{BuildOptions, BuildPhase, BuildProgress, Contents, ImageError, Suite, keyring};
 use crate::host::{self, HostError};
 
 /// Time that a whole build may take.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// How many of the last lines are kept for an error.
 const KEPT_LINES: usize = 12;
-/// Where Debian's keyring may be; newer releases have the second name.
-pub(crate) const KEYRINGS: [&str; 2] = [
-    "/usr/share/keyrings/debian-archive-keyring.gpg",
-    "/usr/share/keyrings/debian-archive-keyring.pgp",
-];
 /// Contains one script per suite.
 pub(crate) const SCRIPTS: &str = "/usr/share/debootstrap/scripts";
-
-/// Debian's keyring, if it is installed.
-pub(crate) fn keyring() -> Option<&'static Path> {
-    KEYRINGS
-        .into_iter()
-        .map(Path::new)
-        .find(|path| path.is_file())
-}
 
 /// The script for a suite: its own, or that of `sid`, which older releases use for suites they do not know.
 pub(crate) fn script(suite: Suite) -> Option<PathBuf> {
@@ -82,9 +69,11 @@ pub(super) fn run(
         Some(Some(0)) => Ok(()),
         Some(code) => {
             let output = reader.error_output(rootfs);
-            Err(ImageError::Build {
-                suite,
-                source: host::failed(&line, code, "", &output),
+            let source = host::failed(&line, code, "", &output);
+            // A private mirror may be signed by another key, so the keyring is blamed only after a failure.
+            Err(match keyring::is_outdated() {
+                true => ImageError::OutdatedKeyring { suite, source },
+                false => ImageError::Build { suite, source },
             })
         }
     }
@@ -98,7 +87,7 @@ fn command(
     rootfs: &Path,
 ) -> Result<Command, ImageError> {
     let suite = contents.recipe.suite();
-    let keyring = keyring().ok_or(ImageError::Keyring)?;
+    let keyring = keyring::path().ok_or(ImageError::Keyring)?;
     let debootstrap = host::find("debootstrap").ok_or_else(|| HostError::Missing {
         tool: "debootstrap".into(),
         package: "debootstrap",

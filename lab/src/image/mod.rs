@@ -15,6 +15,7 @@
 mod debootstrap;
 mod finish;
 mod go;
+pub(crate) mod keyring;
 mod own;
 mod recipe;
 pub(crate) mod software;
@@ -30,7 +31,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub(crate) use self::debootstrap::{KEYRINGS, keyring, script};
+pub(crate) use self::debootstrap::script;
 pub use self::{
     finish::INIT,
     go::GoProgram,
@@ -69,6 +70,16 @@ pub enum ImageError {
         "debian's keyring is not installed (remedy: lab/install, or apt-get install debian-archive-keyring)"
     )]
     Keyring,
+    #[error(
+        "the {suite} image could not be built, and debian's keyring has no key of Debian {} (remedy: {})",
+        keyring::SIGNERS.join(" or "),
+        keyring::UPDATE_REMEDY
+    )]
+    OutdatedKeyring {
+        suite: Suite,
+        #[source]
+        source: HostError,
+    },
     /// Debootstrap does not know the suite.
     #[error(
         "debootstrap knows neither {suite} nor sid (remedy: apt-get install debootstrap, a newer one)"

@@ -110,6 +110,7 @@ pub fn failure(error: &LabError) -> Failure {
         | LabError::Spec(_)
         | LabError::Subnet(_)
         | LabError::Collision { .. }
+        | LabError::Firewall { .. }
         | LabError::NotAdopted { .. }
         | LabError::OtherLab { .. }
         | LabError::Lacks { .. }

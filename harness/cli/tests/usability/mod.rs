@@ -1,5 +1,7 @@
 //! Help, fault descriptions, typo messages, completions, JSON versions and the live line.
 
+mod sudo;
+
 use std::process::{Command, Output, Stdio};
 
 use harness_nemesis::{catalog, faults};

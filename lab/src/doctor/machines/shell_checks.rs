@@ -2,7 +2,8 @@
 
 use super::{
     super::kernel_checks::{
-        CORE_DUMPS, HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck, judge_core_settings,
+        CORE_DUMPS, HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck, PROBE_ARCHITECTURE,
+        judge_core_settings,
     },
     Check, CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
 };
@@ -65,6 +66,7 @@ pub(super) fn all(needs: &SystemNeeds) -> Vec<ShellCheck> {
         trial(&NUMGEN, NUMGEN.remedy),
         feature("FUSE", "grep -qw fuse /proc/filesystems", Some("fuse"), "run --data-layer", "use a kernel with FUSE"),
         feature("loop devices", "grep -qw loop /proc/devices", Some("loop"), "run --data-size", "use a kernel with loop devices"),
+        probe_architecture(),
         feature("uprobes", "test -r /sys/bus/event_source/devices/uprobe/type", None, "crash points", "use a kernel with CONFIG_UPROBE_EVENTS, and mount /sys"),
         feature("bpf", "test -e /proc/sys/kernel/unprivileged_bpf_disabled", None, "crash points", "use a kernel with CONFIG_BPF_SYSCALL"),
     ]);
@@ -151,6 +153,21 @@ fn clock_service() -> ShellCheck {
         lacks: None,
         failure_status: CheckStatus::Warn,
         remedy: "apt-get install systemd-timesyncd, then timedatectl set-ntp true".to_owned(),
+    }
+}
+
+/// Takes precedence over the check of the kernel's uprobes, which has the same name.
+fn probe_architecture() -> ShellCheck {
+    ShellCheck {
+        name: "uprobes".to_owned(),
+        script: format!(
+            "[ \"$(uname -m)\" = {PROBE_ARCHITECTURE} ] || {{ echo \"the agent sets none on $(uname -m)\"; exit 1; }}"
+        ),
+        needs_root: false,
+        pass_detail: PassDetail::Fixed("crash points"),
+        lacks: Some("crash points"),
+        failure_status: CheckStatus::Warn,
+        remedy: "use machines of x86-64".to_owned(),
     }
 }
 
@@ -387,6 +404,11 @@ mod tests {
                 .iter()
                 .any(|it| of("disk").detail.contains(it))
         );
+        let on_arm = format!("uname() {{ echo aarch64; }}\n{}", script(&numbered));
+        let on_arm = read(&numbered, &run(&on_arm));
+        let probes = on_arm.iter().find(|it| it.name == "uprobes").unwrap();
+        assert_eq!(probes.status, CheckStatus::Warn);
+        assert!(probes.detail.ends_with("none on aarch64"), "{probes:?}");
         for finding in &findings {
             let broken = ["yntax", "nexpected", "not checked"];
             assert!(
