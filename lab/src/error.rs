@@ -96,7 +96,7 @@ pub enum LabError {
     },
     /// A node started, and cannot be reached.
     #[error(
-        "node {node} started and does not answer: {detail} (remedy: harness lab down, then this command again)"
+        "node {node} started and does not answer: {detail} (remedy: harness lab down, then this command again, on a slow machine with --timeout-scale 4)"
     )]
     Unresponsive {
         node: String,

@@ -51,7 +51,7 @@ pub(crate) fn generate(folder: &Path, comment: &str) -> Result<KeyPair, LabError
     host::run(
         "ssh-keygen",
         &["-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", &path],
-        host::QUICK_TIMEOUT,
+        crate::patience::scaled(host::QUICK_TIMEOUT),
     )
     .map_err(LabError::Tool)?;
     let read =

@@ -16,6 +16,7 @@ use crate::{
     image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
     node::Node,
+    patience,
     provider::{
         DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
         NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, plan_nodes,
@@ -110,7 +111,9 @@ impl Lab {
         let record = state
             .read_lab()?
             .filter(|record| record.phase == LabPhase::Up);
-        Ok(Self::of(record.ok_or(LabError::NoLab)?))
+        let record = record.ok_or(LabError::NoLab)?;
+        patience::note_slowness(record.slowness.unwrap_or(1));
+        Ok(Self::of(record))
     }
 
     pub(crate) fn of(record: LabRecord) -> Self {
@@ -204,12 +207,19 @@ async fn bring_up(
     // An explicitly requested lab never becomes on-demand.
     record.on_demand = options.on_demand && (record.on_demand || record.phase != LabPhase::Up);
     record.image = image;
+    if !matches!(spec, LabSpec::Ssh(_)) {
+        patience::measure_controller().await;
+    }
     let write = |record: &LabRecord| Ok(state.write_lab(lock, record)?);
     provider(state, spec, options)
         .up(&mut record, &write, progress)
         .await?;
     let mut lab = Lab::of(record);
     lab.connect().await?;
+    if !matches!(spec, LabSpec::Lxc(_)) {
+        patience::measure_nodes(&lab.nodes).await;
+    }
+    lab.record.slowness = Some(patience::slowness()).filter(|times| *times > 1);
     // A partition that a killed run left would be mistaken for the firewall.
     if matches!(state.active_ledger(), Ok(None)) {
         firewall::check_lab(&lab).await?;
@@ -311,6 +321,7 @@ fn plan(state: &StateFolder, spec: &LabSpec) -> Result<LabRecord, LabError> {
         spec: spec.clone(),
         on_demand: false,
         image: None,
+        slowness: None,
         nodes: match spec {
             LabSpec::Lxc(spec) => plan_nodes(state, spec.nodes, spec.subnet, None),
             LabSpec::Lxd(spec) => plan_nodes(state, spec.nodes, spec.subnet, spec.jump.as_ref()),
@@ -372,6 +383,7 @@ async fn tear_down(
     let mut gone = DownOutcome::default();
     match state.read_lab() {
         Ok(Some(mut record)) => {
+            patience::note_slowness(record.slowness.unwrap_or(1));
             let phase = std::mem::replace(&mut record.phase, LabPhase::GoingDown);
             state.write_lab(lock, &record)?;
             record.phase = phase;

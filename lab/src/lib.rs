@@ -24,6 +24,7 @@ mod keys;
 pub mod lab;
 pub mod marker;
 pub mod node;
+pub mod patience;
 pub mod probe;
 pub mod provider;
 mod record;

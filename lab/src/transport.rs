@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::{agent::Agent, probe::Probes, watch::Watches};
+use crate::{agent::Agent, patience::scaled, probe::Probes, watch::Watches};
 
 /// How long after its timeout a call may still take to clean up, at most.
 pub const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ impl Exec {
             argv: argv.into_iter().map(Into::into).collect(),
             env: Vec::new(),
             stdin: Vec::new(),
-            timeout: DEFAULT_EXEC_TIMEOUT,
+            timeout: scaled(DEFAULT_EXEC_TIMEOUT),
             output_limit_bytes: DEFAULT_OUTPUT_LIMIT_BYTES,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use harness_lab::TransportError;
+use harness_lab::{TransportError, patience::scaled};
 use thiserror::Error;
 
 use crate::points::PointError;
@@ -34,7 +34,7 @@ pub enum PrepareError {
     /// A node is not ours, or is unreachable.
     #[error(transparent)]
     Node(#[from] TransportError),
-    #[error("{node} did not answer within {} s", PREPARE_LIMIT.as_secs())]
+    #[error("{node} did not answer within {} s", scaled(PREPARE_LIMIT).as_secs())]
     NoAnswer { node: String },
     /// A node cannot be cut.
     #[error("{node} cannot be partitioned ({detail}); it needs nftables and the right to use it")]

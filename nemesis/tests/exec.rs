@@ -114,7 +114,7 @@ async fn cancelling_in_a_fault_heals_it_and_begins_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cancelling_does_not_wait_for_a_fault_to_be_seen() {
+async fn an_interruption_does_not_wait_for_a_fault_to_be_seen() {
     let sim = Sim::new(5);
     let executor = prepared(&sim, &plan(vec![planned(1, 0, "kill:n1+n2", 10, 20)])).await;
     let (cancel, running) = begin(&executor);
@@ -122,6 +122,7 @@ async fn cancelling_does_not_wait_for_a_fault_to_be_seen() {
     sim.set_behaviour(0, NodeBehaviour::Hangs);
     seconds(2).await;
     cancel.send(true).unwrap();
+    executor.interrupt();
     seconds(1).await;
     assert!(sim.reason(1).contains("interrupted"));
     let outcome = running.await.unwrap();

@@ -7,7 +7,7 @@ mod support;
 use std::{sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{Heal, LedgerStep, fold},
+    fault::{Heal, Intent, LedgerLine, LedgerStep, fold},
     frame::guard::GuardHealed,
 };
 use harness_nemesis::{
@@ -136,6 +136,35 @@ async fn faults_that_overlap_a_boot_are_observed_and_healed() {
             );
         }
     }
+}
+
+/// The boot outlasts the load, and the time that the other lane has for its heal.
+#[tokio::test(start_paused = true)]
+async fn a_long_boot_is_followed_to_its_end() {
+    let sim = Sim::new(5);
+    sim.world().nodes[1].boot_time = Duration::from_secs(200);
+    let plan = plan(vec![
+        planned(1, 0, "pause:n2", 5, 15),
+        planned(2, 1, "reboot:n2", 10, 20),
+        planned(3, 1, "reboot:n3", 30, 40),
+    ]);
+    let setup = sim.setup_with_guards(Duration::from_secs(30));
+    let executor = Executor::prepare(setup, &plan).await.expect("a plan");
+    let (end_load, load_ended) = watch::channel(false);
+    let (outcome, ()) = tokio::join!(executor.run(load_ended), async {
+        sleep(Duration::from_secs(60)).await;
+        end_load.send_replace(true);
+    });
+    let results = outcome.done.iter().map(|done| (done.observed, done.healed));
+    assert_eq!(
+        Vec::from_iter(results),
+        [(true, true); 2],
+        "{} {}",
+        evidence_text(&sim, 1),
+        evidence_text(&sim, 2)
+    );
+    assert!(evidence_text(&sim, 2).contains("back after 200."));
+    assert_eq!(outcome.skipped[0].reason, "the load ended");
 }
 
 #[tokio::test(start_paused = true)]
@@ -616,35 +645,61 @@ async fn replay_rejoins_or_reports_a_wiped_node() {
     assert!(sim.world().nodes[1].pid.is_some() && !fold(&sim.world().lines)[0].needs_heal());
 }
 
-/// The heal of a wipe that was refused for too many voters must not wipe them.
+/// Each wipe alone is permitted. The second is refused when both have their heal scripts in the ledger.
 #[tokio::test(start_paused = true)]
-async fn the_heal_of_a_refused_wipe_wipes_nothing() {
+async fn a_wipe_that_is_refused_at_the_last_moment_is_never_asked() {
     let sim = Sim::new(5);
     sim.world().voters = Some(vec![0, 1, 2]);
-    let faults = vec![planned(1, 0, "wipe:n1+n2", 1, 5)];
+    let faults = vec![
+        planned(1, 0, "wipe:n1", 1, 5),
+        planned(2, 1, "wipe:n2", 1, 5),
+    ];
     done(&sim, sim.setup(), faults).await;
-    let mut lines = sim.world().lines.clone();
-    lines.retain(|line| {
-        matches!(
-            line.step,
-            LedgerStep::Intend(_) | LedgerStep::NotObserved { .. }
-        )
-    });
-    assert!(fold(&lines)[0].heals.is_empty());
-    // Older ledgers contain heal scripts even for a refused wipe.
-    for line in &mut lines {
-        if let LedgerStep::Intend(intent) = &mut line.step {
-            let heal = |node: &str| Heal {
-                node: node.to_owned(),
+    let records = fold(&sim.world().lines);
+    let (asked, refused): (Vec<_>, Vec<_>) = records.iter().partition(|it| it.asked_ns.is_some());
+    assert_eq!((asked.len(), refused.len()), (1, 1), "{records:#?}");
+    assert!(asked[0].took_effect());
+    assert!(refused[0].problems[0].contains("2 of 3 voters"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ledger_wipes_a_node_only_if_the_wipe_was_asked() {
+    use LedgerStep::{Asked, HealAsked};
+    let unseen = |reason: &str| LedgerStep::NotObserved {
+        reason: reason.to_owned(),
+    };
+    let released_refusal =
+        "2 of 3 voters would be without their data, and the others could not let them in again";
+    for (steps, wipes) in [
+        (vec![], false),
+        (vec![unseen("refused in any words")], false),
+        (vec![unseen("refused in any words"), HealAsked], false),
+        (vec![Asked, unseen(released_refusal)], false),
+        (vec![Asked, unseen(released_refusal), HealAsked], false),
+        (vec![Asked], true),
+        (vec![Asked, unseen("n1: no answer within 120 s")], true),
+    ] {
+        let sim = Sim::new(5);
+        let intent = LedgerStep::Intend(Intent {
+            kind: "wipe".to_owned(),
+            nodes: vec!["n1".to_owned()],
+            heals: vec![Heal {
+                node: "n1".to_owned(),
                 script: "wipe-it".to_owned(),
-            };
-            intent.heals = vec![heal("n1"), heal("n2")];
-            intent.nodes = vec!["n1".to_owned(), "n2".to_owned()];
-        }
+            }],
+            ..Intent::default()
+        });
+        let line = |step| LedgerLine {
+            fault: 1,
+            time_ns: 0,
+            wall_ns: 0,
+            step,
+        };
+        let lines = Vec::from_iter([intent].into_iter().chain(steps.clone()).map(line));
+        let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
+            (Arc::new(sim.clone()), Arc::new(SimClock::default()));
+        let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
+        assert_eq!(sim.happened("wipe-it"), wipes, "{steps:?}");
+        assert_eq!(report.is_clean(), !wipes, "{steps:?}: {report:#?}");
     }
-    let (ledger, clock): (Arc<dyn Ledger>, Arc<dyn JournalClock>) =
-        (Arc::new(sim.clone()), Arc::new(SimClock::default()));
-    let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, None).await;
-    assert!(report.is_clean(), "{report:#?}");
-    assert!(!sim.happened("wipe-it") && !sim.happened("wiped"));
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use harness_core::format::Format;
+use harness_lab::patience::SCALE_MAX;
 use harness_run::interpreter::CONCURRENCY_LIMIT;
 
 use crate::options::{CHECK_MEMORY_MIB, RunOptions, SystemOptions, default_system, hide_foreign};
@@ -26,6 +27,7 @@ pub mod shrink;
 mod sweep;
 mod trace;
 
+pub const TIMEOUT_SCALE_VARIABLE: &str = "HARNESS_TIMEOUT_SCALE";
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
 pub use lab::{ImageCommand, LabArgs, LabChoice, LabCommand};
@@ -51,6 +53,17 @@ pub struct Cli {
     /// When to use colour
     #[arg(long, global = true, value_enum, default_value_t = Colour::Auto, value_name = "WHEN", display_order = 1001)]
     pub color: Colour,
+    /// Wait N times as long for the harness's own steps on a lab, such as a boot or a heal
+    #[arg(
+        long,
+        global = true,
+        env = TIMEOUT_SCALE_VARIABLE,
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=i64::from(SCALE_MAX)),
+        value_name = "N",
+        display_order = 1002
+    )]
+    pub timeout_scale: u32,
 }
 
 impl Cli {
@@ -65,7 +78,9 @@ impl Cli {
         // clap cannot hide variables from the short help alone.
         let help = std::env::args_os().find(|word| word == "-h" || word == "--help");
         if help.is_some_and(|flag| flag == "-h") {
-            command = command.mut_subcommand("run", run_help::shortened);
+            command = command
+                .mut_subcommand("run", run_help::shortened)
+                .mut_arg("timeout_scale", |flag| flag.hide(true));
         }
         let matches = command
             .try_get_matches_from_mut(std::env::args_os())

@@ -29,6 +29,7 @@ fn main() -> ExitCode {
         Err(error) => return usage(&error),
     };
     terminal::init(cli.color, cli.verbose);
+    harness_lab::patience::set_scale(cli.timeout_scale);
     // Shells load completions at every start, and the process that called sudo has already warned.
     if !(matches!(cli.command, Command::Completions(_)) || elevate::was_elevated()) {
         for ignored in variables::unknown_variables() {

@@ -30,7 +30,7 @@ use std::{
 
 use harness_core::exit::Exit;
 use harness_lab::{
-    inventory,
+    inventory, patience,
     provider::LabSpec,
     state::{IMAGES_VARIABLE, STATE_VARIABLE, StateFolder},
 };
@@ -45,6 +45,7 @@ use serde_json::Value;
 pub mod slots;
 
 use crate::{
+    args::TIMEOUT_SCALE_VARIABLE,
     elevate,
     failure::{Failure, chain},
     terminal,
@@ -372,6 +373,7 @@ fn child_command() -> Command {
         }
     }
     command.arg0(std::env::args_os().next().unwrap_or_default());
+    command.env(TIMEOUT_SCALE_VARIABLE, patience::scale().to_string());
     command.env(SLOT_VARIABLE, "none").process_group(0);
     command
 }
@@ -424,7 +426,7 @@ fn supervise(
             };
             kill_process(Pid::from_child(&child), signal)?;
             (sent, sent_at) = (reached, Instant::now());
-        } else if sent == CancelLevel::Leave && sent_at.elapsed() > HEAL_TIMEOUT {
+        } else if sent == CancelLevel::Leave && sent_at.elapsed() > patience::scaled(HEAL_TIMEOUT) {
             child.kill()?;
         }
         thread::sleep(POLL);

@@ -206,13 +206,7 @@ fn problem(folder: &Folder, output: &Output) -> Option<String> {
     }
     let verdict = folder.json("verdict.json");
     let faults = checker(&verdict, "faults");
-    // If a majority stops at once, the members cannot hand over their roles, and dqlite-demo retries for
-    // about 55 s. The run then ends before the stop is observed, and reports that.
-    let text = faults.to_string();
-    let too_many = ["fault 1 (stop all", "fault 1 (stop majority"];
-    let outlasted = too_many.iter().any(|label| text.contains(label))
-        && text.contains("interrupted before the fault was observed");
-    if faults["verdict"] != "valid" && !outlasted {
+    if faults["verdict"] != "valid" {
         return Some(format!("faults: {faults}"));
     }
     let results = verdict["results"].as_array()?;

@@ -14,7 +14,9 @@ use harness_core::{
     membership,
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
-use harness_lab::{Exec, Node, TransportError, cores, image::OWN_BUILDS_FILE, remedy};
+use harness_lab::{
+    Exec, Node, TransportError, cores, image::OWN_BUILDS_FILE, patience::scaled, remedy,
+};
 use harness_nemesis::{fault::ExitAfterFault, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
@@ -128,7 +130,7 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
     );
     match node
         .transport
-        .exec(Exec::shell(script).timeout(COMMAND_TIMEOUT))
+        .exec(Exec::shell(script).timeout(scaled(COMMAND_TIMEOUT)))
         .await
     {
         Ok(output) => {

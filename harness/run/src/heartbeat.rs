@@ -18,7 +18,7 @@ use std::{
 };
 
 use harness_core::meta::Outage;
-use harness_lab::{Node, TransportError};
+use harness_lab::{Node, TransportError, patience::scaled};
 use harness_nemesis::exec::{ActiveFaults as Faults, Stage};
 use tokio::{
     task::JoinSet,
@@ -53,8 +53,8 @@ impl Default for HeartbeatTiming {
     fn default() -> Self {
         Self {
             every: Duration::from_secs(2),
-            silent_after: Duration::from_secs(7),
-            lost_after: Duration::from_secs(15),
+            silent_after: scaled(Duration::from_secs(7)),
+            lost_after: scaled(Duration::from_secs(15)),
         }
     }
 }
@@ -257,7 +257,7 @@ async fn poll_node(shared: Arc<HeartbeatState>, at: usize, node: Node) {
     turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         turn.tick().await;
-        match timeout(ANSWER_LIMIT, boot(&node)).await {
+        match timeout(scaled(ANSWER_LIMIT), boot(&node)).await {
             Ok(Ok(boot)) => shared.note_answer(at, Some(boot)),
             Ok(Err(TransportError::Refused { .. })) => shared.note_answer(at, None),
             Ok(Err(_)) | Err(_) => {}

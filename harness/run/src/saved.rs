@@ -8,7 +8,7 @@ use std::{
 };
 
 use harness_core::meta::NodeMeta;
-use harness_lab::Node;
+use harness_lab::{Node, patience::scaled};
 use harness_workloads::systems::{System, SystemError, save_restore::SaveRestore};
 use tokio::{task::JoinSet, time::sleep};
 
@@ -91,7 +91,7 @@ impl SavedCluster<'_> {
         else {
             return Ok(());
         };
-        let until = Instant::now() + LEAD_LIMIT;
+        let until = Instant::now() + scaled(LEAD_LIMIT);
         let mut asked = false;
         while Instant::now() < until {
             match leadership.leader(members).await {

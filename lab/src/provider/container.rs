@@ -22,11 +22,12 @@ use super::{LabError, LxcSpec, NodeRecord, identity::SSH_PORT};
 use crate::{
     host::{self, QUICK_TIMEOUT},
     node::NodeName,
+    patience::scaled,
     state::{self, StateFolder},
 };
 
 /// How long a started node may take until its SSH server answers.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long one attempt to connect may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Interval of polling for the SSH server and for a container's exit.
@@ -38,8 +39,8 @@ const INTERFACE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects and reads the first bytes that an SSH server sends.
 pub(super) fn ssh_banner(address: SocketAddr) -> std::io::Result<()> {
-    let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
-    stream.set_read_timeout(Some(CONNECT_TIMEOUT))?;
+    let mut stream = TcpStream::connect_timeout(&address, scaled(CONNECT_TIMEOUT))?;
+    stream.set_read_timeout(Some(scaled(CONNECT_TIMEOUT)))?;
     let mut banner = [0; 4];
     stream.read_exact(&mut banner)?;
     if &banner == b"SSH-" {
@@ -77,7 +78,7 @@ impl Container {
         let path = self.lxcpath.to_string_lossy();
         let mut all = vec!["-P", path.as_ref(), "-n", &self.name];
         all.extend(args);
-        host::run_any(tool, &all, QUICK_TIMEOUT)
+        host::run_any(tool, &all, scaled(QUICK_TIMEOUT))
     }
 
     pub(super) fn init_pid(&self) -> Result<Option<u32>, LabError> {
@@ -115,7 +116,7 @@ impl Container {
 
     pub(super) fn wait_for_answer(&self, node: &NodeRecord) -> Result<(), LabError> {
         let address = SocketAddr::new(node.address, SSH_PORT);
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
+        let deadline = Instant::now() + scaled(ANSWER_TIMEOUT);
         loop {
             match ssh_banner(address) {
                 Ok(()) => return Ok(()),
@@ -135,7 +136,7 @@ impl Container {
 
     /// Kills the container, waits until nothing of it is left, and removes its folder.
     pub(super) fn end(&self) -> Result<(), LabError> {
-        let deadline = Instant::now() + END_TIMEOUT;
+        let deadline = Instant::now() + scaled(END_TIMEOUT);
         loop {
             self.end_processes()?;
             self.remove_interface()?;
@@ -155,7 +156,7 @@ impl Container {
             return Ok(());
         }
         let stopped = self.lxc("lxc-stop", &["-k"])?;
-        let deadline = Instant::now() + END_TIMEOUT;
+        let deadline = Instant::now() + scaled(END_TIMEOUT);
         let mut by_force = false;
         let mut killed = Vec::new();
         loop {
@@ -217,7 +218,11 @@ impl Container {
             std::thread::sleep(POLL);
         }
         if path.exists() {
-            host::run("ip", &["link", "delete", "dev", &self.name], QUICK_TIMEOUT)?;
+            host::run(
+                "ip",
+                &["link", "delete", "dev", &self.name],
+                scaled(QUICK_TIMEOUT),
+            )?;
         }
         Ok(())
     }

@@ -292,6 +292,9 @@ pub struct LabRecord {
     pub on_demand: bool,
     /// The image that the nodes are made from, where we make them.
     pub image: Option<String>,
+    /// How many times slower than usual it was when it last came up; absent for an ordinary lab.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slowness: Option<u32>,
     pub nodes: Vec<NodeRecord>,
 }
 

@@ -26,7 +26,7 @@ use super::{
     target::SshTarget,
     utf8,
 };
-use crate::transport::TransportError;
+use crate::{patience::scaled, transport::TransportError};
 
 /// Time that a copy may go without moving a byte.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
@@ -51,7 +51,11 @@ pub(super) async fn upload(
     to: &Path,
     mode: u32,
 ) -> Result<u64, TransportError> {
-    let call = TransportCall::new(target, format!("write {}", to.display()), CALL_TIMEOUT);
+    let call = TransportCall::new(
+        target,
+        format!("write {}", to.display()),
+        scaled(CALL_TIMEOUT),
+    );
     let path = utf8(&call, to)?;
     let failed = local("read", from);
     let mut file = File::open(from).await.map_err(&failed)?;
@@ -68,12 +72,12 @@ pub(super) async fn upload(
             break;
         }
         let sent = async { Ok(handle.send_all(&buffer[..count]).await) };
-        if !call.step(&handle, STALL_LIMIT, sent).await? {
+        if !call.step(&handle, scaled(STALL_LIMIT), sent).await? {
             break;
         }
     }
     let end = async { Ok(handle.event().await) };
-    match call.step(&handle, STALL_LIMIT, end).await? {
+    match call.step(&handle, scaled(STALL_LIMIT), end).await? {
         StreamEvent::End(End::File { bytes }) => Ok(bytes),
         other => Err(call.unexpected(other)),
     }
@@ -87,7 +91,11 @@ pub(super) async fn download(
     to: &Path,
     limit_bytes: u64,
 ) -> Result<u64, TransportError> {
-    let call = TransportCall::new(target, format!("read {}", from.display()), CALL_TIMEOUT);
+    let call = TransportCall::new(
+        target,
+        format!("read {}", from.display()),
+        scaled(CALL_TIMEOUT),
+    );
     let path = utf8(&call, from)?;
     let request = |_| Request::ReadFile {
         path: path.clone(),
@@ -133,7 +141,7 @@ async fn receive(
     let mut received = 0_u64;
     loop {
         let event = async { Ok(handle.event().await) };
-        match call.step(handle, STALL_LIMIT, event).await? {
+        match call.step(handle, scaled(STALL_LIMIT), event).await? {
             StreamEvent::Data(bytes) => {
                 received += bytes.len() as u64;
                 if received > limit_bytes {

@@ -12,6 +12,7 @@ use harness_core::frame::{
 use super::{CALL_TIMEOUT, SshTransport, call::TransportCall, link::StreamEvent};
 use crate::{
     agent::{Agent, GUARD_TIMEOUT, REBOOT_TIMEOUT},
+    patience::scaled,
     transport::{Transport as _, TransportError},
 };
 
@@ -37,7 +38,7 @@ impl Agent for SshTransport {
     async fn guard(&self, request: &GuardRequest) -> Result<GuardEnd, TransportError> {
         let request = Request::Guard(request.clone());
         match self
-            .round_trip("update the guard", GUARD_TIMEOUT, request)
+            .round_trip("update the guard", scaled(GUARD_TIMEOUT), request)
             .await?
         {
             (_, StreamEvent::End(End::Guarded(end))) => Ok(end),
@@ -48,7 +49,10 @@ impl Agent for SshTransport {
     async fn signal(&self, request: &SignalRequest) -> Result<SignalEnd, TransportError> {
         let what = format!("signal process {}", request.pid);
         let request = Request::Signal(request.clone());
-        match self.round_trip(&what, CALL_TIMEOUT, request).await? {
+        match self
+            .round_trip(&what, scaled(CALL_TIMEOUT), request)
+            .await?
+        {
             (_, StreamEvent::End(End::Signalled(end))) => Ok(end),
             (call, other) => Err(call.unexpected(other)),
         }
@@ -56,7 +60,7 @@ impl Agent for SshTransport {
 
     async fn reboot(&self) -> Result<(), TransportError> {
         let (call, end) = self
-            .round_trip("reboot", REBOOT_TIMEOUT, Request::Reboot)
+            .round_trip("reboot", scaled(REBOOT_TIMEOUT), Request::Reboot)
             .await?;
         match end {
             StreamEvent::Lost(_) => {

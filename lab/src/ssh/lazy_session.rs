@@ -19,7 +19,7 @@ use super::{
     link::{AgentLink, StreamHandle},
     target::SshTarget,
 };
-use crate::transport::TransportError;
+use crate::{patience::scaled, transport::TransportError};
 
 /// Times that connecting is tried within one call.
 const ATTEMPTS: u32 = 6;
@@ -97,7 +97,7 @@ impl LazySession {
         *current = None;
         let mut pause = FIRST_PAUSE;
         for attempt in 1.. {
-            let limit = deadline.min(Instant::now() + ATTEMPT_LIMIT);
+            let limit = deadline.min(Instant::now() + scaled(ATTEMPT_LIMIT));
             let target = Arc::clone(&self.target);
             let error = match actor::open(target, self.purpose, limit).await {
                 Ok(link) => {

@@ -47,12 +47,12 @@ use rustix::time::{ClockId, clock_gettime};
 pub use image::{agent_image, agent_image_sha256};
 pub use target::{Auth, DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, SshTarget};
 
-use crate::agent::Agent;
 use crate::probe::Probes;
 use crate::transport::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport, TransportError,
 };
 use crate::watch::Watches;
+use crate::{agent::Agent, patience::scaled};
 use call::TransportCall;
 use lazy_session::LazySession;
 use link::{StreamEvent, StreamHandle};
@@ -92,7 +92,7 @@ impl SshTransport {
     /// # Errors
     /// If the connection fails.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
-        let call = TransportCall::new(&self.target, "say hello".into(), CALL_TIMEOUT);
+        let call = TransportCall::new(&self.target, "say hello".into(), scaled(CALL_TIMEOUT));
         let handle = call.open(&self.control, |_| Request::Clock).await?;
         Ok(handle.link().hello().clone())
     }
@@ -102,7 +102,7 @@ impl SshTransport {
     /// # Errors
     /// [`TransportError::Refused`] with `ENOENT` if the file is missing; or a connection error.
     pub async fn stat(&self, path: &Path) -> Result<Stat, TransportError> {
-        let call = self.call(format!("stat {}", path.display()), CALL_TIMEOUT);
+        let call = self.call(format!("stat {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
         let handle = call
             .open(&self.control, |_| Request::Stat { path: path.clone() })
@@ -266,7 +266,7 @@ impl Transport for SshTransport {
 
     async fn spawn(&self, daemon: Daemon) -> Result<u32, TransportError> {
         let program = daemon.argv.first().cloned().unwrap_or_default();
-        let call = self.call(format!("start {program}"), CALL_TIMEOUT);
+        let call = self.call(format!("start {program}"), scaled(CALL_TIMEOUT));
         let request = SpawnRequest {
             pid_file: utf8(&call, &daemon.pid_file)?,
             log_file: utf8(&call, &daemon.log_file)?,
@@ -292,7 +292,7 @@ impl Transport for SshTransport {
         offset_bytes: u64,
         limit_bytes: usize,
     ) -> Result<Vec<u8>, TransportError> {
-        let call = self.call(format!("read {}", path.display()), CALL_TIMEOUT);
+        let call = self.call(format!("read {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
         let request = |_| Request::ReadFile {
             path: path.clone(),
@@ -317,7 +317,7 @@ impl Transport for SshTransport {
     }
 
     async fn write_file(&self, path: &Path, mode: u32, bytes: &[u8]) -> Result<(), TransportError> {
-        let call = self.call(format!("write {}", path.display()), CALL_TIMEOUT);
+        let call = self.call(format!("write {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
         let request = |_| Request::WriteFile {
             path: path.clone(),
@@ -375,7 +375,7 @@ impl Transport for SshTransport {
     }
 
     async fn clock_offset(&self) -> Result<ClockOffset, TransportError> {
-        let call = self.call("read the clocks".into(), CALL_TIMEOUT);
+        let call = self.call("read the clocks".into(), scaled(CALL_TIMEOUT));
         let mut best = self.clock_round(&call).await?;
         for _ in 1..CLOCK_ROUNDS {
             let round = self.clock_round(&call).await?;

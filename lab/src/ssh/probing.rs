@@ -18,6 +18,7 @@ use super::{
     utf8,
 };
 use crate::{
+    patience::scaled,
     probe::{PROBE_TIMEOUT, Probe, ProbeDriver, ProbeError, ProbeOrder, Probes},
     transport::TransportError,
 };
@@ -29,7 +30,7 @@ const MAX_LINE_BYTES: usize = 4096;
 impl Probes for SshTransport {
     async fn arm(&self, order: ProbeOrder) -> Result<Probe, TransportError> {
         let what = format!("probe {}", order.path.display());
-        let call = self.call(what, PROBE_TIMEOUT);
+        let call = self.call(what, scaled(PROBE_TIMEOUT));
         let request = ProbeRequest {
             path: utf8(&call, &order.path)?,
             sites: order.sites,
@@ -111,11 +112,11 @@ async fn follow(
             },
             () = stop.notified(), if give_up.is_none() => {
                 handle.eof();
-                give_up = Some(tokio::time::Instant::now() + PROBE_TIMEOUT);
+                give_up = Some(tokio::time::Instant::now() + scaled(PROBE_TIMEOUT));
             }
             // The handle is dropped then, which cancels the stream.
             () = driver.progress.closed() => return Err("it was dropped".into()),
-            () = timeout => return Err(unanswered(PROBE_TIMEOUT)),
+            () = timeout => return Err(unanswered(scaled(PROBE_TIMEOUT))),
         }
     }
 }

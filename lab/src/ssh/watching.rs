@@ -14,6 +14,7 @@ use super::{
     tunnel::io_error,
 };
 use crate::{
+    patience::scaled,
     transport::TransportError,
     watch::{NodeWatch, WatchHit, WatchRequest, Watches},
 };
@@ -24,7 +25,7 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 #[async_trait]
 impl Watches for SshTransport {
     async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError> {
-        let call = self.call("watch".to_owned(), WATCH_TIMEOUT);
+        let call = self.call("watch".to_owned(), scaled(WATCH_TIMEOUT));
         let handle = call
             .open(&self.control, |_| Request::Watch(request.clone()))
             .await?;

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use harness_lab::{
     BoxFuture, Node,
     capability::{Capabilities, CapabilityError, ProcessEvidence},
+    patience::scaled,
     probe::ProbeSignal,
 };
 use tokio::time::timeout;
@@ -92,6 +93,11 @@ pub(crate) trait Action: Sync {
 
     fn simultaneity(&self) -> Simultaneity {
         Simultaneity::None
+    }
+
+    /// How long it may take on an ordinary machine.
+    fn limit(&self) -> Duration {
+        ACTION_LIMIT
     }
 
     /// Registers the fault as a holder. Returns the result if other holders leave nothing to apply.
@@ -210,11 +216,11 @@ pub(crate) async fn call_with_timeout(
     call: Option<BoxFuture<'_, Result<ProcessEvidence, CapabilityError>>>,
 ) -> Result<ProcessEvidence, String> {
     let call = call.ok_or_else(|| format!("the system offers no {name}"))?;
-    match timeout(ACTION_LIMIT, call).await {
+    match timeout(scaled(ACTION_LIMIT), call).await {
         Ok(result) => result.map_err(|error| with_sources(&error)),
         Err(_) => Err(format!(
             "{name} did not end within {} s",
-            ACTION_LIMIT.as_secs()
+            scaled(ACTION_LIMIT).as_secs()
         )),
     }
 }

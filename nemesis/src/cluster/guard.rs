@@ -18,6 +18,7 @@ use harness_core::{
 };
 use harness_lab::{
     Node,
+    patience::scaled,
     probe::{Keep, MAX_KEEP_MS},
 };
 use tokio::{
@@ -154,7 +155,7 @@ impl Guards {
             })
         });
         let mut problems = Vec::new();
-        for (at, answer) in join_until(jobs, Instant::now() + ARM_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + scaled(ARM_LIMIT)).await {
             let name = &self.nodes[at].name;
             match answer {
                 Some(Ok(())) => {}
@@ -187,7 +188,7 @@ impl Guards {
                 guards.update(at, &mut held).await
             })
         });
-        for (at, answer) in join_until(jobs, Instant::now() + ARM_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + scaled(ARM_LIMIT)).await {
             // The next renewal repeats it. Until then the guard could only heal what is healed
             // already.
             if let Some(Err(why)) = answer {

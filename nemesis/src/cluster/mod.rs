@@ -37,6 +37,8 @@ pub(crate) struct FaultCluster {
     pub scripted: Vec<Mutex<ScriptedFaults>>,
     /// One for each node; locked for writing while a fault boots it.
     boots: Vec<RwLock<()>>,
+    /// Locked from the permission for a wipe until its end, so that two cannot both count on the same voters.
+    pub wiping: Mutex<()>,
 }
 
 /// The active scripted faults of one node, by number.
@@ -67,6 +69,7 @@ impl FaultCluster {
             processes: Processes::new(nodes.clone(), capabilities.clone(), members),
             scripted: nodes.iter().map(|_| Mutex::default()).collect(),
             boots: nodes.iter().map(|_| RwLock::default()).collect(),
+            wiping: Mutex::default(),
             nodes,
             capabilities,
             connections,
@@ -96,6 +99,12 @@ impl FaultCluster {
             locks.push(self.boots[*at].read().await);
         }
         locks
+    }
+
+    /// The nodes that a fault is booting now.
+    pub fn booting(&self) -> Vec<usize> {
+        let is_booting = |at: &usize| self.boots[*at].try_read().is_err();
+        (0..self.nodes.len()).filter(is_booting).collect()
     }
 
     /// Marks these nodes as booting until the result is dropped.

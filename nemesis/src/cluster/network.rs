@@ -19,7 +19,7 @@ use std::{
 };
 
 use harness_core::fault::{Evidence, NodeConnection};
-use harness_lab::{Exec, Node};
+use harness_lab::{Exec, Node, patience::scaled};
 use tokio::{
     sync::Mutex,
     task::JoinSet,
@@ -111,7 +111,7 @@ impl PartitionState {
             let network = Arc::clone(self);
             (node, async move { network.inject_node(node).await })
         });
-        let deadline = Instant::now() + ANSWER_LIMIT + COMMAND_TIMEOUT;
+        let deadline = Instant::now() + scaled(ANSWER_LIMIT + COMMAND_TIMEOUT);
         let mut troubles = Vec::new();
         for (node, answer) in join_until(jobs, deadline).await {
             match answer {
@@ -127,7 +127,7 @@ impl PartitionState {
     }
 
     async fn inject_node(&self, node: usize) -> Result<(), NodeFailure> {
-        let last = Instant::now() + ANSWER_LIMIT;
+        let last = Instant::now() + scaled(ANSWER_LIMIT);
         loop {
             match self.apply(node).await {
                 Err(_) if Instant::now() + RETRY_PAUSE < last => sleep(RETRY_PAUSE).await,
@@ -147,7 +147,7 @@ impl PartitionState {
             .collect();
         let exec = Exec::shell(nft::APPLY)
             .stdin(nft::render(&addresses))
-            .timeout(COMMAND_TIMEOUT);
+            .timeout(scaled(COMMAND_TIMEOUT));
         run(&self.nodes[node], exec).await?;
         Ok(peers)
     }
@@ -186,7 +186,7 @@ impl PartitionState {
             );
         }
         // The last poll may start just before the timeout and still wait for the node's answer.
-        let deadline = Instant::now() + ANSWER_LIMIT + COMMAND_TIMEOUT;
+        let deadline = Instant::now() + scaled(ANSWER_LIMIT + COMMAND_TIMEOUT);
         let mut evidence = Vec::new();
         let mut failures = Vec::new();
         for (node, answer) in join_until(jobs, deadline).await {
@@ -209,8 +209,8 @@ impl PartitionState {
         node: usize,
         peers: &[usize],
     ) -> Result<String, String> {
-        let last = Instant::now() + ANSWER_LIMIT;
-        let mut until = Instant::now() + OBSERVE_LIMIT;
+        let last = Instant::now() + scaled(ANSWER_LIMIT);
+        let mut until = Instant::now() + scaled(OBSERVE_LIMIT);
         let mut probes: JoinSet<(usize, Option<String>)> = JoinSet::new();
         loop {
             let failure = match self.dropped(node, peers).await {
@@ -242,7 +242,7 @@ impl PartitionState {
                 Err(failure) => {
                     // Probes from while the node did not answer prove nothing.
                     probes = JoinSet::new();
-                    until = last.min(Instant::now() + OBSERVE_LIMIT);
+                    until = last.min(Instant::now() + scaled(OBSERVE_LIMIT));
                     failure
                 }
             };
@@ -434,5 +434,5 @@ pub(crate) async fn remove_table(node: &Node) -> Result<String, NodeFailure> {
 }
 
 fn shell(script: &str) -> Exec {
-    Exec::shell(script).timeout(COMMAND_TIMEOUT)
+    Exec::shell(script).timeout(scaled(COMMAND_TIMEOUT))
 }

@@ -8,6 +8,7 @@ use harness_core::fault::Heal;
 use harness_lab::{
     Exec, Node, Output, TransportError,
     marker::{MARKER, read},
+    patience::scaled,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -58,7 +59,7 @@ where
         .iter()
         .map(|node| (node.name.to_string(), check(node.clone())))
         .collect();
-    for (node, answer) in join_until(jobs, Instant::now() + PREPARE_LIMIT).await {
+    for (node, answer) in join_until(jobs, Instant::now() + scaled(PREPARE_LIMIT)).await {
         answer.ok_or(PrepareError::NoAnswer { node })??;
     }
     Ok(())

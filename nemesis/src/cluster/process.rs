@@ -16,6 +16,7 @@ use harness_core::fault::{Evidence, Heal};
 use harness_lab::{
     Node,
     capability::{Capabilities, Program},
+    patience::scaled,
     probe::ProbeSignal,
 };
 use tokio::{
@@ -140,7 +141,7 @@ impl Processes {
                 let task = tokio::spawn(
                     Arc::clone(self).signal_together(fault, action, signal, program, sorted),
                 );
-                match timeout(ACTION_LIMIT, task).await {
+                match timeout(scaled(action.limit()), task).await {
                     Ok(Ok(answers)) => answers,
                     _ => nodes.iter().map(|at| (*at, None)).collect(),
                 }
@@ -151,10 +152,10 @@ impl Processes {
             }
             _ => self.apply_each(fault, action, nodes, BTreeMap::new()).await,
         };
-        self.summarize(answers)
+        self.summarize(answers, scaled(action.limit()))
     }
 
-    fn summarize(&self, answers: Answers) -> Result<Vec<Evidence>, String> {
+    fn summarize(&self, answers: Answers, limit: Duration) -> Result<Vec<Evidence>, String> {
         let (mut evidence, mut failures, mut seen) = (Vec::new(), Vec::new(), 0);
         for (node, answer) in answers {
             let name = self.nodes[node].name.to_string();
@@ -165,10 +166,7 @@ impl Processes {
                 }
                 Some(Applied::Already(text)) => evidence.push(Evidence { node: name, text }),
                 Some(Applied::Failed(text)) => failures.push(format!("{name}: {text}")),
-                None => failures.push(format!(
-                    "{name}: no answer within {} s",
-                    ACTION_LIMIT.as_secs()
-                )),
+                None => failures.push(format!("{name}: no answer within {} s", limit.as_secs())),
             }
         }
         if failures.is_empty() && seen > 0 {
@@ -200,7 +198,7 @@ impl Processes {
                 }
             }));
         }
-        join_until(jobs, Instant::now() + ACTION_LIMIT).await
+        join_until(jobs, Instant::now() + scaled(action.limit())).await
     }
 
     async fn signal_together(
@@ -378,7 +376,7 @@ impl Processes {
                 HeldState::Down => Some(self.capabilities.start.as_ref()?.start(node).await),
             }
         };
-        match timeout(ACTION_LIMIT, action).await {
+        match timeout(scaled(ACTION_LIMIT), action).await {
             Ok(Some(Ok(seen))) => Ok(seen.detail),
             Ok(Some(Err(error))) => Err(NodeFailure::capability(name, &error)),
             Ok(None) => Err(NodeFailure::lab(
@@ -387,7 +385,10 @@ impl Processes {
             )),
             Err(_) => Err(NodeFailure::lab(
                 name,
-                format!("not started or resumed within {} s", ACTION_LIMIT.as_secs()),
+                format!(
+                    "not started or resumed within {} s",
+                    scaled(ACTION_LIMIT).as_secs()
+                ),
             )),
         }
     }

@@ -11,7 +11,7 @@
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
 use harness_core::fault::NodeConnection;
-use harness_lab::{Address, Node, TransportError};
+use harness_lab::{Address, Node, TransportError, patience::scaled};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -99,7 +99,7 @@ impl Connections {
             let (nodes, ports) = (nodes.to_vec(), ports.clone());
             (pair, async move { find(&nodes, pair, &ports).await })
         });
-        let answers = join_until(jobs, Instant::now() + MEASURE_LIMIT).await;
+        let answers = join_until(jobs, Instant::now() + scaled(MEASURE_LIMIT)).await;
         let found = answers
             .into_iter()
             .filter_map(|(pair, route)| Some((pair, route??)));

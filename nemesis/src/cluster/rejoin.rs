@@ -12,6 +12,7 @@ use std::{
 use harness_lab::{
     Node,
     capability::{Capabilities, ChangeError, Membership},
+    patience::scaled,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -32,8 +33,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long the system may take to list its voters.
 const VOTERS_LIMIT: Duration = Duration::from_secs(5);
 
-/// The suffix of a refusal to wipe too many voters. Stored ledgers are matched against it.
-pub(crate) const TOO_MANY: &str = "and the others could not let them in again";
 /// Timeout for rejoining nodes outside a run.
 const JOIN_LIMIT: Duration = Duration::from_secs(60);
 
@@ -57,7 +56,7 @@ pub(crate) async fn rejoin_damaged(
         return;
     }
     let processes = Processes::new(nodes.to_vec(), can.clone(), None);
-    let deadline = Instant::now() + JOIN_LIMIT;
+    let deadline = Instant::now() + scaled(JOIN_LIMIT);
     let allowed = processes.may_wipe(&damaged).await;
     for at in damaged {
         let renewed = match &allowed {
@@ -106,7 +105,9 @@ impl Processes {
     /// Refuses to wipe more voters than a quorum can spare: the rest could not let them join again.
     pub(crate) async fn may_wipe(&self, nodes: &[usize]) -> Result<(), String> {
         let known = match &self.capabilities.leader {
-            Some(leader) => timeout(VOTERS_LIMIT, leader.voters(&self.nodes)).await.ok(),
+            Some(leader) => timeout(scaled(VOTERS_LIMIT), leader.voters(&self.nodes))
+                .await
+                .ok(),
             None => None,
         };
         let voters: BTreeSet<usize> = match known.flatten() {
@@ -125,7 +126,7 @@ impl Processes {
             return Ok(());
         }
         Err(format!(
-            "{lost} of {} voters would be without their data, {TOO_MANY}",
+            "{lost} of {} voters would be without their data, so the others could not readmit them",
             voters.len()
         ))
     }
@@ -203,7 +204,7 @@ impl Processes {
         membership: &Arc<dyn Membership>,
         deadline: Instant,
     ) -> Result<String, String> {
-        let left = || CHANGE_LIMIT.min(deadline.saturating_duration_since(Instant::now()));
+        let left = || scaled(CHANGE_LIMIT).min(deadline.saturating_duration_since(Instant::now()));
         let (via, listed) = self.member_that_answers(node, membership).await?;
         let name = node.name.as_str();
         let mut removed = "was no longer listed";
@@ -211,7 +212,7 @@ impl Processes {
             await_change(left(), membership.remove(via, node, true, left())).await?;
             removed = "removed by force";
         }
-        timeout(ACTION_LIMIT, membership.stand_by(node))
+        timeout(scaled(ACTION_LIMIT), membership.stand_by(node))
             .await
             .map_err(|_| "it was not made ready in time".to_owned())?
             .map_err(|error| with_sources(&error))?;
@@ -233,7 +234,7 @@ impl Processes {
     ) -> Result<(&Node, Vec<String>), String> {
         let mut last = "there is no other node".to_owned();
         for via in self.nodes.iter().filter(|via| via.name != except.name) {
-            match await_change(LIST_LIMIT, membership.list(via, LIST_LIMIT)).await {
+            match await_change(scaled(LIST_LIMIT), membership.list(via, scaled(LIST_LIMIT))).await {
                 Ok(listed) if listed.iter().any(|member| member == via.name.as_str()) => {
                     return Ok((via, listed));
                 }

@@ -6,7 +6,9 @@
 use std::{collections::BTreeMap, io, path::Path, time::Duration};
 
 use harness_core::frame::signal::{SignalEnd, SignalName, SignalRequest};
-use harness_lab::{Node, TransportError, capability::Program, probe::ProbeSignal};
+use harness_lab::{
+    Node, TransportError, capability::Program, patience::scaled, probe::ProbeSignal,
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
@@ -60,7 +62,7 @@ pub(crate) async fn common_instant(
     let mut with_agent = selected.to_vec();
     with_agent.retain(|at| nodes[*at].transport.agent().is_some());
     let measured: Vec<&Node> = with_agent.iter().map(|at| &nodes[*at]).collect();
-    let Ok(instants) = timeout(MEASURE_LIMIT, Instants::measure(&measured)).await else {
+    let Ok(instants) = timeout(scaled(MEASURE_LIMIT), Instants::measure(&measured)).await else {
         return BTreeMap::new();
     };
     let pairs = with_agent.into_iter().zip(instants.after(AHEAD));
@@ -135,7 +137,7 @@ pub(crate) fn effect(signal: ProbeSignal) -> &'static str {
 
 /// Waits until a process is gone or frozen.
 pub(crate) async fn confirm(node: &Node, pid: u32, signal: ProbeSignal) -> Result<(), String> {
-    let deadline = Instant::now() + STATE_LIMIT;
+    let deadline = Instant::now() + scaled(STATE_LIMIT);
     loop {
         let state = state(node, pid).await.map_err(|e| with_sources(&e))?;
         let took_effect = match signal {
@@ -151,7 +153,7 @@ pub(crate) async fn confirm(node: &Node, pid: u32, signal: ProbeSignal) -> Resul
             return Err(format!(
                 "{}: process {pid} is {state} {} s after the signal",
                 node.name,
-                STATE_LIMIT.as_secs()
+                scaled(STATE_LIMIT).as_secs()
             ));
         }
         sleep(STATE_PAUSE).await;

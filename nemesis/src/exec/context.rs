@@ -19,7 +19,7 @@ use harness_core::{
 };
 use harness_lab::{Node, capability::Capabilities};
 use tokio::{
-    sync::broadcast,
+    sync::{broadcast, watch},
     time::{Instant, sleep, timeout_at},
 };
 
@@ -128,6 +128,8 @@ pub(super) struct LaneContext {
     pub live: Arc<ActiveFaults>,
     /// The progress of every fault, for lanes that begin or end with another.
     pub steps: broadcast::Sender<StepEvent>,
+    /// Whether the run was interrupted, as opposed to its load ending as planned.
+    pub interrupted: watch::Sender<bool>,
     phases: Option<Arc<dyn Phases>>,
     /// Subscriptions made before the load, by number in the plan.
     early: Mutex<BTreeMap<u32, PhaseSubscription>>,
@@ -152,10 +154,19 @@ impl LaneContext {
             journal,
             live: Arc::default(),
             steps: broadcast::Sender::new(STEPS_KEPT),
+            interrupted: watch::Sender::new(false),
             phases: setup.phases,
             early: Mutex::default(),
             open: Mutex::default(),
             last_id: AtomicU32::new(0),
+        }
+    }
+
+    /// Why a lane was cancelled.
+    pub fn cancel_reason(&self) -> &'static str {
+        match *self.interrupted.borrow() {
+            true => "the run was interrupted",
+            false => "the load ended",
         }
     }
 

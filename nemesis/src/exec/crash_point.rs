@@ -19,6 +19,7 @@ use harness_core::{
 use harness_lab::{
     Exec, Node,
     capability::Program,
+    patience::scaled,
     probe::{Fire, ProbeError, ProbeHit, ProbeSignal},
 };
 use tokio::{
@@ -93,7 +94,9 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
             }));
         }
     }
-    for ((id, function, node), answer) in join_until(jobs, Instant::now() + CHECK_LIMIT).await {
+    for ((id, function, node), answer) in
+        join_until(jobs, Instant::now() + scaled(CHECK_LIMIT)).await
+    {
         match answer {
             Some(Ok(true)) => {}
             Some(Err(source)) => {
@@ -134,7 +137,7 @@ pub(super) async fn inject(
     let armed = tokio::select! {
         biased;
         armed = site.arm() => armed,
-        () = cancelled(cancel) => Err("the run was interrupted before the function was watched".to_owned()),
+        () = cancelled(cancel) => Err(format!("{} before the function was watched", context.cancel_reason())),
     };
     let point = match armed {
         Ok(point) => fault.set_point(point),
@@ -299,7 +302,7 @@ impl CrashSite<'_> {
     }
 
     async fn rearm(&self) -> Result<ArmedPoint, String> {
-        let deadline = Instant::now() + REARM_LIMIT;
+        let deadline = Instant::now() + scaled(REARM_LIMIT);
         let point = loop {
             match self.arm().await {
                 Err(_) if Instant::now() < deadline => sleep(REARM_PAUSE).await,
@@ -395,7 +398,7 @@ impl CrashSite<'_> {
         let injected = method.inject(&fault.injection).await;
         // The process resumes even if the injection failed.
         let processes = &self.context.cluster.processes;
-        let deadline = Instant::now() + RESUME_LIMIT;
+        let deadline = Instant::now() + scaled(RESUME_LIMIT);
         let resumed = processes
             .heal(fault.head.id, HeldState::Frozen, fault.frozen(), deadline)
             .await;

@@ -3,9 +3,10 @@
 use std::{io, sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{LedgerStep, NEVER_FIRED},
+    fault::{LedgerStep, NEVER_FIRED, Triggered},
     meta::Trigger,
 };
+use harness_lab::patience::scaled;
 use tokio::{
     sync::{broadcast, watch},
     time::Instant,
@@ -23,8 +24,6 @@ use crate::{
     fault::{Fault, Observation},
     plan::Planned,
 };
-
-const INTERRUPTED: &str = "the run was interrupted";
 
 /// A planned fault that was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +104,7 @@ impl Runner {
         for planned in &faults {
             let due = self.started + Duration::from_millis(planned.inject_ms);
             if self.stopped.is_some() || !wait::until(due, &mut self.cancel).await {
-                self.skip(planned, INTERRUPTED.to_owned());
+                self.skip(planned, self.context.cancel_reason().to_owned());
                 continue;
             }
             match self.run_when_triggered(planned).await {
@@ -141,7 +140,10 @@ impl Runner {
             }
         }
         let why = self.never_fired(planned);
-        self.skip(planned, why.unwrap_or_else(|| INTERRUPTED.to_owned()));
+        self.skip(
+            planned,
+            why.unwrap_or_else(|| self.context.cancel_reason().to_owned()),
+        );
         Ok(())
     }
 
@@ -168,8 +170,7 @@ impl Runner {
             }
             (_, armed, None) => {
                 let triggered = cue.fired.take().map(|fired| fired.triggered);
-                context.record_injection(&fault, triggered).await;
-                let observation = self.inject_and_observe(&fault, armed).await;
+                let observation = self.inject_and_observe(&fault, armed, triggered).await;
                 (observation, ProbeOutcome::NotArmed)
             }
         };
@@ -184,7 +185,7 @@ impl Runner {
         }
 
         // Heal, and record the result.
-        let undone = heal(&context, &fault, Instant::now() + planned.kind.heal_limit).await;
+        let undone = heal_in_lane(&context, &fault).await;
         context.record_heal(&fault, &undone).await;
         let (id, healed) = (fault.head.id, undone.failures.is_empty());
         self.outcome.done.push(ExecutedFault {
@@ -231,21 +232,40 @@ impl Runner {
         }
     }
 
+    /// The ledger says `asked` only once nothing refuses the fault: without that step, `lab heal` wipes no node.
     async fn inject_and_observe(
         &mut self,
         fault: &OpenFault,
         armed: Result<(), String>,
+        triggered: Option<Triggered>,
     ) -> Observation {
-        armed?;
-        let method = fault.injection.kind.method;
+        let (context, injection) = (&self.context, &fault.injection);
+        let (cluster, method) = (&context.cluster, injection.kind.method);
+        let turn = match injection.kind.changes_membership {
+            true => Some(cluster.wiping.lock().await),
+            false => None,
+        };
+        // Other lanes have acted since the target was resolved.
+        if let Err(why) = armed.and(method.permit(cluster, &injection.nodes).await) {
+            if turn.is_some() {
+                // A guard's heal would wipe the node.
+                cluster.guards.release(fault.head.id).await;
+            }
+            return Err(why);
+        }
+        context.record_injection(fault, triggered).await;
         let both = async {
-            let mut evidence = method.inject(&fault.injection).await?;
-            evidence.extend(method.observe(&fault.injection).await?);
+            let mut evidence = method.inject(injection).await?;
+            evidence.extend(method.observe(injection).await?);
             Ok(evidence)
+        };
+        let abandoned = async {
+            cancelled(&mut self.cancel).await;
+            cancelled(&mut context.interrupted.subscribe()).await;
         };
         tokio::select! {
             observation = both => observation,
-            () = cancelled(&mut self.cancel) => Err(format!("{INTERRUPTED} before the fault was observed")),
+            () = abandoned => Err(format!("{} before the fault was observed", context.cancel_reason())),
         }
     }
 
@@ -270,7 +290,7 @@ impl Runner {
             () = ended_by_other => true,
         };
         if !continues {
-            self.stopped = Some(INTERRUPTED.to_owned());
+            self.stopped = Some(self.context.cancel_reason().to_owned());
         }
     }
 
@@ -293,6 +313,19 @@ impl Runner {
         self.context.journal.problem(reason.clone());
         reason
     }
+}
+
+/// A node that another fault is booting cannot confirm the heal, which is therefore repeated after the boot.
+async fn heal_in_lane(context: &LaneContext, fault: &OpenFault) -> HealOutcome {
+    let deadline = || Instant::now() + scaled(fault.injection.kind.heal_limit);
+    let mut booting = context.cluster.booting();
+    let undone = heal(context, fault, deadline()).await;
+    booting.extend(context.cluster.booting());
+    if undone.failures.is_empty() || booting.is_empty() {
+        return undone;
+    }
+    drop(context.cluster.defer_boots(&booting).await);
+    heal(context, fault, deadline()).await
 }
 
 /// Heals a fault and confirms that, by the deadline. Can be repeated if it fails.

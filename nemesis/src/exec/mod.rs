@@ -3,7 +3,8 @@
 //! 1. The heal of a fault is on disk before it is injected, so the ledger alone can heal it ([`replay`]).
 //! 2. A fault counts only once it was observed; otherwise the ledger says why not.
 //! 3. Lanes run concurrently: what one heals, another may still hold.
-//! 4. Cancelling ends waiting, not healing.
+//! 4. Cancelling ends waiting, not healing. An injection that began is followed to its end, unless the run
+//!    is also interrupted.
 //! 5. Healing has a deadline, and reports every node that did not answer.
 //! 6. A node without our marker is never touched.
 //!
@@ -164,6 +165,11 @@ impl Executor {
             .problems
             .extend(self.context.journal.take_problems());
         outcome
+    }
+
+    /// From now on, a cancelled lane abandons its injection and heals at once.
+    pub fn interrupt(&self) {
+        self.context.interrupted.send_replace(true);
     }
 
     /// Heals all remaining faults, and returns within about `limit` even if nodes do not answer. Call it

@@ -5,6 +5,7 @@
 //!   concurrently, the scripts of one node in the ledger's order.
 //! - A partition is healed once our table is gone and the nodes connect as they did before the
 //!   load; at the SSH port if an older ledger does not say how.
+//! - The heal script of a wipe also wipes, so it runs only if the ledger has the step `asked`.
 //! - A node that lost data joins its cluster again if the system's capabilities are known.
 //!   Otherwise the fault stays unhealed, and the remaining damage is reported.
 //! - A node without our marker is left alone and reported.
@@ -17,7 +18,8 @@ use std::{
 
 use harness_core::fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold};
 use harness_lab::{
-    BoxFuture, Exec, ExitStatus, Node, capability::Capabilities, provider::ssh::AGENT_FOLDERS,
+    BoxFuture, Exec, ExitStatus, Node, capability::Capabilities, patience::scaled,
+    provider::ssh::AGENT_FOLDERS,
 };
 use tokio::time::Instant;
 
@@ -29,7 +31,7 @@ use crate::{
         nft,
         node::{assert_ours, failed, join_until, run},
         reach::{PeerRoute, await_connectivity, note_unconnected, pairs_of, report_connectivity},
-        rejoin::{TOO_MANY, rejoin_damaged},
+        rejoin::rejoin_damaged,
         report::{FaultHeal, HealOutcome, HealReport, NodeFailure, only_data_failures, reason},
     },
     fault::script::{DATA_LEFT, heal_leftovers, is_heal},
@@ -47,6 +49,8 @@ const REACH_LIMIT: Duration = Duration::from_secs(15);
 const OPTIONAL_REACH_LIMIT: Duration = Duration::from_secs(3);
 /// Heal scripts in older ledgers print this if the system has changed a damaged file.
 const LEFT_CHANGED: &str = "is left as it is";
+/// Older ledgers have the step `asked` even for a refused wipe, whose reason then ends with this.
+const OLD_REFUSAL: &str = "and the others could not let them in again";
 /// How much of a script's output appears in messages.
 const OUTPUT_CHARS: usize = 80;
 
@@ -97,7 +101,10 @@ async fn heal_recorded(
     for fault in &open {
         append(ledger, clock, fault.id, LedgerStep::HealAsked, &mut report).await;
     }
-    let mut undone = run_scripts(&open, nodes).await;
+    let to_undo = open
+        .iter()
+        .filter(|fault| !wipes(fault) || was_asked(lines, fault.id));
+    let mut undone = run_scripts(jobs_by_node(to_undo), nodes).await;
     for (fault, more) in confirm_partitions_healed(&open, nodes, &undone).await {
         undone.entry(fault).or_default().extend(more);
     }
@@ -148,7 +155,7 @@ async fn collect_self_heals(
             }
         })
     });
-    for (node, answer) in join_until(jobs, Instant::now() + NODE_LIMIT).await {
+    for (node, answer) in join_until(jobs, Instant::now() + scaled(NODE_LIMIT)).await {
         let healed = match answer {
             Some(Ok(healed)) => healed,
             Some(Err(why)) => {
@@ -182,7 +189,11 @@ pub fn purge(nodes: &[Node]) -> BoxFuture<'_, HealReport> {
 
 async fn purge_all(nodes: &[Node]) -> HealReport {
     let (report, _) = on_each(nodes, true, |node| async move {
-        run(&node, Exec::shell(AGENT_FOLDERS).timeout(SCRIPT_TIMEOUT)).await?;
+        run(
+            &node,
+            Exec::shell(AGENT_FOLDERS).timeout(scaled(SCRIPT_TIMEOUT)),
+        )
+        .await?;
         Ok("the agent's folders are removed".to_owned())
     })
     .await;
@@ -214,7 +225,7 @@ where
     });
     let mut report = HealReport::default();
     let mut healed = Vec::new();
-    for (at, answer) in join_until(jobs, Instant::now() + NODE_LIMIT).await {
+    for (at, answer) in join_until(jobs, Instant::now() + scaled(NODE_LIMIT)).await {
         let name = nodes[at].name.as_str();
         let entry = report.node(name);
         match answer {
@@ -267,7 +278,7 @@ async fn heal_all(nodes: &[Node], known: &[NodeConnection]) -> HealReport {
         .collect();
     let now = Instant::now();
     let (reached, optional) = tokio::join!(
-        await_connectivity(nodes, &routes, now + REACH_LIMIT),
+        await_connectivity(nodes, &routes, now + scaled(REACH_LIMIT)),
         report_connectivity(nodes, &unknown, now + OPTIONAL_REACH_LIMIT)
     );
     report.add(&reached);
@@ -299,15 +310,24 @@ fn routes_between(
     (routes.into_iter().collect(), apart.into_iter().collect())
 }
 
-/// The scripts of all open faults, by node, each distinct one once.
-fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<HealJob>> {
+fn wipes(fault: &FaultRecord) -> bool {
+    faults::named(&fault.kind).is_some_and(|kind| kind.changes_membership)
+}
+
+/// Whether the injection of a fault may have begun.
+fn was_asked(lines: &[LedgerLine], fault: u32) -> bool {
+    let steps = lines.iter().filter(|line| line.fault == fault);
+    steps.fold(false, |asked, line| match &line.step {
+        LedgerStep::Asked | LedgerStep::Observed { .. } => true,
+        LedgerStep::NotObserved { reason } if reason.ends_with(OLD_REFUSAL) => false,
+        _ => asked,
+    })
+}
+
+/// The scripts of these faults, by node, each distinct one once.
+fn jobs_by_node<'a>(open: impl Iterator<Item = &'a FaultRecord>) -> BTreeMap<String, Vec<HealJob>> {
     let mut by_node: BTreeMap<String, Vec<HealJob>> = BTreeMap::new();
-    // The heal script of a wipe also wipes, so it must not run if the wipe was refused.
-    let refused = |fault: &FaultRecord| {
-        let mut problems = fault.problems.iter();
-        fault.heal_asked_ns.is_none() && problems.any(|why| why.ends_with(TOO_MANY))
-    };
-    for fault in open.iter().filter(|fault| !refused(fault)) {
+    for fault in open {
         for heal in &fault.heals {
             let jobs = by_node.entry(heal.node.clone()).or_default();
             match jobs.iter_mut().find(|job| job.script == heal.script) {
@@ -316,7 +336,7 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<HealJob>> {
                     faults: vec![fault.id],
                     script: heal.script.clone(),
                     is_partition: heal.script == nft::HEAL,
-                    wipes: faults::named(&fault.kind).is_some_and(|kind| kind.changes_membership),
+                    wipes: wipes(fault),
                 }),
             }
         }
@@ -325,10 +345,13 @@ fn jobs_by_node(open: &[FaultRecord]) -> BTreeMap<String, Vec<HealJob>> {
 }
 
 /// Runs the heal scripts. Returns the results by fault.
-async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, HealOutcome> {
+async fn run_scripts(
+    by_node: BTreeMap<String, Vec<HealJob>>,
+    nodes: &[Node],
+) -> BTreeMap<u32, HealOutcome> {
     let mut all: BTreeMap<u32, HealOutcome> = BTreeMap::new();
     let mut tasks = Vec::new();
-    for (name, jobs) in jobs_by_node(open) {
+    for (name, jobs) in by_node {
         let faults: Vec<u32> = jobs.iter().flat_map(|job| job.faults.clone()).collect();
         match nodes.iter().find(|node| node.name.as_str() == name) {
             Some(node) => tasks.push(((name, faults), heal_node(node.clone(), jobs))),
@@ -340,7 +363,7 @@ async fn run_scripts(open: &[FaultRecord], nodes: &[Node]) -> BTreeMap<u32, Heal
             }
         }
     }
-    for ((name, faults), answer) in join_until(tasks, Instant::now() + NODE_LIMIT).await {
+    for ((name, faults), answer) in join_until(tasks, Instant::now() + scaled(NODE_LIMIT)).await {
         let Some(done) = answer else {
             for fault in faults {
                 let trouble = NodeFailure::lab(&name, "no answer in time");
@@ -381,7 +404,7 @@ async fn heal_node(node: Node, jobs: Vec<HealJob>) -> Vec<(Vec<u32>, Result<Stri
 /// Runs a heal script and returns its output.
 async fn run_heal_script(node: &Node, script: &str) -> Result<String, NodeFailure> {
     let name = node.name.as_str();
-    let undoing = Exec::shell(script).timeout(SCRIPT_TIMEOUT);
+    let undoing = Exec::shell(script).timeout(scaled(SCRIPT_TIMEOUT));
     let output = node.transport.exec(undoing).await;
     let output = output.map_err(|error| NodeFailure::transport(name, &error))?;
     match output.status {
@@ -433,7 +456,7 @@ async fn confirm_partitions_healed(
     nodes: &[Node],
     so_far: &BTreeMap<u32, HealOutcome>,
 ) -> BTreeMap<u32, HealOutcome> {
-    let deadline = Instant::now() + REACH_LIMIT;
+    let deadline = Instant::now() + scaled(REACH_LIMIT);
     let mut jobs = Vec::new();
     for fault in open {
         if faults::named(&fault.kind).is_none_or(|kind| kind.targets != Targets::Sides) {
@@ -465,7 +488,7 @@ async fn confirm_partitions_healed(
     }
     let mut seen = BTreeMap::new();
     // Each ends by its own deadline.
-    for (fault, answer) in join_until(jobs, deadline + REACH_LIMIT).await {
+    for (fault, answer) in join_until(jobs, deadline + scaled(REACH_LIMIT)).await {
         let lost = || HealOutcome {
             failures: vec![NodeFailure::lab(
                 "its nodes",

@@ -20,6 +20,7 @@ use harness_core::{
 use harness_lab::{
     Node, TransportError,
     capability::{Capabilities, Query, ReadCost, SourceStore, Sources},
+    patience::scaled,
     watch::{WatchRequest, WatchTarget},
 };
 use regex_lite::Regex;
@@ -128,7 +129,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
             }
         }
     }
-    for ((id, what, node), answer) in join_until(jobs, Instant::now() + CHECK_LIMIT).await {
+    for ((id, what, node), answer) in join_until(jobs, Instant::now() + scaled(CHECK_LIMIT)).await {
         match answer {
             Some(Ok(())) => {}
             Some(Err(source)) => {

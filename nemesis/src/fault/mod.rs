@@ -300,7 +300,7 @@ pub(crate) trait Method: Sync {
         Vec::new()
     }
 
-    /// Refuses resolved nodes before the ledger names them.
+    /// Refuses resolved nodes: before the ledger names them, and again just before the injection.
     async fn permit(&self, _cluster: &FaultCluster, _nodes: &[usize]) -> Result<(), String> {
         Ok(())
     }

@@ -7,7 +7,9 @@ use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::fault::{Evidence, Heal};
-use harness_lab::{Address, Exec, Node, capability::Capabilities, probe::ProbeSignal};
+use harness_lab::{
+    Address, Exec, Node, capability::Capabilities, patience::scaled, probe::ProbeSignal,
+};
 use tokio::{
     io::AsyncWriteExt as _,
     task::JoinSet,
@@ -84,7 +86,7 @@ impl Method for Scripted {
                 run_script(&nodes[at], &scripted.check_script(&env)).await
             }));
         }
-        let answers = join_until(jobs, Instant::now() + PREPARE_LIMIT).await;
+        let answers = join_until(jobs, Instant::now() + scaled(PREPARE_LIMIT)).await;
         let offer = |answer: Option<Result<String, String>>| match answer {
             Some(Ok(output)) => script::parse_lack(&output).map_or_else(
                 || Offer::Offered(script::parse_fallback(&output)),
@@ -125,7 +127,7 @@ impl Method for Scripted {
             .map(|at| (*at, inject_node(*self, fault.clone(), *at)))
             .collect();
         let mut failures = Vec::new();
-        for (at, answer) in join_until(jobs, Instant::now() + INJECT_LIMIT).await {
+        for (at, answer) in join_until(jobs, Instant::now() + scaled(INJECT_LIMIT)).await {
             let node = fault.cluster.name(at).to_owned();
             match answer {
                 Some(Ok(texts)) => evidence.extend(texts.into_iter().map(|text| Evidence {
@@ -135,7 +137,7 @@ impl Method for Scripted {
                 Some(Err(why)) => failures.push(format!("{node}: {why}")),
                 None => failures.push(format!(
                     "{node}: no answer within {} s",
-                    INJECT_LIMIT.as_secs()
+                    scaled(INJECT_LIMIT).as_secs()
                 )),
             }
         }
@@ -250,7 +252,7 @@ async fn inject_node(
     let output = run_script(&cluster.nodes[at], &scripts.inject).await?;
     texts.extend(output.lines().map(str::to_owned));
     if !fault.kind.keeps_node_down && active.down.remove(&id) {
-        let deadline = Instant::now() + START_LIMIT;
+        let deadline = Instant::now() + scaled(START_LIMIT);
         let started = cluster
             .processes
             .heal(id, HeldState::Down, &[at], deadline)
@@ -277,7 +279,7 @@ async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<Str
             ScriptObservation::Observed(text) => return Ok(text),
             ScriptObservation::NotObserved(why) => why,
         };
-        if began.elapsed() >= OBSERVE_LIMIT {
+        if began.elapsed() >= scaled(OBSERVE_LIMIT) {
             return Err(format!("not observed: {why}"));
         }
         while traffic.try_join_next().is_some() {}
@@ -301,7 +303,7 @@ async fn observe_node(fault: &Injection, at: usize, observe: &str) -> Result<Str
 async fn recheck(node: Node, script: String) -> Option<String> {
     let began = Instant::now();
     loop {
-        let exec = Exec::shell(&script).timeout(SCRIPT_TIMEOUT);
+        let exec = Exec::shell(&script).timeout(scaled(SCRIPT_TIMEOUT));
         // A node that does not answer is reported by the heal.
         let output = node.transport.exec(exec).await.ok()?;
         if !output.status.success() {
@@ -309,7 +311,7 @@ async fn recheck(node: Node, script: String) -> Option<String> {
         }
         match script::parse_observation(&output.stdout_text()) {
             ScriptObservation::Observed(_) => return None,
-            ScriptObservation::NotObserved(why) if began.elapsed() >= RECHECK_LIMIT => {
+            ScriptObservation::NotObserved(why) if began.elapsed() >= scaled(RECHECK_LIMIT) => {
                 return Some(why);
             }
             ScriptObservation::NotObserved(_) => sleep(OBSERVE_PAUSE).await,
@@ -369,7 +371,7 @@ async fn heal_node(
     }
     let heal = scripted.heal_in_run(&fault.options, id);
     let output = loop {
-        let healing = Exec::shell(&heal).timeout(SCRIPT_TIMEOUT);
+        let healing = Exec::shell(&heal).timeout(scaled(SCRIPT_TIMEOUT));
         match run(node, healing).await {
             Err(_) if Instant::now() + RETRY_PAUSE < deadline => sleep(RETRY_PAUSE).await,
             answer => break answer?,
@@ -392,7 +394,7 @@ async fn heal_node(
 
 /// Runs a script that must succeed, and returns its output.
 async fn run_script(node: &Node, script: &str) -> Result<String, String> {
-    let output = run(node, Exec::shell(script).timeout(SCRIPT_TIMEOUT)).await;
+    let output = run(node, Exec::shell(script).timeout(scaled(SCRIPT_TIMEOUT))).await;
     Ok(output.map_err(|trouble| trouble.text)?.stdout_text())
 }
 

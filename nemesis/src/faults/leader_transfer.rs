@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use harness_core::fault::{Evidence, Heal};
+use harness_lab::patience::scaled;
 use tokio::time::{Instant, timeout};
 
 use crate::{
@@ -58,9 +59,9 @@ impl Method for TransferMethod {
         if before.as_ref().is_some_and(|before| before.name == to.name) {
             return Err(format!("{} leads already", to.name));
         }
-        let seen = timeout(ACTION_LIMIT, transfer.transfer(nodes, to))
+        let seen = timeout(scaled(ACTION_LIMIT), transfer.transfer(nodes, to))
             .await
-            .map_err(|_| format!("no answer within {} s", ACTION_LIMIT.as_secs()))?
+            .map_err(|_| format!("no answer within {} s", scaled(ACTION_LIMIT).as_secs()))?
             .map_err(|error| with_sources(&error))?;
         let before = before.map_or_else(
             || "no leader was known before".to_owned(),

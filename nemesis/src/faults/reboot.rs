@@ -5,8 +5,8 @@ use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::fault::Heal;
-use harness_lab::{Exec, Node, TransportError};
-use tokio::time::{Instant, sleep, timeout};
+use harness_lab::{Exec, Node, TransportError, patience::scaled};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{
@@ -32,8 +32,8 @@ pub static FAULT: Fault = Fault {
     ..Fault::new("reboot", &Reboot)
 };
 
-/// How long a node may take to come back: machines take longer than containers.
-const BOOT_LIMIT: Duration = Duration::from_secs(100);
+/// How long a node may take to come back: a server's firmware alone can take minutes.
+const BOOT_LIMIT: Duration = Duration::from_secs(300);
 /// Pause between attempts to reach the node.
 const BOOT_PAUSE: Duration = Duration::from_millis(100);
 /// Read limit for the boot id.
@@ -72,6 +72,10 @@ impl Method for Reboot {
 
 #[async_trait]
 impl Action for Reboot {
+    fn limit(&self) -> Duration {
+        BOOT_LIMIT + ACTION_LIMIT
+    }
+
     /// A node can be booted in whatever state its process is.
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         holds.down.insert(fault);
@@ -80,8 +84,8 @@ impl Action for Reboot {
 
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
         process.holds.wipe_count = process.wipe_count;
-        match timeout(ACTION_LIMIT, reboot(process)).await {
-            Ok(Ok((ran, detail))) => {
+        match reboot(process).await {
+            Ok((ran, detail)) => {
                 // A frozen process did not survive the boot.
                 process.holds.frozen.clear();
                 if !ran && process.holds.down.len() == 1 {
@@ -89,11 +93,7 @@ impl Action for Reboot {
                 }
                 Applied::Observed(detail)
             }
-            Ok(Err(why)) => Applied::Failed(why),
-            Err(_) => Applied::Failed(format!(
-                "the boot did not end within {} s",
-                ACTION_LIMIT.as_secs()
-            )),
+            Err(why) => Applied::Failed(why),
         }
     }
 }
@@ -118,9 +118,11 @@ async fn reboot(process: &LockedProcess<'_>) -> Result<(bool, String), String> {
             Ok(_) => "it is still the same boot".to_owned(),
             Err(error) => with_sources(&error),
         };
-        if began.elapsed() >= BOOT_LIMIT {
-            let limit_s = BOOT_LIMIT.as_secs();
-            return Err(format!("not back within {limit_s} s: {last}"));
+        if began.elapsed() >= scaled(BOOT_LIMIT) {
+            let limit_s = scaled(BOOT_LIMIT).as_secs();
+            return Err(format!(
+                "not back within {limit_s} s: {last}; --timeout-scale waits longer"
+            ));
         }
         sleep(BOOT_PAUSE).await;
     };

@@ -48,6 +48,12 @@ struct WipeMethod;
 impl Method for WipeMethod {
     /// The heal script wipes too, so a node that must keep its data must not be in the ledger.
     async fn permit(&self, cluster: &FaultCluster, nodes: &[usize]) -> Result<(), String> {
+        for at in nodes {
+            let holds = cluster.processes.holds[*at].try_lock();
+            if let Some(why) = holds.ok().and_then(|holds| refusal(&holds)) {
+                return Err(format!("{}: {why}", cluster.name(*at)));
+            }
+        }
         cluster.processes.may_wipe(nodes).await
     }
 
@@ -60,8 +66,6 @@ impl Method for WipeMethod {
     }
 
     async fn inject(&self, fault: &Injection) -> Observation {
-        // Another lane may have wiped nodes since.
-        self.permit(&fault.cluster, &fault.nodes).await?;
         OnProcess(&Self).inject(fault).await
     }
 
@@ -80,11 +84,7 @@ impl Method for WipeMethod {
 #[async_trait]
 impl Action for WipeMethod {
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
-        let paused = holds
-            .frozen
-            .first()
-            .map(|other| format!("is paused by fault {other}"));
-        let refusal = holds.already_down().or(paused);
+        let refusal = refusal(holds);
         if refusal.is_none() {
             holds.wiped = Some(fault);
         }
@@ -94,4 +94,11 @@ impl Action for WipeMethod {
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
         rejoin::wipe(process.capabilities, process.node).await
     }
+}
+
+/// A process that another fault holds is left to that fault.
+fn refusal(holds: &Holds) -> Option<String> {
+    let paused = holds.frozen.first();
+    let paused = paused.map(|other| format!("is paused by fault {other}"));
+    holds.already_down().or(paused)
 }

@@ -13,6 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::replica::Replica;
+use harness_lab::patience::scaled;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::dump::Dump;
@@ -84,8 +85,10 @@ fn marker_statements(marker: u64) -> [String; 3] {
 }
 
 async fn bounded<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = |_| format!("no answer within {} s", REQUEST_TIMEOUT.as_secs());
-    timeout(REQUEST_TIMEOUT, request).await.map_err(late)?
+    let late = |_| format!("no answer within {} s", scaled(REQUEST_TIMEOUT).as_secs());
+    timeout(scaled(REQUEST_TIMEOUT), request)
+        .await
+        .map_err(late)?
 }
 
 /// Dumps a node until it has the marker or is corrupt. After the timeout, returns the lagging copy.
@@ -94,7 +97,7 @@ async fn read_at(
     node: String,
     marker: u64,
 ) -> Result<Contents, String> {
-    let until = Instant::now() + CATCH_UP_TIMEOUT;
+    let until = Instant::now() + scaled(CATCH_UP_TIMEOUT);
     loop {
         let dump = bounded(database.dump(&node)).await;
         let dump = dump.map_err(|error| format!("its dump failed: {error}"))?;

@@ -20,7 +20,7 @@ use dqlite_wire::{
     outcome::{self, Outcome, Sent},
 };
 use harness_core::event::OpError;
-use harness_lab::Node;
+use harness_lab::{Node, patience::scaled};
 
 use super::session::{SqlError, SqlSession, Stream};
 use crate::{
@@ -56,10 +56,10 @@ pub async fn prepare(
 ) -> Result<(), String> {
     let node = nodes.first().ok_or("there is no node")?;
     let mut leader = connector
-        .to_leader(node, nodes, PREPARE_TIMEOUT)
+        .to_leader(node, nodes, scaled(PREPARE_TIMEOUT))
         .await
         .map_err(|error| error.to_string())?;
-    let deadline = Deadline::after(PREPARE_TIMEOUT);
+    let deadline = Deadline::after(scaled(PREPARE_TIMEOUT));
     let connection = &mut leader.connection;
     let describe = |error: ClientError| error.to_string();
     connection

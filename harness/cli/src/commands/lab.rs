@@ -215,6 +215,11 @@ async fn bring_up(
     };
     let made = made.await;
     bars.clear();
+    if let Some(times) = made.as_ref().ok().and_then(|lab| lab.record.slowness) {
+        terminal::eprint(&format!(
+            "the lab is slow: the harness waits {times} times as long for its own steps"
+        ));
+    }
     made
 }
 

@@ -7,7 +7,9 @@ use harness_core::{
     meta::{self, Meta},
     seed::Seed,
 };
-use harness_lab::{Node, lab::Lab, provider::LabSpec, state::StateFolder, yaml::YamlError};
+use harness_lab::{
+    Node, lab::Lab, patience, provider::LabSpec, state::StateFolder, yaml::YamlError,
+};
 use harness_nemesis::plan::{FaultTiming, Lane, Schedule};
 use harness_run::{
     cancel::{Cancel, CancelLevel},
@@ -403,6 +405,12 @@ fn environment() -> std::collections::BTreeMap<String, String> {
         ("kernel", read("/proc/sys/kernel/osrelease").ok()),
         ("memory", memory),
         ("processors", processors.ok()),
+        (
+            "timeouts scaled by",
+            Some(patience::factor())
+                .filter(|factor| *factor > 1)
+                .map(|factor| factor.to_string()),
+        ),
         (
             "elevated by sudo",
             elevate::is_root()

@@ -10,10 +10,10 @@ use harness_nemesis::{
     points::Programs,
 };
 use harness_workloads::{client::Clients, workload::Load};
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinSet};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
-use crate::{clock::RunClock, deadlines::Deadlines, recorder::Recorder};
+use crate::{cancel::CancelLevel, clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 /// How often the leader is polled for the live display.
 const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
@@ -99,6 +99,15 @@ impl ActiveRun<'_> {
             .executor
             .clone()
             .map(|executor| tokio::spawn(async move { executor.run(faults_end).await }));
+        // Aborted when it is dropped.
+        let mut interrupting = JoinSet::new();
+        if let Some(executor) = self.executor.clone() {
+            let cancel = self.cancel.clone();
+            interrupting.spawn(async move {
+                cancel.reached(CancelLevel::Stop).await;
+                executor.interrupt();
+            });
+        }
         if self.setting.point.is_some() {
             self.wait_until_armed().await?;
         }
@@ -119,6 +128,9 @@ impl ActiveRun<'_> {
             true => self.interpret(call).await,
             false => self.load_with_steps(call, recorder).await,
         };
+        if let (Err(_), Some(executor)) = (&loaded, &self.executor) {
+            executor.interrupt();
+        }
         // Heal active faults now, even if the load failed.
         load_ended.send_replace(true);
         if let Some(faults) = faults {

@@ -25,7 +25,7 @@ use harness_core::{
     meta::{Meta, Phase},
     seed::Seed,
 };
-use harness_lab::{BoxFuture, Node};
+use harness_lab::{BoxFuture, Node, patience::scaled};
 use harness_nemesis::{
     exec::{Executor, HealReport, PrepareError},
     plan::Schedule,
@@ -195,7 +195,7 @@ async fn conduct_run(
             .push(harness_lab::remedy::chain(&failure));
     }
     if let Some(executor) = &run.executor {
-        let report = executor.final_heal(ABANDONED_HEAL_LIMIT).await;
+        let report = executor.final_heal(scaled(ABANDONED_HEAL_LIMIT)).await;
         run.meta.lab_dirty = report.lab_is_dirty();
     }
     if !abandoned {
@@ -361,7 +361,7 @@ impl<'a> ActiveRun<'a> {
         self.load(&recorder).await?;
         self.begin_phase("heal", None)?;
         let heal = match &self.executor {
-            Some(executor) => executor.final_heal(FINAL_HEAL_LIMIT).await,
+            Some(executor) => executor.final_heal(scaled(FINAL_HEAL_LIMIT)).await,
             None => HealReport::default(),
         };
         self.meta.lab_dirty = heal.lab_is_dirty();

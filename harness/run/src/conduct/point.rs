@@ -11,6 +11,7 @@
 use std::time::{Duration, Instant};
 
 use harness_core::meta::NodeMeta;
+use harness_lab::patience::scaled;
 use harness_nemesis::exec::{HealReport, Stage};
 use tokio::time::sleep;
 
@@ -69,7 +70,7 @@ impl ActiveRun<'_> {
         let Some(executor) = &self.executor else {
             return Ok(());
         };
-        let (live, until) = (executor.live(), Instant::now() + ARM_LIMIT);
+        let (live, until) = (executor.live(), Instant::now() + scaled(ARM_LIMIT));
         let waits = self.setting.plan.faults.len();
         while Instant::now() < until && !self.cancel.is_raised() {
             let started = live.snapshot();
@@ -84,7 +85,7 @@ impl ActiveRun<'_> {
         }
         Err(ConductError::Membership(format!(
             "the probe was not armed within {} s",
-            ARM_LIMIT.as_secs()
+            scaled(ARM_LIMIT).as_secs()
         )))
     }
 

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     host, keys,
+    patience::scaled,
     provider::{
         NodeState, NodeStatus, ProviderKind,
         container::ANSWER_TIMEOUT,
@@ -236,7 +237,7 @@ impl InstanceSetup {
             Instance::Container => ANSWER_TIMEOUT,
             Instance::VirtualMachine => MACHINE_ANSWER_TIMEOUT,
         };
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + scaled(timeout);
         loop {
             let Err(error) = self.answers(node, host_key).await else {
                 return Ok(());

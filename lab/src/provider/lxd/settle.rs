@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{ServerError, client::ApiClient};
+use crate::patience::scaled;
 
 /// Time to wait for orphaned operations.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(120);
@@ -31,7 +32,7 @@ pub(super) async fn wait_for_operations(
     client: &ApiClient,
     prefix: &str,
 ) -> Result<(), ServerError> {
-    let deadline = Instant::now() + QUIET_TIMEOUT;
+    let deadline = Instant::now() + scaled(QUIET_TIMEOUT);
     loop {
         let by_status: ByStatus = client.get("/1.0/operations?recursion=1").await?;
         let running = by_status.get("running").into_iter().flatten().flatten();

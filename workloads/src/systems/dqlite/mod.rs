@@ -19,6 +19,7 @@ use harness_lab::{
     Exec, Node,
     capability::{Capabilities, CapabilityError, Leader, LogFiles, Start},
     doctor::SystemNeeds,
+    patience::scaled,
 };
 use serde::{Deserialize, Serialize};
 
@@ -148,7 +149,7 @@ impl Dqlite {
         self.start_as(node, origin).await?;
         let mut last = String::from("nothing was tried");
         while Instant::now() < until {
-            match http::put(node, "harness-formed", "1", POLL_INTERVAL * 40).await {
+            match http::put(node, "harness-formed", "1", scaled(POLL_INTERVAL * 40)).await {
                 Ok(()) => return Ok(()),
                 Err(error) => last = error.to_string(),
             }
@@ -162,7 +163,7 @@ impl Dqlite {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(SystemError::NotFormed {
-            waited: FORM_TIMEOUT,
+            waited: scaled(FORM_TIMEOUT),
             detail: format!("{}: {last}", node.name),
         })
     }
@@ -247,7 +248,7 @@ impl System for Dqlite {
     }
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
-        let until = Instant::now() + FORM_TIMEOUT;
+        let until = Instant::now() + scaled(FORM_TIMEOUT);
         let mut origin = NodeOrigin::Bootstrap;
         for node in nodes {
             self.start_and_wait(node, &origin, until).await?;
@@ -269,7 +270,7 @@ impl System for Dqlite {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(SystemError::NotFormed {
-            waited: FORM_TIMEOUT,
+            waited: scaled(FORM_TIMEOUT),
             detail: last,
         })
     }

@@ -14,6 +14,7 @@ use crate::{
     replicas::{Dump, REQUEST_TIMEOUT, ReplicatedDatabase},
     sql::DATABASE,
 };
+use harness_lab::patience::scaled;
 
 fn message(error: ClientError) -> String {
     outcome::with_sources(&error)
@@ -22,11 +23,11 @@ fn message(error: ClientError) -> String {
 #[async_trait]
 impl ReplicatedDatabase for Dqlite {
     async fn write(&self, statements: &[String]) -> Result<Vec<String>, String> {
-        let until = Deadline::after(REQUEST_TIMEOUT);
+        let until = Deadline::after(scaled(REQUEST_TIMEOUT));
         let address = session::leader_address(&self.nodes).await;
         let node = address.and_then(|address| self.node_at(&address));
         let node = node.ok_or("there is no leader")?;
-        let leader = session::to_leader(node, &self.nodes, REQUEST_TIMEOUT).await;
+        let leader = session::to_leader(node, &self.nodes, scaled(REQUEST_TIMEOUT)).await;
         let mut connection = leader.map_err(|error| error.to_string())?.connection;
         connection.open(DATABASE, until).await.map_err(message)?;
         for statement in statements {
@@ -43,10 +44,10 @@ impl ReplicatedDatabase for Dqlite {
     }
 
     async fn dump(&self, name: &str) -> Result<Dump, String> {
-        let until = Deadline::after(REQUEST_TIMEOUT);
+        let until = Deadline::after(scaled(REQUEST_TIMEOUT));
         let node = self.nodes.iter().find(|node| node.name.as_str() == name);
         let node = node.ok_or("it is not in the lab")?;
-        let connector = NodeConnector::new(node, REQUEST_TIMEOUT);
+        let connector = NodeConnector::new(node, scaled(REQUEST_TIMEOUT));
         let address = paths::db_address(node);
         let connection = connect(&connector, &address, Limits::default(), until).await;
         // No OPEN first: it would create the database.

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, capability::CapabilityError};
+use harness_lab::{
+    Exec, ExitStatus, Node, Output, TransportError, capability::CapabilityError, patience::scaled,
+};
 
 use super::{Cluster, Flavor, flavor::Program};
 use crate::systems::rest_daemon::Product;
@@ -82,7 +84,7 @@ impl<F: Flavor> Cluster<F> {
     /// Runs one of the daemon's `cluster` commands.
     async fn recovery(&self, node: &Node, arguments: &[&str]) -> Result<Output, CapabilityError> {
         let arguments = [F::RECOVERY, arguments].concat();
-        self.run(node, Program::Daemon, &arguments, COMMAND_TIMEOUT)
+        self.run(node, Program::Daemon, &arguments, scaled(COMMAND_TIMEOUT))
             .await
     }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_lab::{Node, capability::CapabilityError};
+use harness_lab::{Node, capability::CapabilityError, patience::scaled};
 use serde_json::Value;
 
 use super::{Cluster, Flavor, Options, commands, flavor::Program, rest::Database};
@@ -76,17 +76,17 @@ impl<F: Flavor> Product for Options<F> {
     }
 
     async fn wait_ready(cluster: &Cluster<F>, node: &Node) -> Result<(), CapabilityError> {
-        let timeout_s = STEP_TIMEOUT.as_secs().to_string();
+        let timeout_s = scaled(STEP_TIMEOUT).as_secs().to_string();
         let arguments = ["waitready", "--timeout", &timeout_s];
         // The program's own timeout must come first: its message says why.
-        let timeout = STEP_TIMEOUT + Duration::from_secs(5);
+        let timeout = scaled(STEP_TIMEOUT) + Duration::from_secs(5);
         let ready = cluster.run(node, Program::Daemon, &arguments, timeout);
         ready.await.map(drop)
     }
 
     async fn check_settled(cluster: &Cluster<F>, members: &[Node]) -> Result<(), String> {
         let first = members.first().ok_or("there is no node")?;
-        let listed = cluster.listed(first, STEP_TIMEOUT).await;
+        let listed = cluster.listed(first, scaled(STEP_TIMEOUT)).await;
         let listed = listed.map_err(|error| error.describe())?;
         let online = listed
             .iter()
@@ -96,7 +96,7 @@ impl<F: Flavor> Product for Options<F> {
             return Err(format!("{online} of {} members are online", listed.len()));
         }
         let pending = "SELECT name FROM nodes WHERE state <> 0";
-        let pending = Self::query(cluster, first, pending, STEP_TIMEOUT).await;
+        let pending = Self::query(cluster, first, pending, scaled(STEP_TIMEOUT)).await;
         let pending = pending.map_err(|error| error.describe())?;
         if !pending.is_empty() {
             return Err(format!("{} members are pending", pending.len()));
@@ -135,7 +135,7 @@ impl<F: Flavor> Cluster<F> {
     pub(super) async fn form_cluster(&self, nodes: &[Node]) -> Result<(), SystemError> {
         let first = self.start_all(nodes).await?;
         self.bootstrap(first).await?;
-        self.join_all(nodes, STEP_TIMEOUT).await
+        self.join_all(nodes, scaled(STEP_TIMEOUT)).await
     }
 
     async fn bootstrap(&self, first: &Node) -> Result<(), SystemError> {
@@ -148,7 +148,7 @@ impl<F: Flavor> Cluster<F> {
             .options()
             .bootstrap_preseed(first.name.as_str(), &address)
             .map_err(|error| not_formed(error.to_string()))?;
-        let run = self.init(first, &preseed, STEP_TIMEOUT);
+        let run = self.init(first, &preseed, scaled(STEP_TIMEOUT));
         let output = run.await.map_err(CapabilityError::from)?;
         commands::succeeded(first, &self.describe(F::INIT.0, F::INIT.1), output)?;
         Ok(self.configure(first, &self.options().settings()).await?)
@@ -158,7 +158,7 @@ impl<F: Flavor> Cluster<F> {
     async fn configure(&self, node: &Node, settings: &[String]) -> Result<(), CapabilityError> {
         let mut arguments = vec!["config", "set"];
         arguments.extend(settings.iter().map(String::as_str));
-        let set = self.run(node, Program::Client, &arguments, STEP_TIMEOUT);
+        let set = self.run(node, Program::Client, &arguments, scaled(STEP_TIMEOUT));
         set.await.map(drop)
     }
 }

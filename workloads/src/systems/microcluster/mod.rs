@@ -17,6 +17,7 @@ use harness_lab::{
     Exec, Node,
     capability::{Capabilities, CapabilityError},
     doctor::SystemNeeds,
+    patience::scaled,
 };
 use hyper::Method;
 use serde_json::{Value, json};
@@ -164,8 +165,16 @@ impl Product for MicroclusterOptions {
     }
 
     async fn wait_ready(cluster: &Microcluster, node: &Node) -> Result<(), CapabilityError> {
-        let until = Instant::now() + STEP_TIMEOUT;
-        let ready = || cluster.rest(node, &Method::GET, "/core/1.0/ready", None, STEP_TIMEOUT);
+        let until = Instant::now() + scaled(STEP_TIMEOUT);
+        let ready = || {
+            cluster.rest(
+                node,
+                &Method::GET,
+                "/core/1.0/ready",
+                None,
+                scaled(STEP_TIMEOUT),
+            )
+        };
         while let Err(error) = ready().await {
             if Instant::now() >= until || PROCESS.running_by_files(node).await?.is_none() {
                 return Err(CapabilityError::Failed {
@@ -181,7 +190,7 @@ impl Product for MicroclusterOptions {
 
     async fn check_settled(cluster: &Microcluster, members: &[Node]) -> Result<(), String> {
         let first = members.first().ok_or("there is no node")?;
-        let full = cluster.full_members(first, STEP_TIMEOUT).await;
+        let full = cluster.full_members(first, scaled(STEP_TIMEOUT)).await;
         let full = full.map_err(|error| error.describe())?.len();
         if full != members.len() {
             return Err(format!("{full} of {} members have a role", members.len()));
@@ -277,12 +286,15 @@ impl System for Microcluster {
         let first = self.start_all(nodes).await?;
         let (name, address) = (first.name.as_str(), self.address(first));
         let started = self
-            .initialize(first, name, &address, None, STEP_TIMEOUT)
+            .initialize(first, name, &address, None, scaled(STEP_TIMEOUT))
             .await;
         started
             .map_err(|error| not_formed(format!("bootstrapping {name}: {}", error.describe())))?;
-        self.join_all(nodes, STEP_TIMEOUT + self.options.longest_heartbeat_gap())
-            .await?;
+        self.join_all(
+            nodes,
+            scaled(STEP_TIMEOUT) + self.options.longest_heartbeat_gap(),
+        )
+        .await?;
         // Only now, or a failing hook would keep the cluster from forming.
         for node in &*self.nodes {
             self.install_hooks(node).await?;

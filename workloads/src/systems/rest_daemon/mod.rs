@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Kill, Membership, ProcessEvidence, Start},
+    patience::scaled,
 };
 use serde_json::Value;
 use tokio::task::JoinSet;
@@ -103,7 +104,7 @@ pub struct RestDaemon<P> {
 
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
     SystemError::NotFormed {
-        waited: FORM_TIMEOUT,
+        waited: scaled(FORM_TIMEOUT),
         detail: detail.into(),
     }
 }
@@ -287,7 +288,7 @@ impl<P: Product> SaveRestore for RestDaemon<P> {
     }
 
     async fn ready(&self, members: &[Node]) -> Result<(), SystemError> {
-        let until = Instant::now() + FORM_TIMEOUT;
+        let until = Instant::now() + scaled(FORM_TIMEOUT);
         while let Err(missing) = P::check_settled(self, members).await {
             if Instant::now() >= until {
                 return Err(not_formed(missing));

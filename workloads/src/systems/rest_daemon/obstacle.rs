@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use harness_lab::{Exec, Node, capability::ChangeError};
+use harness_lab::{Exec, Node, capability::ChangeError, patience::scaled};
 
 use super::rest::op_error;
 use crate::systems::scripts::quote;
@@ -115,7 +115,7 @@ fn install_script(obstacle: Obstacle) -> String {
 async fn run(node: &Node, script: String) -> Result<(), String> {
     let ran = node
         .transport
-        .exec(Exec::shell(script).timeout(LIMIT))
+        .exec(Exec::shell(script).timeout(scaled(LIMIT)))
         .await;
     let output = ran.map_err(|error| error.to_string())?;
     match output.status.success() {

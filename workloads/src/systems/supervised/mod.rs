@@ -11,6 +11,7 @@ use std::{
 use harness_lab::{
     Daemon, Exec, Node, TransportError,
     capability::{CapabilityError, ProcessEvidence},
+    patience::scaled,
 };
 
 use self::exits::{ExitFile, exits_in};
@@ -54,7 +55,7 @@ fn parse(text: &str) -> Option<ScriptStatus> {
     })
 }
 
-/// Runs a script and returns its stdout. A non-zero exit is an error.
+/// Runs a script and returns its stdout. A non-zero exit is an error. `timeout` is for an ordinary machine.
 pub(super) async fn script(
     node: &Node,
     what: &str,
@@ -63,7 +64,7 @@ pub(super) async fn script(
 ) -> Result<String, CapabilityError> {
     let output = node
         .transport
-        .exec(Exec::shell(text).timeout(timeout))
+        .exec(Exec::shell(text).timeout(scaled(timeout)))
         .await?;
     if output.status.success() {
         return Ok(output.stdout_text());
