@@ -292,6 +292,35 @@ fn limits_and_evidence_use_the_files_of_v2() {
 }
 
 #[test]
+fn only_a_default_is_lowered_until_it_is_met() {
+    let (folder, shell) = fake_tree("cpu memory\n");
+    let ours = folder.path().join("root/harness-limited");
+    let cases: [(&Fault, &[&str], &str, &str); 4] = [
+        (&memory::FAULT, &["limit=1MiB"], "memory.max", "1048576"),
+        (&cpu::FAULT, &["share=5%"], "cpu.max", "5000 100000"),
+        (&memory::FAULT, &[], "memory.max", "4096"),
+        (&cpu::FAULT, &[], "cpu.max", "1000 1000000"),
+    ];
+    let mut observers = Vec::new();
+    for (number, (fault, options, limit_file, limit)) in (1..).zip(cases) {
+        let scripts = shell.scripts(fault, options, number);
+        shell.run(&scripts.inject);
+        for _ in 0..16 {
+            let observed = parse_observation(&shell.run(&scripts.observe));
+            assert!(matches!(observed, ScriptObservation::NotObserved(_)));
+        }
+        assert_eq!(read(ours.join(limit_file)), limit, "{fault} {options:?}");
+        observers.push(scripts.observe);
+    }
+    // A limit below the group's usage kills without counting as `max`.
+    fs::write(ours.join("memory.events"), "max 2\noom 1\noom_kill 1\n").unwrap();
+    assert_eq!(
+        shell.run(&observers[2]),
+        "seen the limit, lowered to 4096 bytes, was met 1 times, 1 processes killed for it\n"
+    );
+}
+
+#[test]
 fn a_controller_that_the_node_lacks_is_refused_with_a_remedy() {
     let (_folder, shell) = fake_tree("cpuset memory\n");
     let lack = parse_lack(&shell.check(&cpu::FAULT)).unwrap();

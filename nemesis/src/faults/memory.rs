@@ -19,7 +19,7 @@ pub static FAULT: Fault = Fault {
         "limit",
         OptionType::Bytes,
         "1MiB",
-        "how much more memory the process may allocate",
+        "how much more memory the process may allocate; the default is lowered until the process meets it",
     )],
     exclusive: Some("memory cgroup"),
     explains_exit: ExitAfterFault::killed_before_healed,
@@ -44,15 +44,23 @@ fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let write = format!(
         "if [ $v = 1 ]; then echo {limit} >\"$ours/{v1}\"; else echo {limit} >\"$ours/{v2}\"; fi || exit 1\n"
     );
-    let count = "if [ $v = 1 ]; then cat \"$ours/memory.failcnt\"; else awk '$1 == \"max\" { print $2 }' \"$ours/memory.events\"; fi";
+    let count = "if [ $v = 1 ]; then cat \"$ours/memory.failcnt\"; else awk '$1 == \"max\" || $1 == \"oom\" { n += $2 } END { print n + 0 }' \"$ours/memory.events\"; fi";
     let seen = "if [ $v = 1 ]; then events=memory.oom_control; else events=memory.events; fi\n\
          oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/$events\")\n\
-         [ $hits -gt 0 ] && { echo \"seen the limit was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
+         [ $hits -gt 0 ] && { echo \"seen the limit$lowered was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
          echo 'unseen the limit was not met'\n";
+    // Pages from before the fault stay charged to the old group, so an idle process has almost none here.
+    // Version 1 refuses a limit below what it cannot reclaim.
+    let tighten = format!(
+        "if [ $v = 1 ]; then file={v1}; else file={v2}; fi\n\
+         half=$(($(cat \"$ours/$file\") / 2))\n\
+         if {{ echo $half >\"$ours/$file\"; }} 2>/dev/null; then echo \", lowered to $half bytes,\" >\"$notes/lowered\"; fi\n"
+    );
     let limit = CgroupLimit {
         write,
         count,
         seen,
+        tighten: (!options.given.contains_key("limit")).then_some(tighten),
         description: format!("{limit} bytes"),
     };
     cgroup::render(&CONTROLLER, &limit, fault, env)

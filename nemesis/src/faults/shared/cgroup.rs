@@ -30,11 +30,17 @@ pub(crate) struct CgroupLimit {
     pub write: String,
     /// Prints how often the group has met the limit.
     pub count: &'static str,
-    /// Prints `seen …` if the process has met the limit `$hits` times, else `unseen …`.
+    /// Prints `seen …` and exits if the process has met the limit `$hits` times, else prints `unseen …`.
+    /// `$lowered` describes the limit if it was lowered.
     pub seen: &'static str,
+    /// Lowers the limit by one step. Only a default is lowered, so that even an idle process meets it.
+    pub tighten: Option<String>,
     /// For evidence.
     pub description: String,
 }
+
+/// How often the effect is looked for before a default limit is lowered.
+const POLLS_AT_DEFAULT: u32 = 8;
 
 /// Defines `move FROM TO`, which moves all processes of a group, also those that are forked meanwhile.
 const MOVE: &str = r#"move() {
@@ -153,6 +159,7 @@ pub(crate) fn render(
         write,
         count,
         seen,
+        tighten,
         description,
     } = limit;
     let inject = format!(
@@ -168,9 +175,14 @@ pub(crate) fn render(
         enable = enable(controller.name),
     );
     let notes = noted("v group ours");
+    let tighten = tighten.as_ref().map_or_else(String::new, |tighten| {
+        format!(
+            "echo >>\"$notes/polls\"\n[ \"$(wc -l <\"$notes/polls\")\" -gt {POLLS_AT_DEFAULT} ] || exit 0\n{tighten}"
+        )
+    });
     let observe = format!(
         "{notes}[ -d \"$ours\" ] || fail 'there is no control group'\n\
-         before=$(cat \"$notes/before\") now=$({count})\nhits=$((${{now:-0}} - ${{before:-0}}))\n{seen}"
+         lowered=$(cat \"$notes/lowered\" 2>/dev/null) before=$(cat \"$notes/before\") now=$({count})\nhits=$((${{now:-0}} - ${{before:-0}}))\n{seen}{tighten}"
     );
     let heal = format!(
         "{notes}{MOVE}{DISSOLVE}{LOCK}in_use=\n\
