@@ -6,11 +6,26 @@ mod lab;
 mod support;
 
 use lab::Lab;
-use support::{Folder, checker, harness, stderr, stdout};
+use support::{Folder, checker, expect_code, harness, stderr, stdout};
 
+fn runs_dqlite() -> bool {
+    let search = ["lab", "exec", "n1", "--", "pgrep", "-x", "dqlite-demo"];
+    let output = harness().args(search).output();
+    output.expect("the binary starts").status.success()
+}
+
+/// dqlite is first left running on the same nodes, with a file system of its own, which trixie's base cannot make.
 #[test]
 fn joins_and_removes_without_faults_are_valid() {
     let _lab = Lab::new();
+    let up = harness()
+        .args(["lab", "up", "--with", "dqlite,incus"])
+        .output();
+    expect_code(&up.expect("the binary starts"), 0);
+    let earlier = "--workload set --time-limit 1 --data-size 64MiB --leave-running";
+    expect_code(&Folder::new().run(&Vec::from_iter(earlier.split(' '))), 0);
+    assert!(runs_dqlite());
+
     let folder = Folder::new();
     let arguments = [
         "--system",
@@ -25,6 +40,7 @@ fn joins_and_removes_without_faults_are_valid() {
     let output = folder.run(&arguments);
     let printed = stdout(&output) + &stderr(&output);
     assert!(printed.contains("generation 0.1 to 6.x"), "{printed}");
+    assert!(!runs_dqlite());
     let verdict = folder.json("verdict.json");
     for result in verdict["results"].as_array().expect("results") {
         let is_clean = result["verdict"] != "invalid" && result["verdict"] != "unknown";

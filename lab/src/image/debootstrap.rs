@@ -11,6 +11,7 @@
 //! Source: debootstrap(8); the lines that it prints are read for progress.
 
 use std::{
+    collections::BTreeSet,
     collections::VecDeque,
     io::{BufRead as _, BufReader, Read},
     path::{Path, PathBuf},
@@ -96,8 +97,9 @@ fn command(
     let packages = contents
         .packages()
         .into_iter()
-        .collect::<Vec<_>>()
-        .join(",");
+        .chain(super::software::MINIMAL_BASE)
+        .collect::<BTreeSet<_>>();
+    let packages = Vec::from_iter(packages).join(",");
     let mut command = host::command("setpriv")?;
     command
         .args([

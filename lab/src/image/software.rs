@@ -20,6 +20,8 @@ pub const RECIPE_VERSION: u32 = 1;
 const NAME_HASH_CHARS: usize = 12;
 /// Every node needs these, for login, partitions and inspection.
 const BASE_PACKAGES: [&str; 4] = ["openssh-server", "nftables", "iproute2", "procps"];
+/// Part of bookworm's minimal base, and added to that of later suites. Like the base, they are not in the hash.
+pub(super) const MINIMAL_BASE: [&str; 1] = ["e2fsprogs"];
 
 /// A system, or one version of it, that an image can hold.
 #[derive(Debug)]

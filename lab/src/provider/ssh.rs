@@ -105,8 +105,9 @@ fn forget_damage() -> String {
 /// Holds a folder for each system, with its data, log and `pid` file.
 const SYSTEMS_FOLDER: &str = "/srv/harness";
 
-/// A script that kills the systems that were left running, and removes their folders and the empty one of faults.
-fn remove_systems() -> String {
+/// A script that kills every system that the harness started on a node.
+#[must_use]
+pub fn kill_systems() -> String {
     format!(
         r#"
 for file in {SYSTEMS_FOLDER}/*/pid; do
@@ -121,6 +122,15 @@ for file in {SYSTEMS_FOLDER}/*/pid; do
   # Its supervisor writes the exit record.
   [ $n = 0 ] || sleep 0.5
 done
+"#
+    )
+}
+
+/// A script that kills the systems that were left running, and removes their folders and the empty one of faults.
+fn remove_systems() -> String {
+    let kill = kill_systems();
+    format!(
+        r#"{kill}
 cut -d' ' -f2 /proc/mounts | grep '^{SYSTEMS_FOLDER}/' | sort -r | while read -r at; do umount -l "$at"; done
 if mountpoint -q {SYSTEMS_FOLDER}; then rm -rf {SYSTEMS_FOLDER}/*; else rm -rf {SYSTEMS_FOLDER}; fi
 rmdir {FAULT_NOTES} 2>/dev/null && rmdir "$(dirname {FAULT_NOTES})" 2>/dev/null || true

@@ -28,12 +28,17 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
             format!("{text:?} is not a size between {min} MiB and {max} GiB; write it as in 64MiB")
         })
 }
+
+const NO_MKFS: &str = "it has no mkfs.ext4; on a machine of yours, apt-get install e2fsprogs; \
+    an image from an earlier version of the harness is built again after harness lab down and harness lab image remove NAME";
 const MAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A script that creates and mounts the file system. The program must be stopped and the folder empty.
 fn make(base: &str, size_bytes: u64) -> String {
     format!(
-        "base={base}\n{MOUNT_DATA}PATH=\"$PATH:/usr/sbin:/sbin\"\nmkdir -p \"$base/data\" && truncate -s {size_bytes} \"$base/data.img\" \
+        "base={base}\n{MOUNT_DATA}PATH=\"$PATH:/usr/sbin:/sbin\"\n\
+         command -v mkfs.ext4 >/dev/null || {{ echo '{NO_MKFS}' >&2; exit 1; }}\n\
+         mkdir -p \"$base/data\" && truncate -s {size_bytes} \"$base/data.img\" \
          && mkfs.ext4 -q -F -m 0 \"$base/data.img\" && mount_data\n",
         base = quote(base)
     )

@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use super::{
     SystemError, raft_disk,
     save_restore::{self, SaveRestore},
-    supervised::Supervised,
+    supervised::{Supervised, kill_other_systems},
 };
 
 pub(super) mod obstacle;
@@ -281,6 +281,7 @@ impl<P: Product> SaveRestore for RestDaemon<P> {
 
     async fn restore(&self, node: &Node) -> Result<(), CapabilityError> {
         self.kill(node).await?;
+        kill_other_systems(node).await?;
         let put_back = save_restore::restore_command(P::PROCESS.program, &self.state_text());
         let script = format!("{}\n{put_back}", self.release());
         P::PROCESS.release(node, &script).await?;

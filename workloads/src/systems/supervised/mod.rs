@@ -12,6 +12,7 @@ use harness_lab::{
     Daemon, Exec, Node, TransportError,
     capability::{CapabilityError, ProcessEvidence},
     patience::scaled,
+    provider::ssh::kill_systems,
 };
 
 use self::exits::{ExitFile, exits_in};
@@ -74,6 +75,13 @@ pub(super) async fn script(
         node: node.name.to_string(),
         detail: format!("{:?}; {}", output.status, output.stderr_text().trim()),
     })
+}
+
+/// Kills what earlier runs left running, which may hold the system's ports and would disturb the test.
+pub(super) async fn kill_other_systems(node: &Node) -> Result<(), CapabilityError> {
+    let what = "end the systems that an earlier run left running";
+    let timeout = Duration::from_secs(u64::from(scripts::KILL_WAIT_S)) + SCRIPT_TIMEOUT;
+    script(node, what, kill_systems(), timeout).await.map(drop)
 }
 
 fn unexpected_output(what: &str, node: &Node, text: &str) -> CapabilityError {
@@ -330,9 +338,10 @@ impl Supervised {
         })
     }
 
-    /// Kills the process, runs the shell command `release`, and empties the base folder.
+    /// Kills the process and those of other systems, runs the shell command `release`, and empties the base folder.
     pub(super) async fn wipe(&self, node: &Node, release: &str) -> Result<(), CapabilityError> {
-        self.remove(node, scripts::wipe(self.base, release)).await
+        self.remove(node, scripts::wipe(self.base, release)).await?;
+        kill_other_systems(node).await
     }
 
     /// Runs the shell command `release`, which removes data, if nothing runs.
