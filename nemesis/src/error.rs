@@ -17,7 +17,7 @@ pub enum PrepareError {
     #[error("fault {id} of the plan is invalid ({detail})")]
     Plan { id: u32, detail: String },
     /// The system lacks a capability.
-    #[error("{kind} is not supported here: the system under test offers no {}", .missing.join(" and no "))]
+    #[error("{kind} is not supported here: the system under test offers no {}; leave the fault out, or choose another --system", .missing.join(" and no "))]
     Missing {
         kind: &'static str,
         missing: Vec<&'static str>,

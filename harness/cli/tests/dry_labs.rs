@@ -111,3 +111,79 @@ fn too_few_ssh_machines_suggests_editing_lab_yaml() {
         "{message}"
     );
 }
+
+#[test]
+fn faults_that_the_options_rule_out_are_refused_with_a_remedy_that_works() {
+    for (refused, message, remedied) in [
+        (
+            "--nemesis lose-writes",
+            "give the run --data-layer",
+            "--nemesis lose-writes --data-layer",
+        ),
+        (
+            "--nemesis slow-io --data-layer false",
+            "give the run --data-size 64MiB",
+            "--nemesis slow-io --data-size 64MiB",
+        ),
+        (
+            "--nemesis disk-full,io-error --data-size 64MiB",
+            "in a separate run, with only --data-layer",
+            "--nemesis io-error --data-layer",
+        ),
+        (
+            "--system lxd --nemesis stall-io",
+            "use --data-layer with --system dqlite or --system microcluster",
+            "--system microcluster --suite trixie --nemesis stall-io --data-layer",
+        ),
+        (
+            "--system lxd --nemesis disk-full",
+            "--data-size, which lxd does not have",
+            "--system dqlite --nemesis disk-full --data-size 64MiB",
+        ),
+        (
+            "--nemesis kill@view=truststore:n4:there",
+            "keeps no membership in a truststore; there are ",
+            "--nemesis kill@view=raft:n4:there",
+        ),
+    ] {
+        let dry = |words: &str| dry("provider: lxc", &Vec::from_iter(words.split(' ')));
+        let output = dry(refused);
+        expect_code(&output, 254);
+        assert!(stderr(&output).contains(message), "{}", stderr(&output));
+        expect_code(&dry(remedied), 0);
+    }
+}
+
+#[test]
+fn scenarios_and_campaigns_refuse_such_faults_too() {
+    let folder = Folder::new();
+    let file = folder.path().join("cut.yaml");
+    for (command, text, place) in [
+        (
+            &["scenario", "run"][..],
+            "title: A power cut\nreproduced: [{checker: crashes}]\noptions: {system: lxd}\nsteps:\n  - fault: lose-writes:all\n",
+            "cut.yaml:5",
+        ),
+        (
+            &["scenario", "run"],
+            "title: A power cut\nreproduced: [{checker: crashes}]\noptions: {system: lxd}\nlanes:\n  - fault: lose-writes\n",
+            "lose-writes",
+        ),
+        (
+            &["campaign"],
+            "matrix:\n  system: [lxd]\n  nemesis: [kill, lose-writes]\n",
+            "cut.yaml",
+        ),
+    ] {
+        std::fs::write(&file, text).expect("a file");
+        let mut dry = support::harness();
+        dry.args(command).arg(&file).arg("--dry-run");
+        let output = dry.output().expect("the binary starts");
+        expect_code(&output, 254);
+        let message = stderr(&output);
+        assert!(
+            message.contains(place) && message.contains("which lxd does not have"),
+            "{message}"
+        );
+    }
+}

@@ -396,8 +396,7 @@ fn unsupported_faults_are_refused_with_a_remedy() {
     assert!([0, netem.len()].contains(&lacking), "{refused:?}");
     // A process's clock can be shifted wherever the lab's containers run.
     assert!(!refused.contains(&"clock".to_owned()), "{refused:?}");
-    let nowhere = ["disk-full", "slow-io", "io-error", "lose-writes"].map(str::to_owned);
-    for fault in refused.iter().chain(&nowhere) {
+    for fault in refused.iter().filter(|fault| needs(fault).is_empty()) {
         let folder = Folder::new();
         let mut arguments = RUN.to_vec();
         let nemesis = format!("{fault}:one");
@@ -409,11 +408,7 @@ fn unsupported_faults_are_refused_with_a_remedy() {
             text.contains(&format!("{fault} is not supported on n")),
             "{text}"
         );
-        let remedies = ["use a kernel", "give the run --data-"];
-        assert!(
-            remedies.iter().any(|remedy| text.contains(remedy)),
-            "{text}"
-        );
+        assert!(text.contains("use a kernel"), "{text}");
         let history = std::fs::read_to_string(folder.latest().join("history.jsonl"));
         assert_eq!(history.expect("a history").lines().count(), 1, "no load");
         assert_clean(fault);

@@ -196,7 +196,7 @@ fn loop_devices() -> Check {
     Check::warn(
         NAME,
         "this kernel has none",
-        "run --data-size does not work; mount a small file system on the data folder, or use a kernel with loop devices",
+        "run --data-size does not work; use a kernel with loop devices",
     )
 }
 

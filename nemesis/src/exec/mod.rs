@@ -22,7 +22,7 @@ mod watched;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use harness_lab::{BoxFuture, Node};
+use harness_lab::{BoxFuture, Node, capability::Capabilities};
 use tokio::{
     sync::watch,
     task::{AbortHandle, JoinSet},
@@ -237,6 +237,18 @@ async fn check(setup: &Setup, faults: &[Planned]) -> Result<(), PrepareError> {
     watched::check(setup, faults).await
 }
 
+/// Refuses a fault or trigger that the system cannot have on any nodes.
+pub fn check_capabilities(can: &Capabilities, planned: &Planned) -> Result<(), PrepareError> {
+    let mut missing = planned.kind.missing(can, planned.entry().is_some());
+    let watched = planned.watch().map(|watch| &watch.what);
+    missing.extend(watched.and_then(|what| watched::missing_to_watch(can, what)));
+    if !missing.is_empty() {
+        let kind = planned.kind.name;
+        return Err(PrepareError::Missing { kind, missing });
+    }
+    watched.map_or(Ok(()), |what| watched::check_view(can, planned.id, what))
+}
+
 /// The checks that need no node.
 fn check_planned(setup: &Setup, planned: &Planned) -> Result<(), PrepareError> {
     let (id, kind) = (planned.id, planned.kind.name);
@@ -245,12 +257,7 @@ fn check_planned(setup: &Setup, planned: &Planned) -> Result<(), PrepareError> {
         let detail = format!("it is for {drawn_for} nodes, and there are {nodes}");
         return Err(PrepareError::Plan { id, detail });
     }
-    let missing = planned
-        .kind
-        .missing(&setup.capabilities, planned.entry().is_some());
-    if !missing.is_empty() {
-        return Err(PrepareError::Missing { kind, missing });
-    }
+    check_capabilities(&setup.capabilities, planned)?;
     if planned.kind.changes_membership && setup.members.is_some() {
         return Err(PrepareError::WipeAmongChanges { kind });
     }

@@ -101,19 +101,11 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
         let Some(watch) = planned.watch() else {
             continue;
         };
-        if let Some(missing) = missing_to_watch(&setup.capabilities, &watch.what) {
-            let missing = vec![missing];
-            return Err(PrepareError::Missing {
-                kind: planned.kind.name,
-                missing,
-            });
-        }
         if tried.contains(&watch) {
             continue;
         }
         tried.push(watch);
         let id = planned.id;
-        check_view(setup, id, &watch.what)?;
         for node in &setup.nodes {
             let meant = watch.node.as_ref();
             if meant.is_some_and(|name| node.name.as_str() != name) {
@@ -141,7 +133,7 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
     Ok(())
 }
 
-fn missing_to_watch(can: &Capabilities, what: &WatchCondition) -> Option<&'static str> {
+pub(super) fn missing_to_watch(can: &Capabilities, what: &WatchCondition) -> Option<&'static str> {
     let (name, there) = match what {
         WatchCondition::Log { .. } => ("logs to follow", can.log_files.is_some()),
         WatchCondition::File { .. } => ("data folder to watch", can.data.is_some()),
@@ -151,9 +143,12 @@ fn missing_to_watch(can: &Capabilities, what: &WatchCondition) -> Option<&'stati
     (!there).then_some(name)
 }
 
-fn check_view(setup: &Setup, id: u32, what: &WatchCondition) -> Result<(), PrepareError> {
-    let (WatchCondition::View { source, .. }, Some(can)) = (what, &setup.capabilities.sources)
-    else {
+pub(super) fn check_view(
+    can: &Capabilities,
+    id: u32,
+    what: &WatchCondition,
+) -> Result<(), PrepareError> {
+    let (WatchCondition::View { source, .. }, Some(can)) = (what, &can.sources) else {
         return Ok(());
     };
     let stores = can.stores();

@@ -158,6 +158,8 @@ impl fmt::Debug for Fault {
 pub struct FaultNeeds {
     /// Checked before the run.
     pub system: &'static [Capability],
+    /// An option of the system without which it cannot work. Checked with the other options.
+    pub option: Option<NeededOption>,
     /// For help: what nodes must have. The fault's method checks it.
     pub node: &'static str,
     /// Checked by `harness doctor` and `harness run --dry-run`.
@@ -172,11 +174,20 @@ impl FaultNeeds {
     pub(crate) const fn system(system: &'static [Capability]) -> Self {
         Self {
             system,
+            option: None,
             node: "",
             kernel: &[],
             traffic: false,
         }
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NeededOption {
+    /// As in `harness.yaml`.
+    pub name: &'static str,
+    /// For remedies: its flag, with a value if it takes one.
+    pub example: &'static str,
 }
 
 /// A field of [`Capabilities`] that a fault can need.

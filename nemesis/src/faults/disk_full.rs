@@ -2,7 +2,7 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::mount::{MOUNT, TRIAL, check_own};
+use super::shared::mount::{MOUNT, OPTION, TRIAL, check_own};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -14,6 +14,7 @@ pub static FAULT: Fault = Fault {
     evidence: "a test write failed with ENOSPC, and no space is free",
     heal: "removes the filler file and starts the process if it exited; confirmed when a write succeeds",
     needs: FaultNeeds {
+        option: Some(OPTION),
         node: "a mount of at most 4 GiB on just the data folder (--data-size)",
         kernel: &[KernelFeature::LoopDevices],
         ..FaultNeeds::system(&[Capability::DataFolder, Capability::Start])

@@ -14,6 +14,7 @@ pub static FAULT: Fault = Fault {
     evidence: "a test read, write or sync failed with that error; the system's failed calls are counted",
     heal: "stops the errors and starts the process if it exited; confirmed when a write, a sync and a read succeed",
     needs: FaultNeeds {
+        option: Some(layer::OPTION),
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
         ..FaultNeeds::system(&[Capability::DataFolder, Capability::Start])

@@ -14,6 +14,7 @@ pub static FAULT: Fault = Fault {
     evidence: "the process is gone; the bytes lost in each file, if any",
     heal: "starts the process on the remaining data; lost writes stay lost",
     needs: FaultNeeds {
+        option: Some(layer::OPTION),
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
         ..FaultNeeds::system(&[Capability::DataFolder, Capability::Kill, Capability::Start])

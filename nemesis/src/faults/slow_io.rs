@@ -5,7 +5,7 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::mount::{MOUNT, REMEDY, TRIAL, check_own};
+use super::shared::mount::{MOUNT, OPTION, REMEDY, TRIAL, check_own};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -17,6 +17,7 @@ pub static FAULT: Fault = Fault {
     evidence: "a test write took at least a quarter of the stall time",
     heal: "stops the freezing and thaws the file system; confirmed when a write succeeds",
     needs: FaultNeeds {
+        option: Some(OPTION),
         node: "a mount of at most 4 GiB on just the data folder (--data-size), fsfreeze",
         kernel: &[KernelFeature::LoopDevices],
         ..FaultNeeds::system(&[Capability::DataFolder])

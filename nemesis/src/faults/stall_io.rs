@@ -14,6 +14,7 @@ pub static FAULT: Fault = Fault {
     evidence: "the layer held a test write; the system's held writes are counted",
     heal: "lets the held writes complete; confirmed when a test write succeeds",
     needs: FaultNeeds {
+        option: Some(layer::OPTION),
         node: layer::NODE_NEEDS,
         kernel: &[KernelFeature::Fuse],
         ..FaultNeeds::system(&[Capability::DataFolder])

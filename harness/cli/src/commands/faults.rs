@@ -9,11 +9,13 @@ use harness_nemesis::{
     fault::{Fault, Offer},
     faults,
 };
+use harness_workloads::systems;
 use serde_json::{Value, json};
 
 use super::{
     lab::{elevate_to_read, failure as lab_failure},
     points::system_handles,
+    requested_faults::lacking_option,
 };
 use crate::{
     args::FaultsArgs,
@@ -125,7 +127,12 @@ async fn query_support(
     }
     for fault in wanted {
         let missing = fault.missing(&can, false);
-        let support = if missing.is_empty() {
+        let lacking = systems::named(system)
+            .ok()
+            .and_then(|system| lacking_option(system, fault));
+        let support = if let Some((reason, remedy)) = lacking {
+            LabSupport::Unsupported(vec![("every node".to_owned(), reason)], Some(remedy))
+        } else if missing.is_empty() {
             merge_offers(fault.offers(&lab.nodes, &can).await)
         } else {
             let reason = format!("{system} offers no {}", missing.join(" and no "));

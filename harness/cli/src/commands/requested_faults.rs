@@ -6,17 +6,48 @@ use harness_core::{membership, seed::Seed};
 use harness_lab::yaml::Document;
 use harness_nemesis::{
     exec::PrepareError,
+    fault::Fault,
+    faults,
     plan::{self, FaultTiming, Lane, LaneFile, Schedule, TriggerSpec},
     target::Selector,
 };
-use harness_workloads::workload::Workload;
+use harness_workloads::{
+    systems::{self, SystemDescriptor},
+    workload::Workload,
+};
+use serde_json::Value;
 
-use crate::failure::{Failure, chain};
+use crate::{
+    failure::{Failure, chain},
+    options::RunConfig,
+};
 
 pub struct RequestedFaults {
     pub lanes: Vec<Lane>,
     /// The lanes file, which also holds the schedules.
     file: Option<LaneFile>,
+}
+
+/// The reason and the remedy, if a fault needs an option that the system does not have.
+pub fn lacking_option(system: &SystemDescriptor, fault: &Fault) -> Option<(String, String)> {
+    let needed = fault.needs.option?;
+    let has_it = |system: &SystemDescriptor| system.options.iter().any(|it| it.name == needed.name);
+    if has_it(system) {
+        return None;
+    }
+    let others = systems::ALL.iter().filter(|other| has_it(other));
+    let others: Vec<&str> = others.map(|other| other.name).collect();
+    Some((
+        format!(
+            "it needs --{}, which {} does not have",
+            needed.name, system.name
+        ),
+        format!(
+            "leave the fault out, or use {} with --system {}",
+            needed.example,
+            others.join(" or --system ")
+        ),
+    ))
 }
 
 impl RequestedFaults {
@@ -94,6 +125,39 @@ impl RequestedFaults {
                     lane.kind
                 )));
             }
+        }
+        Ok(())
+    }
+
+    /// Refuses faults that need an option which the run lacks.
+    pub fn check_options(&self, config: &RunConfig) -> Result<(), Failure> {
+        let is_set = |name| !matches!(config.values.get(name), None | Some(Value::Bool(false)));
+        for kind in self.lanes.iter().map(|lane| lane.kind) {
+            let Some(needed) = kind.needs.option.filter(|needed| !is_set(needed.name)) else {
+                continue;
+            };
+            // All such options provide the data folder, so a run can have only one of them.
+            let mut options = faults::ALL.iter().filter_map(|other| other.needs.option);
+            let (reason, remedy) = match (
+                lacking_option(config.system, kind),
+                options.find(|other| is_set(other.name)),
+            ) {
+                (Some(lack), _) => lack,
+                (None, Some(other)) => (
+                    format!(
+                        "it needs --{}, which excludes --{}",
+                        needed.name, other.name
+                    ),
+                    format!("test it in a separate run, with only {}", needed.example),
+                ),
+                (None, None) => (
+                    format!("it needs --{}", needed.name),
+                    format!("give the run {}", needed.example),
+                ),
+            };
+            return Err(Failure::usage(format!(
+                "nemesis: {kind} is not supported here: {reason}; {remedy}"
+            )));
         }
         Ok(())
     }

@@ -10,7 +10,10 @@ use harness_core::{
 use harness_lab::{
     Node, lab::Lab, patience, provider::LabSpec, state::StateFolder, yaml::YamlError,
 };
-use harness_nemesis::plan::{FaultTiming, Lane, Schedule};
+use harness_nemesis::{
+    exec::check_capabilities,
+    plan::{FaultTiming, Lane, Schedule},
+};
 use harness_run::{
     cancel::{Cancel, CancelLevel},
     clock,
@@ -153,6 +156,7 @@ impl RunCommand {
         };
         faults.check_workload(&*config.workload)?;
         let spec = spec(&config, &faults.lanes)?;
+        faults.check_options(&config)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let mut session = Self {
             scenario,
@@ -167,6 +171,12 @@ impl RunCommand {
         session.config.check_nodes(&names, session.spec.as_ref())?;
         session.script = session.compile_steps()?;
         let plan = session.plan(seed, &names)?;
+        let can = session.config.configured.on(&[]).handles();
+        let of_steps = session.script.example_faults(seed, names.len());
+        for planned in plan.faults.iter().chain(&of_steps) {
+            check_capabilities(&can, planned)
+                .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
+        }
         Ok((session, seed, plan))
     }
 

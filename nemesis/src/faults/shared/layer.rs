@@ -4,11 +4,15 @@
 //! its mount fails with ENOTCONN. A heal then mounts a new one: the folder beneath has all data, but
 //! a process that had files open must be restarted.
 
-use crate::fault::script::ScriptEnv;
+use crate::fault::{NeededOption, script::ScriptEnv};
 
 pub(crate) const LAYER: &str = "layer";
 pub(crate) const NODE_NEEDS: &str =
     "a layer over the data folder (--data-layer), a kernel with FUSE";
+pub(crate) const OPTION: NeededOption = NeededOption {
+    name: "data-layer",
+    example: "--data-layer",
+};
 /// How to get a layer.
 const REMEDY: &str = "give the run --data-layer";
 

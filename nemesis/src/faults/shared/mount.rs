@@ -1,6 +1,6 @@
 //! For faults on the file system of the data folder, which must be a small mount of its own.
 
-use crate::fault::script::ScriptEnv;
+use crate::fault::{NeededOption, script::ScriptEnv};
 
 pub(crate) const MOUNT: &str = "mount";
 /// The largest mount that is filled, in KiB: 4 GiB.
@@ -8,9 +8,12 @@ const MOUNT_MAX_KIB: u64 = 4 << 20;
 
 /// The file that tests whether writes work, and how long they take.
 pub(crate) const TRIAL: &str = ".harness-trial";
-/// How to get such a mount.
-pub(crate) const REMEDY: &str =
-    "give the run --data-size 64MiB, or mount a small file system on the data folder";
+pub(crate) const OPTION: NeededOption = NeededOption {
+    name: "data-size",
+    example: "--data-size 64MiB",
+};
+/// How to get such a mount. One of the user's own would not survive the wipe before a run.
+pub(crate) const REMEDY: &str = "give the run --data-size 64MiB";
 
 pub(crate) fn check_own(env: &ScriptEnv) -> String {
     format!(

@@ -64,7 +64,10 @@ impl RunCommand {
         };
         let workload = &*self.config.workload;
         let check_fault = |lane: &Lane| {
-            let checked = RequestedFaults::of_lanes(vec![lane.clone()]).check_workload(workload);
+            let fault = RequestedFaults::of_lanes(vec![lane.clone()]);
+            let checked = fault
+                .check_workload(workload)
+                .and_then(|()| fault.check_options(&self.config));
             checked.map_err(|failure| failure.message.trim_start_matches("nemesis: ").to_owned())
         };
         let recipe = self.spec.as_ref().and_then(LabSpec::recipe);
