@@ -4,6 +4,10 @@
 //! A debug build takes 20 ms a run, so it tries 300 consistent ones; `cargo test --release` tries all 10,000.
 //! `MEMBERSHIP_RUNS` sets the number.
 
+mod healthy;
+mod recorded;
+mod resting;
+
 use std::collections::BTreeSet;
 
 use harness_checkers::{

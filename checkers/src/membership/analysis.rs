@@ -5,7 +5,7 @@
 
 use std::{
     cell::OnceCell,
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -14,8 +14,9 @@ use harness_core::{
     history::Operation,
     membership::{
         observations::Observations,
+        roles::{self, RaftRoles},
         roster::{Id, Roster},
-        standing::{Change, Changes, StatusWithCause},
+        standing::{Change, Changes, MemberStatus, StatusWithCause},
         stripes::{Stripes, stripes},
     },
     verdict::CheckInput,
@@ -25,6 +26,7 @@ use harness_core::{
 use super::{
     disturbance::{self, Disturbance, QuietWindow},
     rules::MembershipRules,
+    shell::{self, ShellChange},
 };
 use crate::words::TimeFormatter;
 
@@ -108,6 +110,9 @@ pub(super) struct MembershipAnalysis<'a> {
     /// The same indices, grouped by sample.
     pub by_sample: Vec<Vec<usize>>,
     pub disturbances: Vec<Disturbance>,
+    /// Start and end of each `shell` step.
+    pub shell_steps: Vec<(u64, u64)>,
+    pub shell_changes: Vec<ShellChange>,
     pub windows: Vec<QuietWindow>,
     /// Quiet windows that could be judged, in order.
     pub settled: Vec<SettledState<'a>>,
@@ -119,7 +124,7 @@ pub(super) struct MembershipAnalysis<'a> {
 }
 
 impl<'a> MembershipAnalysis<'a> {
-    /// Indexes the views and finds the quiet windows; `settled` is left empty.
+    /// Indexes the views and finds the disturbances; `windows` and `settled` are left empty.
     pub fn new(input: &CheckInput<'a>) -> Self {
         let rules = MembershipRules::new(input.meta, input.views);
         let operations = &input.history.operations;
@@ -154,9 +159,9 @@ impl<'a> MembershipAnalysis<'a> {
             )
             .max()
             .unwrap_or(0);
-        let disturbances = disturbance::disturbances(&changes.all, input.faults);
-        let windows = disturbance::windows(&disturbances, rules.settle_ns, horizon_ns);
-        Self {
+        let shell_steps = harness_core::membership::shell::steps_ns(input.meta);
+        let disturbances = disturbance::disturbances(&changes.all, input.faults, &shell_steps);
+        let mut analysis = Self {
             input: *input,
             rules,
             roster,
@@ -166,12 +171,16 @@ impl<'a> MembershipAnalysis<'a> {
             by_copy: by_place,
             by_sample,
             disturbances,
-            windows,
+            shell_steps,
+            shell_changes: Vec::new(),
+            windows: Vec::new(),
             settled: Vec::new(),
             unsettled: None,
             horizon_ns,
             stripes: OnceCell::new(),
-        }
+        };
+        analysis.shell_changes = shell::changes(&analysis);
+        analysis
     }
 
     pub fn name(&self, id: Id) -> &str {
@@ -196,7 +205,53 @@ impl<'a> MembershipAnalysis<'a> {
     }
 
     pub fn status_at(&self, member: Id, at_ns: u64) -> StatusWithCause<'a> {
-        self.changes.status_at(member, at_ns)
+        let status = self.changes.status_at(member, at_ns);
+        if self
+            .changed_by_shell_ns(member)
+            .is_some_and(|since_ns| since_ns <= at_ns)
+        {
+            return StatusWithCause {
+                status: MemberStatus::Indeterminate,
+                cause: None,
+                ..status
+            };
+        }
+        status
+    }
+
+    /// Start of the `shell` step after which the member joined or left without an operation.
+    pub fn changed_by_shell_ns(&self, member: Id) -> Option<u64> {
+        let mut changes = self.shell_changes.iter();
+        let change = changes.find(|change| change.member == member && change.is_join_or_remove());
+        change.map(|change| change.since_ns)
+    }
+
+    /// Drops the readings of raft on spares, which are legitimately stale.
+    pub fn drop_raft_of_spares(&self, readings: &mut Vec<usize>) {
+        let of_raft = |number: &usize| {
+            let reading = &self.readings[*number];
+            let node = self.node_of(reading)?;
+            (reading.view.source == Source::Raft).then_some((node, reading))
+        };
+        let rafts: Vec<RaftRoles> = readings
+            .iter()
+            .filter_map(of_raft)
+            .map(|(node, reading)| {
+                let members = reading.members.iter().flatten().copied();
+                RaftRoles::new(node, members, reading.view.raft)
+            })
+            .collect();
+        let spares: BTreeSet<Id> = roles::spares(&rafts);
+        readings.retain(|number| of_raft(number).is_none_or(|(node, _)| !spares.contains(&node)));
+    }
+
+    /// The readings of a sample that lie in a window.
+    pub fn inside(&self, sample: &[usize], window: QuietWindow) -> Vec<usize> {
+        let inside = |number: &usize| {
+            let view = self.readings[*number].view;
+            window.start_ns <= view.start_ns && view.end_ns <= window.end_ns
+        };
+        sample.iter().copied().filter(inside).collect()
     }
 
     /// Whether a node was certainly a member throughout.

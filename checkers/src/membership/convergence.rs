@@ -30,10 +30,8 @@ enum ConvergenceOutcome {
 
 pub(super) fn convergence_time(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let disturbances = || {
-        analysis
-            .disturbances
-            .iter()
-            .filter(|disturbance| disturbance.cause != DisturbanceCause::Forming)
+        let all = analysis.disturbances.iter();
+        all.filter(|disturbance| disturbance.cause != DisturbanceCause::Forming)
     };
     if disturbances().next().is_none() {
         return Judgement::not_applicable("the run had no join, remove or fault");
@@ -125,10 +123,7 @@ fn complete_samples(analysis: &MembershipAnalysis<'_>) -> Vec<(u64, u64, bool)> 
                 .map(|one| one.end_ns)
                 .filter(|end| *end <= start_ns)
                 .max();
-            let window = QuietWindow {
-                start_ns: quiet_ns.unwrap_or(start_ns),
-                end_ns,
-            };
+            let window = QuietWindow::whole(quiet_ns.unwrap_or(start_ns), end_ns);
             let settled = quiet::complete(analysis, window, window.start_ns, numbers).ok()?;
             Some((start_ns, end_ns, agrees(analysis, &settled)))
         })
@@ -215,6 +210,7 @@ fn never_converged(
             (what, Some(index))
         }
         DisturbanceCause::Fault(id) => (format!("fault {id} was healed"), None),
+        DisturbanceCause::Shell => ("a shell step ended".to_owned(), None),
         DisturbanceCause::Forming => ("the cluster was formed".to_owned(), None),
     };
     let mut finding = InvariantFinding::new(

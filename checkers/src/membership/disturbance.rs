@@ -1,4 +1,4 @@
-//! When joins, removes and faults disturbed the cluster, and the quiet windows between them.
+//! When joins, removes, faults and `shell` steps disturbed the cluster, and the quiet windows between them.
 
 use harness_core::{
     fault::FaultRecord,
@@ -12,11 +12,13 @@ pub(super) enum DisturbanceCause {
     Change(u64),
     /// A fault: its number.
     Fault(u32),
+    /// A scenario's `shell` step.
+    Shell,
     /// Forming the cluster.
     Forming,
 }
 
-/// The interval of a join, a remove, a fault or the forming of the cluster.
+/// The interval of a join, a remove, a fault, a `shell` step or the forming of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Disturbance {
     pub cause: DisturbanceCause,
@@ -27,11 +29,24 @@ pub(super) struct Disturbance {
     pub probe: bool,
 }
 
-/// An interval without disturbances that starts after the settle time.
+/// An interval without disturbances, and the part of it in which the sources must agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QuietWindow {
+    /// End of the last disturbance before it.
+    pub calm_ns: u64,
     pub start_ns: u64,
     pub end_ns: u64,
+}
+
+impl QuietWindow {
+    /// A window that starts as soon as the last disturbance has ended.
+    pub fn whole(calm_ns: u64, end_ns: u64) -> Self {
+        Self {
+            calm_ns,
+            start_ns: calm_ns,
+            end_ns,
+        }
+    }
 }
 
 /// The interval in which a fault may have been active; `None` if it was never injected.
@@ -47,7 +62,11 @@ pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
 }
 
 /// All disturbances, sorted by start time.
-pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Vec<Disturbance> {
+pub(super) fn disturbances(
+    changes: &[Change<'_>],
+    faults: &[FaultRecord],
+    shell_steps: &[(u64, u64)],
+) -> Vec<Disturbance> {
     let mut all = vec![Disturbance {
         cause: DisturbanceCause::Forming,
         start_ns: 0,
@@ -69,31 +88,30 @@ pub(super) fn disturbances(changes: &[Change<'_>], faults: &[FaultRecord]) -> Ve
             probe: false,
         })
     }));
+    all.extend(shell_steps.iter().map(|(start_ns, end_ns)| Disturbance {
+        cause: DisturbanceCause::Shell,
+        start_ns: *start_ns,
+        end_ns: *end_ns,
+        probe: false,
+    }));
     all.sort_by_key(|disturbance| disturbance.start_ns);
     all
 }
 
-/// Quiet windows between disturbances, up to `horizon_ns`.
-pub(super) fn windows(
-    disturbances: &[Disturbance],
-    settle_ns: u64,
-    horizon_ns: u64,
-) -> Vec<QuietWindow> {
-    let mut windows = Vec::new();
-    let mut quiet_from_ns = 0_u64;
+/// The whole intervals between disturbances, up to `horizon_ns`.
+pub(super) fn gaps(disturbances: &[Disturbance], horizon_ns: u64) -> Vec<QuietWindow> {
+    let mut gaps = Vec::new();
+    let mut calm_ns = 0_u64;
     let ends = disturbances
         .iter()
         .map(|disturbance| (disturbance.start_ns, disturbance.end_ns));
     for (start_ns, end_ns) in ends.chain([(horizon_ns, u64::MAX)]) {
-        if quiet_from_ns < start_ns {
-            windows.push(QuietWindow {
-                start_ns: quiet_from_ns,
-                end_ns: start_ns,
-            });
+        if calm_ns < start_ns {
+            gaps.push(QuietWindow::whole(calm_ns, start_ns));
         }
-        quiet_from_ns = quiet_from_ns.max(end_ns.saturating_add(settle_ns));
+        calm_ns = calm_ns.max(end_ns);
     }
-    windows
+    gaps
 }
 
 #[cfg(test)]
@@ -110,12 +128,12 @@ mod tests {
     }
 
     #[test]
-    fn windows_begin_a_settle_time_after_the_last_end() {
-        let window = |start_ns, end_ns| QuietWindow { start_ns, end_ns };
+    fn gaps_begin_at_the_last_end() {
+        let gap = QuietWindow::whole;
         let all = [disturbance(0, 0), disturbance(50, 60), disturbance(55, 90)];
-        assert_eq!(windows(&all, 10, 200), [window(10, 50), window(100, 200)]);
-        assert_eq!(windows(&all, 10, 95), [window(10, 50)]);
+        assert_eq!(gaps(&all, 200), [gap(0, 50), gap(90, 200)]);
+        assert_eq!(gaps(&all, 90), [gap(0, 50)]);
         let endless = [disturbance(0, 0), disturbance(50, u64::MAX)];
-        assert_eq!(windows(&endless, 10, 200), [window(10, 50)]);
+        assert_eq!(gaps(&endless, 200), [gap(0, 50)]);
     }
 }

@@ -4,7 +4,7 @@
 //! repeat names and addresses, because they can hold an old certificate next to a new one.
 //!
 //! `identity-agreement`: across all sources of all live members, names, addresses, certificates and raft ids
-//! map one to one, and each name has the address that the lab assigned.
+//! map one to one, and each name has the address that the lab assigned, unless a [`shell`] step changed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +14,7 @@ use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
     judgement::{InvariantFinding, Judgement, join_names, nodes_of},
     roster::host,
+    shell,
 };
 use crate::words::{self, TimeFormatter, cut};
 
@@ -125,23 +126,29 @@ fn find_duplicate(
 }
 
 pub(super) fn identity_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    Judgement::at_quiescence(
+    let judgement = Judgement::at_quiescence(
         analysis,
         "names, addresses, certificates and raft ids match across sources",
         |settled| mismatches(analysis, settled),
-    )
+    );
+    shell::add_gaps(analysis, judgement, |change| !change.is_join_or_remove())
 }
 
-fn mismatches(
+pub(super) fn mismatches(
     analysis: &MembershipAnalysis<'_>,
     settled: &SettledState<'_>,
 ) -> Vec<InvariantFinding> {
+    let is_changed = |name: &str| {
+        analysis.shell_changes.iter().any(|change| {
+            analysis.name(change.member) == name && change.since_ns <= settled.until_ns
+        })
+    };
     let lab: Vec<Member> = analysis
         .input
         .meta
         .nodes
         .iter()
-        .filter(|node| !node.address.is_empty())
+        .filter(|node| !node.address.is_empty() && !is_changed(&node.name))
         .map(|node| Member {
             name: Some(node.name.clone()),
             address: Some(node.address.clone()),

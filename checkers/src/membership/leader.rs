@@ -61,6 +61,11 @@ fn leader(analysis: &MembershipAnalysis<'_>, reading: &MatchedView<'_>) -> Optio
     (own.role == Some(Role::Voter)).then_some(NamedLeader { raft_id, role })
 }
 
+/// Whether a voter names a leader that votes.
+pub(super) fn names_a_voter(analysis: &MembershipAnalysis<'_>, reading: &MatchedView<'_>) -> bool {
+    leader(analysis, reading).is_some_and(|leader| leader.role == Some(Role::Voter))
+}
+
 fn leader_report(
     analysis: &MembershipAnalysis<'_>,
     window: QuietWindow,
@@ -74,8 +79,9 @@ fn leader_report(
     let last = readings.next()?;
     let now = leader(analysis, last)?;
     let node = analysis.node_of(last)?;
-    let calm_ns = undisturbed_since_ns(analysis, window);
-    if last.view.start_ns < window.start_ns || !analysis.stayed(node, calm_ns, last.view.end_ns) {
+    if last.view.start_ns < window.start_ns
+        || !analysis.stayed(node, window.calm_ns, last.view.end_ns)
+    {
         return None;
     }
     let first = readings
@@ -94,16 +100,9 @@ fn leader_report(
     })
 }
 
-/// End of the last disturbance before the window.
-fn undisturbed_since_ns(analysis: &MembershipAnalysis<'_>, window: QuietWindow) -> u64 {
-    window.start_ns.saturating_sub(analysis.rules.settle_ns)
-}
-
 /// Whether the state lasted for half of the settle time without a disturbance.
 fn lasted(analysis: &MembershipAnalysis<'_>, window: QuietWindow, reported: &LeaderReport) -> bool {
-    let from_ns = reported
-        .since_ns
-        .max(undisturbed_since_ns(analysis, window));
+    let from_ns = reported.since_ns.max(window.calm_ns);
     reported.until_ns.saturating_sub(from_ns) >= analysis.rules.settle_ns / 2
 }
 

@@ -12,11 +12,16 @@
 //! The state of the sources comes from the last complete sample between the member's last operation that may
 //! have taken effect and the refused one. Without such a sample the verdict is unknown. Refusals during a
 //! fault are ignored.
+//!
+//! A repair of unknown outcome may have worked, with some sources still to follow. A refusal after it is judged
+//! only once the settle time has passed, unless the repair was a join that changed no source.
 
 use harness_core::{
-    event::ANSWERED_ERROR,
     history::Outcome,
-    membership::{ChangeKind, Purpose, RETRY_UNWIPED},
+    membership::{
+        ChangeKind, Purpose, RETRY_UNWIPED,
+        refusal::{Refusal, is_refused},
+    },
     view::{MemberState, Source},
 };
 
@@ -31,37 +36,35 @@ use super::{
 };
 use crate::words::TimeFormatter;
 
-/// Error kind for removing a member that the system does not know.
-const NOT_FOUND: &str = "not-found";
-/// Kinds of `fail` that are not refusals by the system: no request was sent, or no usable answer came.
-const NOT_A_REFUSAL: [&str; 9] = [
-    "killed",
-    "no-member",
-    "nonsense",
-    "not-allowed",
-    "not-begun",
-    "not-ready",
-    "not-sent",
-    "not-wiped",
-    "timeout",
-];
-
 /// Whether this is a retried join of a node that was not wiped.
 pub(super) fn unwiped(change: &Change<'_>) -> bool {
     &*change.operation.f == RETRY_UNWIPED
 }
 
-fn kind<'a>(change: &Change<'a>) -> &'a str {
-    let error = change.operation.error.as_ref();
-    error.map_or("", |error| &error.kind)
+/// The member's last operation before `change` that may have taken effect.
+fn previous<'b, 'a>(
+    analysis: &'b MembershipAnalysis<'a>,
+    change: &Change<'a>,
+) -> Option<&'b Change<'a>> {
+    let done = analysis.changes.of(change.member).filter(|other| {
+        other.operation.outcome != Outcome::Fail
+            && other.operation.invoked_ns < change.operation.invoked_ns
+    });
+    done.max_by_key(|other| other.end_ns())
 }
 
-fn refused(change: &Change<'_>) -> bool {
-    match change.operation.outcome {
-        Outcome::Ok => false,
-        Outcome::Fail => !NOT_A_REFUSAL.contains(&kind(change)),
-        Outcome::Info => kind(change) == ANSWERED_ERROR,
-    }
+/// The last complete sample in an interval.
+fn last_state<'a>(
+    analysis: &MembershipAnalysis<'a>,
+    start_ns: u64,
+    end_ns: u64,
+) -> Option<SettledState<'a>> {
+    let window = QuietWindow::whole(start_ns, end_ns);
+    analysis.by_sample.iter().rev().find_map(|sample| {
+        let inside = analysis.inside(sample, window);
+        let at_ns = analysis.readings[*inside.first()?].view.start_ns;
+        complete(analysis, window, at_ns, &inside).ok()
+    })
 }
 
 /// The last complete sample before `change` and after the member's previous operation that did not fail.
@@ -69,25 +72,75 @@ fn state_before<'a>(
     analysis: &MembershipAnalysis<'a>,
     change: &Change<'a>,
 ) -> Option<SettledState<'a>> {
-    let end_ns = change.operation.invoked_ns;
-    let done = analysis.changes.of(change.member).filter(|other| {
-        other.operation.outcome != Outcome::Fail && other.operation.invoked_ns < end_ns
+    let start_ns = previous(analysis, change).map_or(0, Change::end_ns);
+    last_state(analysis, start_ns, change.operation.invoked_ns)
+}
+
+fn has_settled(
+    analysis: &MembershipAnalysis<'_>,
+    repair: &Change<'_>,
+    state: &SettledState<'_>,
+) -> bool {
+    repair.end_ns().saturating_add(analysis.rules.settle_ns) <= state.until_ns
+}
+
+/// Whether the member was in no source after this removal and before it joined again. `None` if it was still
+/// listed before the settle time had passed, or the sources were not read.
+pub(super) fn is_gone_after<'a>(
+    analysis: &MembershipAnalysis<'a>,
+    removal: &Change<'a>,
+) -> Option<bool> {
+    let mut joins = analysis.changes.of(removal.member).filter(|join| {
+        join.kind == ChangeKind::Join
+            && join.operation.outcome != Outcome::Fail
+            && join.operation.index > removal.operation.index
     });
-    let start_ns = done.map(Change::end_ns).max().unwrap_or(0);
-    let window = QuietWindow { start_ns, end_ns };
-    analysis.by_sample.iter().rev().find_map(|sample| {
-        let inside: Vec<usize> = sample
-            .iter()
-            .copied()
-            .filter(|number| {
-                let view = analysis.readings[*number].view;
-                start_ns <= view.start_ns && view.end_ns <= end_ns
-            })
-            .collect();
-        let first = inside.first()?;
-        let at_ns = analysis.readings[*first].view.start_ns;
-        complete(analysis, window, at_ns, &inside).ok()
+    let end_ns = joins
+        .next()
+        .map_or(u64::MAX, |join| join.operation.invoked_ns);
+    let state = last_state(analysis, removal.end_ns(), end_ns)?;
+    let is_gone = holding(analysis, &state, removal.member).is_empty();
+    (is_gone || has_settled(analysis, removal, &state)).then_some(is_gone)
+}
+
+/// The gap for a repair whose effect the sources had no time to show.
+pub(super) fn too_soon(
+    analysis: &MembershipAnalysis<'_>,
+    repair: &Change<'_>,
+) -> (&'static str, String) {
+    let why = format!(
+        "a repair of {} may have worked, but the sources had not settled when the next one was tried. {}",
+        analysis.name(repair.member),
+        analysis.describe_change(repair)
+    );
+    ("repair-not-settled", why)
+}
+
+/// The repair of unknown outcome that directly precedes `change`.
+fn unknown_repair<'b, 'a>(
+    analysis: &'b MembershipAnalysis<'a>,
+    change: &Change<'a>,
+) -> Option<&'b Change<'a>> {
+    previous(analysis, change).filter(|repair| {
+        repair.purpose != Purpose::Load && repair.operation.outcome == Outcome::Info
     })
+}
+
+/// Whether `state`, which follows the repair, may still change because of it.
+fn may_still_act<'a>(
+    analysis: &MembershipAnalysis<'a>,
+    repair: &Change<'a>,
+    state: &SettledState<'a>,
+) -> bool {
+    let listed_in = |state: &SettledState<'_>| {
+        let mut held = holding(analysis, state, repair.member);
+        held.retain(|number| analysis.readings[*number].view.source != Source::Cache);
+        sources_of(analysis, &held)
+    };
+    let changed_nothing = repair.kind == ChangeKind::Join
+        && state_before(analysis, repair)
+            .is_some_and(|before| listed_in(&before) == listed_in(state));
+    !(changed_nothing || has_settled(analysis, repair, state))
 }
 
 /// Readings that list a member.
@@ -142,14 +195,23 @@ fn contradicted<'b, 'a>(
         judgement.gaps.push(("not-seen", why));
         return None;
     };
-    contradicts(last, &state).then_some((last, state))
+    if !contradicts(last, &state) {
+        return None;
+    }
+    if let Some(repair) = unknown_repair(analysis, last)
+        && may_still_act(analysis, repair, &state)
+    {
+        judgement.gaps.push(too_soon(analysis, repair));
+        return None;
+    }
+    Some((last, state))
 }
 
 /// Judges the repair attempts on one member.
-pub(super) fn judge(
-    analysis: &MembershipAnalysis<'_>,
+pub(super) fn judge<'a>(
+    analysis: &MembershipAnalysis<'a>,
     member: Id,
-    probes: &[&Change<'_>],
+    probes: &[&Change<'a>],
     judgement: &mut Judgement,
 ) {
     let in_store = |change: &Change<'_>, state: &SettledState<'_>| {
@@ -165,12 +227,13 @@ pub(super) fn judge(
         .any(|source| analysis.rules.has(*source))
         .then(|| {
             let which = |change: &Change<'_>| {
-                change.is(ChangeKind::Remove, Outcome::Fail) && kind(change) == NOT_FOUND
+                change.is(ChangeKind::Remove, Outcome::Fail)
+                    && Refusal::of(change.operation.error.as_deref()) == Some(Refusal::NotFound)
             };
             contradicted(analysis, probes, which, in_store, judgement)
         })
         .flatten();
-    let which = |change: &Change<'_>| unwiped(change) && refused(change);
+    let which = |change: &Change<'_>| unwiped(change) && is_refused(change.operation);
     let half = |_: &Change<'_>, state: &SettledState<'_>| !is_full(analysis, state, member);
     let retry = contradicted(analysis, probes, which, half, judgement);
     let name = analysis.name(member);
@@ -210,6 +273,17 @@ pub(super) fn judge(
             && !unwiped(change)
             && Some(change.operation.index) > first
     });
+    // A removal of unknown outcome may be what let a later join work, or what left the state above.
+    for removal in probes
+        .iter()
+        .filter(|change| change.is(ChangeKind::Remove, Outcome::Info))
+    {
+        story.push_str(&format!(
+            "A removal may have taken effect. {} ",
+            analysis.describe_change(removal)
+        ));
+        operations.push(removal.operation);
+    }
     story.push_str(&match worked {
         Some(change) => format!(
             "Wiping the node and joining it worked. {}",

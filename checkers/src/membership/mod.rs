@@ -15,7 +15,7 @@
 //!
 //! [`harness_core::membership`] defines the operations and derives each member's status from them. Shared
 //! code is in `analysis` (indexed input), `rules` (options), `disturbance` (quiet windows), `quiet` (the
-//! state in them), `since` (start times) and `judgement` (verdicts). Each other file judges a group of
+//! state in them), `rest` (when they start early), `shell` (changes outside the history), `since` (start times) and `judgement` (verdicts). Each other file judges a group of
 //! [`INVARIANTS`].
 //!
 //! The model is microcluster's `CheckMembershipConsistency` (its issue 515), which compares the addresses in
@@ -30,17 +30,22 @@ mod identity;
 mod judgement;
 mod leader;
 mod leftovers;
+mod lists;
+mod online;
 mod order;
 mod outcomes;
 mod presence;
 mod probes;
 mod quiet;
 mod raft;
+mod rest;
 mod restart;
 mod roles;
 mod rules;
 mod safety;
+mod shell;
 mod since;
+mod writes;
 
 use harness_core::{
     membership::{invariants::InvariantId, roster, standing},
@@ -53,6 +58,7 @@ use analysis::MembershipAnalysis;
 use judgement::Judgement;
 
 pub use harness_core::membership::invariants::{INVARIANTS, Invariant};
+pub use rest::{Rest, RestRule, rest};
 pub use rules::SETTLE_MS;
 
 /// The name of the checker that judges them all in one result.
@@ -71,7 +77,7 @@ fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget
         InvariantId::FailRemoveIntact => outcomes::fail_remove_intact(analysis),
         InvariantId::InfoRemoveAtomic => outcomes::info_remove_atomic(analysis),
         InvariantId::TokenSingleUse => order::token_single_use(analysis),
-        InvariantId::LinearizableMembership => order::linearizable_membership(analysis, budget),
+        InvariantId::LinearizableMembership => lists::linearizable_membership(analysis, budget),
         InvariantId::NoResurrection => safety::no_resurrection(analysis),
         InvariantId::QuorumSafety => safety::quorum_safety(analysis),
         InvariantId::OneLeaderPerTerm => raft::one_leader_per_term(analysis),
@@ -83,11 +89,12 @@ fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget
         InvariantId::VoterTarget => roles::voter_target(analysis),
         InvariantId::IdentityAgreement => identity::identity_agreement(analysis),
         InvariantId::RemovedIsOut => probes::removed_is_out(analysis),
-        InvariantId::ProgressAfterHeal => probes::progress_after_heal(analysis),
+        InvariantId::ProgressAfterHeal => writes::progress_after_heal(analysis),
         InvariantId::RestartOneRestores => restart::restart_one_restores(analysis),
         InvariantId::MembershipProgress => probes::membership_progress(analysis),
         InvariantId::ConvergenceTime => convergence::convergence_time(analysis),
         InvariantId::NoHang => order::no_hang(analysis),
+        InvariantId::MembersOnline => online::members_online(analysis),
     }
 }
 

@@ -1,124 +1,21 @@
-//! Invariants that need only the history: `linearizable-membership`, `token-single-use`, `no-hang`.
-//!
-//! `linearizable-membership` passes joins, removes and lists to [`linear`](crate::linear) as operations on a
-//! set. An indeterminate operation may take effect at any later time or never. Only lists can show a
-//! violation.
+//! Invariants that need only the history: `token-single-use`, `no-hang`.
 //!
 //! `no-hang`: no operation times out unless a fault was active during it or in the settle time before it.
 
 use harness_core::{
-    history::{History, Operation, Outcome},
-    membership::{ChangeKind, JoinValue, LIST, REMOVED_PROBE, change, member_of},
-    verdict::{Budget, CheckInput, Checker, Verdict},
+    history::{Operation, Outcome},
+    membership::{
+        ChangeKind, JoinValue, LIST, REMOVED_PROBE, change, member_of, refusal::NoAnswer,
+    },
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 use super::{
     analysis::{MembershipAnalysis, error_suffix},
     judgement::{InvariantFinding, Judgement},
 };
-use crate::{
-    linear::{Keyed, Linearizable, Options},
-    words::{self, TimeFormatter, cut},
-};
-
-/// Error kind of an operation that reached its deadline.
-const TIMEOUT: &str = "timeout";
-
-pub(super) fn linearizable_membership(
-    analysis: &MembershipAnalysis<'_>,
-    budget: &dyn Budget,
-) -> Judgement {
-    let operations = &analysis.input.history.operations;
-    let listed = |operation: &&Operation| &*operation.f == LIST && operation.outcome == Outcome::Ok;
-    if !operations.iter().any(|operation| listed(&operation)) {
-        return Judgement::not_applicable(
-            "no list operation succeeded, so there is nothing to check joins and removes against",
-        );
-    }
-    let Some(initial) = &analysis.changes.initial else {
-        return gap("no-initial-members", "the initial members are unknown");
-    };
-    let history = History {
-        operations: operations.iter().filter_map(as_set_operation).collect(),
-        ..History::default()
-    };
-    let members: Vec<&str> = analysis
-        .roster
-        .ids()
-        .filter(|id| initial[*id])
-        .map(|id| analysis.name(id))
-        .collect();
-    let checker = Linearizable::new(Options {
-        model: "membership".to_owned(),
-        initial: json!(members),
-        keyed: Keyed::No,
-        ..Options::default()
-    });
-    let input = CheckInput {
-        history: &history,
-        ..analysis.input
-    };
-    let result = checker.check(&input, budget);
-    let mut judgement = Judgement {
-        looked_at: history.operations.len(),
-        valid: format!(
-            "{} on the member set can be linearized",
-            words::plural(history.operations.len(), "operation", "operations")
-        ),
-        figures: result.figures,
-        ..Judgement::default()
-    };
-    match result.verdict {
-        Verdict::Valid | Verdict::NotApplicable => {}
-        Verdict::Unknown => judgement.gaps.push(("not-decided", result.summary)),
-        Verdict::Invalid => {
-            for witness in result.witnesses {
-                let mut finding = InvariantFinding::new(
-                    "no-legal-order",
-                    "joins, removes and lists are not linearizable".to_owned(),
-                    witness.title,
-                    witness.story,
-                )
-                .between(witness.start_ns, witness.end_ns)
-                .on(witness.nodes);
-                finding.operations = witness.operations;
-                let known = analysis.input.meta.known_behaviour.as_ref();
-                let known = known.and_then(|known| known.list_anomaly.clone());
-                finding.explanation = witness.explanation.or(known);
-                judgement.add(finding);
-            }
-        }
-    }
-    judgement
-}
-
-fn gap(kind: &'static str, why: &str) -> Judgement {
-    Judgement {
-        gaps: vec![(kind, why.to_owned())],
-        ..Judgement::default()
-    }
-}
-
-/// Translates an operation for the `membership` model; `None` if it is not a join, remove or list.
-fn as_set_operation(operation: &Operation) -> Option<Operation> {
-    if &*operation.f == LIST {
-        return Some(operation.clone());
-    }
-    let (kind, _) = change(&operation.f)?;
-    let member = json!(member_of(operation)?);
-    let f = match kind {
-        ChangeKind::Join => "join",
-        ChangeKind::Remove => "remove",
-    };
-    Some(Operation {
-        f: f.into(),
-        input: member.clone().into(),
-        output: member.into(),
-        ..operation.clone()
-    })
-}
+use crate::words::{self, TimeFormatter, cut};
 
 pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let mut by_token: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
@@ -218,7 +115,7 @@ pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
         let timed_out = operation
             .error
             .as_ref()
-            .is_some_and(|error| error.kind == TIMEOUT);
+            .is_some_and(|error| error.kind == NoAnswer::Timeout.as_str());
         let from_ns = operation
             .invoked_ns
             .saturating_sub(analysis.rules.settle_ns);

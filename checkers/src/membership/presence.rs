@@ -12,30 +12,38 @@ use super::{
     analysis::{MembershipAnalysis, SettledState},
     judgement::{InvariantFinding, Judgement, join_names, nodes_of},
     roster::Id,
+    shell::{self, ShellEffect},
     since::since,
     standing::MemberStatus,
 };
 use crate::words::TimeFormatter;
 
 pub(super) fn no_ghost(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    Judgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
+    let judgement = Judgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
         let ghosts = analysis.roster.ids().filter(|id| {
             settled.statuses[*id].status == MemberStatus::Out || analysis.roster.is_foreign(*id)
         });
         ghosts
             .filter_map(|id| ghost_or_lost(analysis, settled, id, true))
             .collect()
+    });
+    shell::add_gaps(analysis, judgement, |change| {
+        change.effect == ShellEffect::Joined
     })
 }
 
 pub(super) fn no_lost(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    Judgement::at_quiescence(analysis, "every member is listed everywhere", |settled| {
-        analysis
-            .roster
-            .ids()
-            .filter(|id| settled.statuses[*id].status == MemberStatus::In)
-            .filter_map(|id| ghost_or_lost(analysis, settled, id, false))
-            .collect()
+    let judgement =
+        Judgement::at_quiescence(analysis, "every member is listed everywhere", |settled| {
+            analysis
+                .roster
+                .ids()
+                .filter(|id| settled.statuses[*id].status == MemberStatus::In)
+                .filter_map(|id| ghost_or_lost(analysis, settled, id, false))
+                .collect()
+        });
+    shell::add_gaps(analysis, judgement, |change| {
+        change.effect == ShellEffect::Removed
     })
 }
 

@@ -1,4 +1,4 @@
-//! Invariants on the final phase's probes: `removed-is-out`, `progress-after-heal`, `membership-progress`.
+//! Invariants on the final phase's probes: `removed-is-out`, `membership-progress`.
 //!
 //! A cluster can look healthy and still refuse every change: its sources agree and it accepts writes, but a
 //! leftover of an old join fails its own consistency check. Only an attempted change reveals that.
@@ -6,6 +6,7 @@
 //! `membership-progress`: an unused node (the canary), and every member in doubt (its last join or remove
 //! ended `info`), can be joined and removed. The valid order depends on the member's state, so one refusal
 //! proves nothing: a refused change that was not retried after the opposite one succeeded gives unknown.
+//! A removal of unknown outcome counts as successful if the member is in no source afterwards.
 //! [`leftovers`] judges the refusals that precede a successful join.
 
 use std::collections::BTreeMap;
@@ -13,11 +14,12 @@ use std::collections::BTreeMap;
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{ChangeKind, Purpose, REMOVED_PROBE, WRITE_PROBE, member_of},
+    membership::{ChangeKind, Purpose, REMOVED_PROBE, member_of},
+    verdict::Severity,
 };
 
 use super::{
-    analysis::{MembershipAnalysis, error_suffix},
+    analysis::MembershipAnalysis,
     judgement::{InvariantFinding, Judgement, join_names},
     leftovers,
     order::still_inside,
@@ -26,7 +28,7 @@ use super::{
 };
 use crate::{
     reach,
-    words::{self, TimeFormatter, end_ns},
+    words::{self, TimeFormatter},
 };
 
 pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
@@ -100,121 +102,13 @@ pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judgement
 }
 
-pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let healed = analysis
-        .input
-        .faults
-        .iter()
-        .filter_map(|fault| fault.healed_ns)
-        .max();
-    let recover = analysis.input.meta.phase("recover");
-    let start = recover
-        .map(|phase| u64::try_from(phase.start_ns).unwrap_or(0))
-        .or(healed);
-    let Some(start_ns) = start else {
-        return Judgement::not_applicable("the run never reached the recover phase");
-    };
-    let last_sample = analysis.by_sample.last();
-    let stopped = |id: Id| {
-        last_sample.into_iter().flatten().any(|number| {
-            let reading = &analysis.readings[*number];
-            reading.stopped() && analysis.node_of(reading) == Some(id)
-        })
-    };
-    let meant = |id: &Id| {
-        let live = analysis.rules.live_nodes.as_ref();
-        live.is_none_or(|live| live.iter().any(|name| name == analysis.name(*id)))
-    };
-    let live: Vec<Id> = analysis
-        .roster
-        .ids()
-        .filter(|id| analysis.status_at(*id, start_ns).status == MemberStatus::In)
-        .filter(|id| analysis.status_at(*id, analysis.horizon_ns).status == MemberStatus::In)
-        .filter(|id| meant(id) && !stopped(*id))
-        .collect();
-    let mut judgement = Judgement {
-        looked_at: live.len(),
-        valid: format!(
-            "{} accepted a write",
-            words::plural(live.len(), "live member", "live members")
-        ),
-        ..Judgement::default()
-    };
-    if live.is_empty() {
-        judgement
-            .gaps
-            .push(("no-live-member", "no member was live at the end".to_owned()));
-    }
-    for id in live {
-        judge_writes(analysis, id, start_ns, &mut judgement);
-    }
-    judgement
-}
-
-fn judge_writes(
-    analysis: &MembershipAnalysis<'_>,
-    id: Id,
-    start_ns: u64,
-    judgement: &mut Judgement,
-) {
-    let name = analysis.name(id);
-    let attempts: Vec<&Operation> = analysis
-        .input
-        .history
-        .operations
-        .iter()
-        .filter(|operation| &*operation.f == WRITE_PROBE && operation.invoked_ns >= start_ns)
-        .filter(|operation| operation.node.as_deref() == Some(name))
-        .collect();
-    if attempts
-        .iter()
-        .any(|attempt| attempt.outcome == Outcome::Ok)
-    {
-        return;
-    }
-    let Some(last) = attempts.last() else {
-        judgement
-            .gaps
-            .push(("not-tried", format!("no write was tried on {name}")));
-        return;
-    };
-    let tried_ns = attempts
-        .iter()
-        .filter_map(|attempt| attempt.completed_ns)
-        .max();
-    if let Some(why) = reach::out_of_reach(&analysis.input, name, start_ns) {
-        let text = format!("{why}, so it is unknown whether it accepts writes");
-        judgement.gaps.push(("no-answer", text));
-        return;
-    }
-    let limit_ns = start_ns.saturating_add(analysis.rules.recovery_timeout_ns);
-    if tried_ns.is_none_or(|tried| tried < limit_ns) {
-        let why = format!(
-            "writes on {name} failed, but the attempts stopped before the recovery timeout"
-        );
-        judgement.gaps.push(("cut-off", why));
-        return;
-    }
-    let clock = TimeFormatter::spanning([start_ns, limit_ns]);
-    let story = format!(
-        "{} on {name} from {} to {}, and none succeeded{}.",
-        words::plural(attempts.len(), "write was tried", "writes were tried"),
-        clock.at(start_ns),
-        clock.at(end_ns(last)),
-        error_suffix(last)
-    );
-    let finding = InvariantFinding::new(
-        "no-progress",
-        format!("{name} accepts no write"),
-        format!("{name} accepts no write after healing."),
-        story,
-    );
-    judgement.add(finding.about(&[*last]).on([name.to_owned()]));
-}
-
 /// The result of all attempts at one kind of change on one member.
 enum ChangeAttempts<'b, 'a> {
     Succeeded,
+    /// This removal has an unknown outcome, but the member was in no source after it.
+    TookEffect(&'b Change<'a>),
+    /// This removal has an unknown outcome, and the sources had no time to show its effect.
+    Undecided(&'b Change<'a>),
     Never,
     /// Not retried after the opposite change succeeded.
     Superseded,
@@ -239,6 +133,14 @@ fn attempts_of<'b, 'a>(
     };
     if attempts().any(|change| change.operation.outcome == Outcome::Ok) {
         return ChangeAttempts::Succeeded;
+    }
+    let unknown = |change: &&&Change<'_>| change.is(ChangeKind::Remove, Outcome::Info);
+    if let Some(removal) = attempts().rfind(unknown) {
+        match leftovers::is_gone_after(analysis, removal) {
+            Some(true) => return ChangeAttempts::TookEffect(removal),
+            None => return ChangeAttempts::Undecided(removal),
+            Some(false) => {}
+        }
     }
     let Some(last) = attempts().next_back() else {
         return ChangeAttempts::Never;
@@ -342,6 +244,17 @@ fn judge_probe(
     let what = format!("{verb} {name}{again}");
     match attempts_of(analysis, probes, kind) {
         ChangeAttempts::Succeeded => {}
+        ChangeAttempts::TookEffect(removal) => {
+            let text = format!(
+                "{} Afterwards {name} was in no source.",
+                analysis.describe_change(removal)
+            );
+            let note = words::note("removed-with-error", Severity::Warning, text);
+            judgement.notes.push(note);
+        }
+        ChangeAttempts::Undecided(removal) => {
+            judgement.gaps.push(leftovers::too_soon(analysis, removal))
+        }
         ChangeAttempts::Never => judgement
             .gaps
             .push(("not-tried", format!("{what} was not tried"))),

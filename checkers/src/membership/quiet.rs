@@ -8,29 +8,28 @@
 //! sample 7                           ▪▪ ▪          one reading of each copy
 //! ```
 //!
-//! A **disturbance** is a join, a remove, a fault, or the forming of the cluster (which ends at time 0). A
-//! **quiet window** starts one settle time after the last disturbance ended and lasts until the next. A
-//! sample in it is **complete** if every source of every live member was read.
+//! A **disturbance** is a join, a remove, a fault, a `shell` step, or the forming of the cluster (which ends at
+//! time 0). A **quiet window** starts one settle time after the last disturbance ended, or earlier if the
+//! cluster came to [`rest`], and lasts until the next. A sample in it is **complete** if every source of every
+//! live member was read.
 //!
 //! The readings of a sample are not simultaneous. Each is therefore extended back over equal earlier readings
 //! of the same copy, assuming no change in between. A complete sample is judged if all extended readings
 //! overlap. Otherwise the sources are still changing, and an earlier sample of the window is tried.
 //!
 //! A **spare** receives no raft log, so its view of raft is legitimately stale (LXD and go-dqlite have spares
-//! from the sixth member on). That view is read but not compared. The voters' views decide which nodes are
-//! spares.
+//! from the sixth member on). That view is read but not compared. [`harness_core::membership::roles`] decides
+//! which nodes are spares.
 //!
 //! **Live** nodes are certain members, plus nodes with an indeterminate operation that every source of the
 //! certain members lists. Nodes found stopped, and nodes missing from `live_nodes`, are not live.
 
-use harness_core::{
-    verdict::CheckInput,
-    view::{Role, Source},
-};
+use harness_core::verdict::CheckInput;
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
-    disturbance::{DisturbanceCause, QuietWindow},
+    disturbance::{self, Disturbance, DisturbanceCause, QuietWindow},
+    rest,
     roster::Id,
     standing::{MemberStatus, StatusWithCause},
 };
@@ -39,17 +38,35 @@ use crate::words::TimeFormatter;
 /// Analyses a run, with what the sources held in each quiet window.
 pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> MembershipAnalysis<'a> {
     let mut analysis = MembershipAnalysis::new(input);
+    analysis.windows = windows(&analysis);
     (analysis.settled, analysis.unsettled) = settle(&analysis);
     analysis
 }
 
+/// The disturbance that ended last before the final probes.
+fn last_disturbance<'b>(analysis: &'b MembershipAnalysis<'_>) -> Option<&'b Disturbance> {
+    let disturbances = analysis.disturbances.iter();
+    disturbances
+        .filter(|disturbance| !disturbance.probe)
+        .max_by_key(|disturbance| disturbance.end_ns)
+}
+
+/// Rest is looked for only after the load, where a run waits for it.
+fn windows(analysis: &MembershipAnalysis<'_>) -> Vec<QuietWindow> {
+    let last_end_ns = last_disturbance(analysis).map_or(0, |last| last.end_ns);
+    let window = |gap: QuietWindow| {
+        let settled_ns = gap.calm_ns.saturating_add(analysis.rules.settle_ns);
+        let rest_ns = (gap.calm_ns >= last_end_ns).then(|| rest::since_ns(analysis, gap));
+        let start_ns = settled_ns.min(rest_ns.flatten().unwrap_or(u64::MAX));
+        (start_ns < gap.end_ns).then_some(QuietWindow { start_ns, ..gap })
+    };
+    let gaps = disturbance::gaps(&analysis.disturbances, analysis.horizon_ns);
+    gaps.into_iter().filter_map(window).collect()
+}
+
 /// Returns the state in each window that can be judged, and the reason if the end of the run cannot be.
 fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Option<String>) {
-    let last = analysis
-        .disturbances
-        .iter()
-        .filter(|disturbance| !disturbance.probe)
-        .max_by_key(|disturbance| disturbance.end_ns);
+    let last = last_disturbance(analysis);
     let last_end_ns = last.map_or(0, |last| last.end_ns);
     let mut settled: Vec<SettledState<'a>> = Vec::new();
     // Report the latest reason. "No sample" is the fallback.
@@ -82,6 +99,7 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
         Some(last) if last.end_ns == u64::MAX => match last.cause {
             DisturbanceCause::Fault(id) => format!("the heal of fault {id} was never observed"),
             DisturbanceCause::Change(index) => format!("operation {index} was still under way at the end"),
+            DisturbanceCause::Shell => "a shell step never ended".to_owned(),
             DisturbanceCause::Forming => "the cluster was never formed".to_owned(),
         },
         _ => format!(
@@ -97,13 +115,9 @@ fn settle_window<'a>(
     analysis: &MembershipAnalysis<'a>,
     window: QuietWindow,
 ) -> Result<SettledState<'a>, Option<String>> {
-    let inside = |number: &&usize| {
-        let view = analysis.readings[**number].view;
-        window.start_ns <= view.start_ns && view.end_ns <= window.end_ns
-    };
     let mut reason = None;
     for sample in analysis.by_sample.iter().rev() {
-        let numbers: Vec<usize> = sample.iter().filter(inside).copied().collect();
+        let numbers = analysis.inside(sample, window);
         if numbers.is_empty() {
             continue;
         }
@@ -175,14 +189,7 @@ pub(super) fn complete<'a>(
     for node in &live {
         needed.extend(all_read(analysis, &readings, *node)?);
     }
-    let spares = spares(analysis, &needed);
-    needed.retain(|number| {
-        let reading = &analysis.readings[*number];
-        let of_spare = analysis
-            .node_of(reading)
-            .is_some_and(|node| spares.contains(&node));
-        reading.view.source != Source::Raft || !of_spare
-    });
+    analysis.drop_raft_of_spares(&mut needed);
     let spans: Vec<(u64, u64)> = needed
         .iter()
         .map(|number| span(analysis, window, *number))
@@ -203,29 +210,6 @@ pub(super) fn complete<'a>(
         live,
         statuses: standings,
     })
-}
-
-/// Members that every voter's raft lists as spares. A node counts as a voter if its own view says so.
-fn spares(analysis: &MembershipAnalysis<'_>, readings: &[usize]) -> Vec<Id> {
-    let role_in =
-        |reading: &MatchedView<'_>, id: Id| reading.entries(id).find_map(|member| member.role);
-    let voters: Vec<&MatchedView<'_>> = readings
-        .iter()
-        .map(|number| &analysis.readings[*number])
-        .filter(|reading| reading.view.source == Source::Raft)
-        .filter(|reading| {
-            analysis
-                .node_of(reading)
-                .is_some_and(|node| role_in(reading, node) == Some(Role::Voter))
-        })
-        .collect();
-    let is_spare = |id: &Id| {
-        !voters.is_empty()
-            && voters
-                .iter()
-                .all(|reading| role_in(reading, *id) == Some(Role::Spare))
-    };
-    analysis.roster.ids().filter(is_spare).collect()
 }
 
 /// The readings of each source on a node, or which one is missing.

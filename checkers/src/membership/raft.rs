@@ -4,6 +4,9 @@
 //! The CLUSTER request returns neither index nor term; the data folder has both. An uncommitted configuration
 //! may be overwritten by one from another term. Two configurations at one index therefore conflict only if
 //! both are known to be committed or their entries have the same term.
+//!
+//! The products' commands for recovery write a whole configuration into the log. An entry that changes several
+//! members is therefore unknown if it first appears after a `shell` step.
 
 use std::collections::BTreeMap;
 
@@ -185,7 +188,13 @@ pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
             .filter(|(key, role)| new.get(key) != Some(role))
             .count()
             + new.keys().filter(|key| !old.contains_key(key)).count();
-        if changed > 1 {
+        let mut steps = analysis.shell_steps.iter();
+        if changed > 1 && steps.any(|(start_ns, _)| *start_ns <= reading.view.end_ns) {
+            let why = format!(
+                "{changed} members changed at index {index} of {node} after a shell step, which may have written that configuration"
+            );
+            judgement.gaps.push(("changed-by-shell", why));
+        } else if changed > 1 {
             let previous = previous.unwrap_or_default();
             let story = format!(
                 "In the log of {}, {} at index {index} follows {} at index {previous}: {changed} members differ.",

@@ -10,6 +10,7 @@
 //! | `live_nodes` | members that are meant to run at the end | all |
 //! | `max_voters` | voters that the system keeps if it has that many members | not judged |
 //! | `recovery_timeout_ms` | how soon a member must take a write after healing | that of `availability` |
+//! | `rest` | the system's timers, as a [`RestRule`]; with it a quiet window can start before the settle time | none |
 
 use harness_core::{
     meta::Meta,
@@ -17,6 +18,7 @@ use harness_core::{
 };
 use serde::Deserialize;
 
+use super::rest::RestRule;
 use crate::availability::RECOVERY_TIMEOUT_MS;
 
 /// Default for how long sources may differ after a disturbance.
@@ -32,6 +34,7 @@ struct StoredMembershipOptions {
     live_nodes: Option<Vec<String>>,
     max_voters: Option<usize>,
     recovery_timeout_ms: Option<u64>,
+    rest: Option<RestRule>,
 }
 
 /// The options with their defaults.
@@ -44,6 +47,7 @@ pub(super) struct MembershipRules {
     pub live_nodes: Option<Vec<String>>,
     pub max_voters: Option<usize>,
     pub recovery_timeout_ns: u64,
+    pub rest: Option<RestRule>,
     /// The parse error, if the options were invalid.
     pub problem: Option<String>,
 }
@@ -68,6 +72,7 @@ impl MembershipRules {
                 .recovery_timeout_ms
                 .unwrap_or(RECOVERY_TIMEOUT_MS)
                 .saturating_mul(MS_NS),
+            rest: options.rest,
             problem,
         }
     }

@@ -79,6 +79,7 @@ fn resurrection(
             join.operation.outcome == Outcome::Info || join.end_ns() > remove.operation.invoked_ns
         })
         .map(|join| join.operation.invoked_ns)
+        .chain(analysis.changed_by_shell_ns(member))
         .min()
         .unwrap_or(u64::MAX);
     let mut gone: Option<&MatchedView<'_>> = None;

@@ -22,12 +22,16 @@
 //!
 //! The submodules derive what checkers, report and sweep share: identities ([`roster`]), each member's status
 //! over time ([`standing`]), the readings of each node's copy of a source ([`observations`]), and their combination
-//! across nodes ([`stripes`]).
+//! across nodes ([`stripes`]); what an error proves ([`refusal`]), which roles to expect ([`roles`]), and when a
+//! scenario ran commands of its own ([`shell`]).
 
 pub mod invariants;
 pub mod known;
 pub mod observations;
+pub mod refusal;
+pub mod roles;
 pub mod roster;
+pub mod shell;
 pub mod standing;
 pub mod stripes;
 

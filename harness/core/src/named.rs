@@ -13,7 +13,7 @@ macro_rules! words {
 
             /// As on the command line and in files.
             #[must_use]
-            pub fn as_str(self) -> &'static str {
+            pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word),+
                 }

@@ -126,6 +126,9 @@ pub struct Member {
     pub role: Option<Role>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<MemberState>,
+    /// Whether the product shows it as online. Only the product's own list has this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub online: Option<bool>,
 }
 
 /// Why a source could not be read.
@@ -340,15 +343,17 @@ mod tests {
             prop::option::of(any::<u64>()),
             prop::option::of(role),
             prop::option::of(state),
+            prop::option::of(any::<bool>()),
         )
             .prop_map(
-                |(name, address, fingerprint, raft_id, role, state)| Member {
+                |(name, address, fingerprint, raft_id, role, state, online)| Member {
                     name,
                     address,
                     fingerprint,
                     raft_id,
                     role,
                     state,
+                    online,
                 },
             );
         prop::collection::vec(member, 0..5)

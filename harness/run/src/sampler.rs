@@ -14,7 +14,7 @@ use std::{
     fs::{File, OpenOptions},
     io::Write,
     path::Path,
-    sync::{Arc, PoisonError},
+    sync::{Arc, PoisonError, Weak},
     thread::JoinHandle,
     time::{Duration, Instant},
 };
@@ -138,6 +138,13 @@ impl Sampler {
         Arc::clone(&self.changes)
     }
 
+    /// Collects a copy of every view from now on, until the returned value is dropped.
+    pub(crate) fn watch(&self) -> Arc<WatchedViews> {
+        let watched = Arc::default();
+        self.changes.lock().watched = Arc::downgrade(&watched);
+        watched
+    }
+
     /// Time since any source last changed. For a failed read, the error kind counts but the message does not.
     #[must_use]
     pub fn unchanged_for(&self) -> Duration {
@@ -179,6 +186,17 @@ type ViewKey = (Arc<str>, &'static str, Option<Arc<str>>);
 struct LatestContents {
     last: HashMap<ViewKey, ViewContent>,
     since: Instant,
+    watched: Weak<WatchedViews>,
+}
+
+/// The current views since [`Sampler::watch`], in the order in which their reads ended.
+#[derive(Default)]
+pub(crate) struct WatchedViews(std::sync::Mutex<Vec<View>>);
+
+impl WatchedViews {
+    pub(crate) fn lock(&self) -> std::sync::MutexGuard<'_, Vec<View>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Tracks the latest content of every source.
@@ -189,6 +207,7 @@ impl Default for ViewTracker {
         Self(std::sync::Mutex::new(LatestContents {
             last: HashMap::new(),
             since: Instant::now(),
+            watched: Weak::new(),
         }))
     }
 }
@@ -237,6 +256,9 @@ impl ViewTracker {
             view.label.clone(),
         );
         let mut latest = self.lock();
+        if let Some(watched) = latest.watched.upgrade() {
+            watched.lock().push(view.clone());
+        }
         if latest.last.get(&key) != Some(&content) {
             latest.last.insert(key, content);
             latest.since = Instant::now();

@@ -15,7 +15,7 @@ use harness_core::{
     event::OpError,
     membership::{
         ChangeKind, FailBy, JoinValue, LIST, Purpose, REMOVED_PROBE, RETRY_UNWIPED, RemoveValue,
-        RemovedProbeValue, change,
+        RemovedProbeValue, change, refusal::NoAnswer,
     },
 };
 use harness_lab::{
@@ -30,7 +30,6 @@ use super::{
     barrier::JoinBarriers,
     digest,
     group::{ChosenMember, MemberTracker, TrackedStatus},
-    refusal,
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
@@ -134,8 +133,8 @@ fn error(kind: &str, message: impl Into<String>) -> OpError {
     }
 }
 
-fn refused(kind: &str, message: impl Into<String>) -> Completion {
-    Completion::Fail(error(kind, message))
+fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
+    Completion::Fail(error(kind.as_str(), message))
 }
 
 fn failed(problem: ChangeError) -> Completion {
@@ -147,7 +146,7 @@ fn failed(problem: ChangeError) -> Completion {
 
 fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
     serde_json::from_value(value.clone())
-        .map_err(|problem| refused(refusal::NONSENSE, problem.to_string()))
+        .map_err(|problem| refused(NoAnswer::Nonsense, problem.to_string()))
 }
 
 fn system_timeout(deadline: Duration) -> Duration {
@@ -185,7 +184,7 @@ impl SharedClientState {
         self.group
             .node(name)
             .cloned()
-            .ok_or_else(|| refused(refusal::NONSENSE, format!("no node is called {name:?}")))
+            .ok_or_else(|| refused(NoAnswer::Nonsense, format!("no node is called {name:?}")))
     }
 
     /// Finds a certain member that responds. Called before any request that has an effect.
@@ -204,7 +203,7 @@ impl SharedClientState {
                 Err(_) => last = format!("{} did not answer", chosen.node.name),
             }
         }
-        Err(refused(refusal::NO_MEMBER, last))
+        Err(refused(NoAnswer::NoMember, last))
     }
 
     async fn join(&self, value: &Value, purpose: Purpose, wiped: bool) -> OperationResult {
@@ -216,7 +215,7 @@ impl SharedClientState {
             .map(|(batch, size)| self.together.participant(batch, size));
         if self.group.status(&join.member) == TrackedStatus::In {
             let why = format!("{} is a member, and joining would wipe it", join.member);
-            return Err(refused(refusal::NONSENSE, why));
+            return Err(refused(NoAnswer::Nonsense, why));
         }
         if purpose == Purpose::Load && !self.parameters.allows(AllowedChange::JoinWhileDown) {
             self.require_all_running().await?;
@@ -316,7 +315,7 @@ impl SharedClientState {
             Err(_) => format!("not within {} s", STAND_BY_LIMIT.as_secs()),
         };
         Err(refused(
-            refusal::NOT_READY,
+            NoAnswer::NotReady,
             format!("{name} cannot be made ready to join: {why}"),
         ))
     }
@@ -331,13 +330,13 @@ impl SharedClientState {
                 Ok(Ok(true)) => {}
                 Ok(Ok(false)) => {
                     let why = format!("{name} is down, and join-while-down is not allowed");
-                    return Err(refused(refusal::NOT_ALLOWED, why));
+                    return Err(refused(NoAnswer::NotAllowed, why));
                 }
                 Ok(Err(_)) | Err(_) => {
                     let why = format!(
                         "whether {name} runs is unknown, and join-while-down is not allowed"
                     );
-                    return Err(refused(refusal::NOT_ALLOWED, why));
+                    return Err(refused(NoAnswer::NotAllowed, why));
                 }
             }
         }
@@ -366,7 +365,7 @@ impl SharedClientState {
             };
             if let Some(why) = why {
                 let why = format!("{name} {why}, and remove-leader is not allowed");
-                return Err(refused(refusal::NOT_ALLOWED, why));
+                return Err(refused(NoAnswer::NotAllowed, why));
             }
         }
         let until = Instant::now() + self.parameters.change_timeout;
@@ -400,7 +399,7 @@ impl SharedClientState {
         let certain = self.group.certain_members(None);
         let Some(chosen) = certain.first() else {
             return Err(refused(
-                refusal::NO_MEMBER,
+                NoAnswer::NoMember,
                 "no node is known to be a member, so no request was sent",
             ));
         };
@@ -458,7 +457,7 @@ impl MembershipClient {
                 Err(problem) => last = format!("{name}: {problem}"),
             }
         }
-        Err(refused(refusal::NO_MEMBER, last))
+        Err(refused(NoAnswer::NoMember, last))
     }
 
     async fn data(&mut self, invocation: Invocation<'_>) -> Completion {

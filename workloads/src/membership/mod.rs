@@ -7,7 +7,7 @@
 //! - a node stops being a certain member before its remove is sent, and becomes one only after an `ok` join.
 //!   A response from a node that was concurrently being removed is `info` with kind `member-left`, because
 //!   the node may have become a cluster of its own;
-//! - an operation that the harness refuses before sending anything is `fail`, with a kind from [`refusal`].
+//! - an operation that the harness refuses before sending anything is `fail`, with a kind from [`NoAnswer`].
 //!
 //! [`group`] tracks the members, [`barrier`] synchronizes parallel joins, [`client`] runs the operations.
 
@@ -21,19 +21,7 @@ pub use client::MembershipClients;
 pub use group::MemberTracker;
 
 #[cfg(doc)]
-use harness_lab::capability::Membership;
-
-/// Error kinds for operations that the harness itself refuses.
-pub mod refusal {
-    /// The workload may not do it: see [`crate::workload::membership::AllowedChange`].
-    pub const NOT_ALLOWED: &str = "not-allowed";
-    /// No certain member responded.
-    pub const NO_MEMBER: &str = "no-member";
-    /// The node could not be made ready to join.
-    pub const NOT_READY: &str = "not-ready";
-    /// The node is already a member or is not in the lab, or the value is malformed.
-    pub const NONSENSE: &str = "nonsense";
-}
+use {harness_core::membership::refusal::NoAnswer, harness_lab::capability::Membership};
 
 /// Hexadecimal digits of a token's digest.
 const DIGEST_DIGITS: usize = 16;

@@ -15,6 +15,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_checkers::membership::RestRule;
 use harness_core::meta::{Meta, ProcessExit};
 use harness_lab::{
     Node,
@@ -131,6 +132,8 @@ pub struct SystemTiming {
     pub max_voters: Option<usize>,
     /// The interval at which the system reconciles its sources.
     pub heartbeat: Duration,
+    /// When a wait may end before the settle time; `None` if it never may.
+    pub rest: Option<RestRule>,
 }
 
 /// A system under test on the nodes of a lab.

@@ -103,7 +103,9 @@ impl ModelCluster {
                     in_raft(config, label != Some("cluster.yaml"))
                 });
                 if label == Some("list") {
-                    members.iter_mut().for_each(|member| member.raft_id = None);
+                    for member in &mut members {
+                        (member.raft_id, member.online) = (None, Some(true));
+                    }
                 }
                 members
             }

@@ -4,8 +4,10 @@
 //! settle time, and the relevant sources must show the claim. Other witnesses name operations, or views by
 //! node and time.
 
+mod lists;
 mod quiet;
 mod record;
+mod repairs;
 mod tried;
 mod world;
 
@@ -35,6 +37,7 @@ fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
         | "roles-differ"
         | "voter-count"
         | "mixed-identity"
+        | "shown-offline"
         | "joined-and-gone"
         | "remains-of-a-join"
         | "half-a-join"
@@ -48,11 +51,12 @@ fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
         "not-unique" => record::not_unique(claim),
         "never-converged" => record::never_converged(claim),
         "token-used-twice" => tried::token(claim),
-        "no-legal-order" => tried::order(claim),
+        "no-legal-order" => lists::order(claim),
         "still-inside" => tried::inside(claim),
         "no-progress" => tried::no_progress(claim),
-        "change-refused" => tried::refused(claim),
-        "way-out-refused" => tried::way_out(claim),
+        "wrote-alone" => tried::wrote_alone(claim),
+        "change-refused" => repairs::refused(claim),
+        "way-out-refused" => repairs::way_out(claim),
         "not-restored" => tried::not_restored(claim),
         "hung" => tried::hung(claim),
         other => Finding::NotTried(format!("{other} is unknown to the verifier")),
@@ -95,6 +99,10 @@ fn error(operation: &Operation) -> &str {
 
 fn is_ok(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok
+}
+
+fn refuted(why: &str) -> Finding {
+    Finding::Refuted(why.to_owned())
 }
 
 const NO_OPERATIONS: &str = "it names no operation of the history";

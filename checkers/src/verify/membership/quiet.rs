@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::Outcome,
     membership::ChangeKind,
-    view::{Member, MemberState, Role, Source},
+    view::{Member, MemberState, Role, Source, View},
 };
 
 use super::{
@@ -13,6 +13,8 @@ use super::{
     NO_OPERATIONS, WitnessClaim,
     world::{ImpliedMembership, RunFacts, SourceListings, SourceOnNode, VerifiedChange, host},
 };
+
+const BY_SHELL: &str = "the member changed in all sources after a shell step";
 
 pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
@@ -22,7 +24,8 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     let listings = world.listings_at(at_ns);
     match claim.witness.kind.as_str() {
         "voter-count" => return voters(world, &listings, at_ns),
-        "mixed-identity" => return mixed(world, &listings, &claim.witness.title),
+        "mixed-identity" => return mixed(world, &listings, &claim.witness.title, at_ns),
+        "shown-offline" => return offline(claim),
         "half-a-member" | "ghost" | "lost" | "pending" | "roles-differ" => {}
         _ => return outcome(claim, &listings),
     }
@@ -31,6 +34,11 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     };
     if !claim.witness.nodes.contains(&name) && !name.starts_with("foreign ") {
         return Finding::Refuted(format!("{name} is not among the witness's nodes"));
+    }
+    if matches!(claim.witness.kind.as_str(), "ghost" | "lost")
+        && world.changed_by_shell(&name, at_ns).is_some()
+    {
+        return Finding::Refuted(BY_SHELL.to_owned());
     }
     let expected = match name.starts_with("foreign ") {
         true => ImpliedMembership::Out,
@@ -59,6 +67,34 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     Finding::of(
         proved,
         "the sources do not show that for the member at its end",
+    )
+}
+
+/// The last two views of a source on a member, both in quiescence, show a running member as offline.
+fn offline(claim: &WitnessClaim<'_, '_>) -> Finding {
+    let (world, at_ns) = (claim.world, claim.witness.end_ns);
+    let Some(name) = world.subject(&claim.witness.title) else {
+        return Finding::Refuted("its title names no member".to_owned());
+    };
+    let is_offline = |one: &Member| one.online == Some(false) && world.identify(one) == name;
+    let shows = |view: &View| {
+        world.is_quiescent(view.start_ns)
+            && view
+                .members()
+                .is_some_and(|members| members.iter().any(is_offline))
+    };
+    let is_member = |node: &str| world.membership(node, at_ns) != ImpliedMembership::Out;
+    let shown = world.node_sources().into_iter().any(|of| {
+        let mut views = world
+            .readings(of)
+            .iter()
+            .rev()
+            .filter(|view| view.end_ns <= at_ns);
+        is_member(of.2) && (0..2).all(|_| views.next().is_some_and(|view| shows(view)))
+    });
+    Finding::of(
+        shown && is_member(&name) && world.runs(&name, at_ns),
+        "no source showed that running member as offline twice",
     )
 }
 
@@ -104,6 +140,9 @@ fn outcome(claim: &WitnessClaim<'_, '_>, listings: &SourceListings<'_>) -> Findi
     };
     if !change.is(kind, ended) || world.membership(change.member, at_ns) != expected {
         return Finding::Refuted("that operation does not imply the claimed membership".to_owned());
+    }
+    if ended != Info && world.changed_by_shell(change.member, at_ns).is_some() {
+        return Finding::Refuted(BY_SHELL.to_owned());
     }
     if ended != Info && !last(others.collect()) {
         return Finding::Refuted("it is not the last change of that member".to_owned());
@@ -204,10 +243,19 @@ pub(super) fn attributes(member: &Member) -> [(&'static str, Option<String>); 4]
     ]
 }
 
-fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str) -> Finding {
+fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str, at_ns: u64) -> Finding {
+    // After a shell step, a name and an address on which all sources agree replace the lab's.
+    let is_replaced = |node: &str| {
+        let entries = listings.iter().flat_map(|(_, members)| members.iter());
+        let own: Vec<&Member> = entries.filter(|one| world.identify(one) == node).collect();
+        let names: BTreeSet<&String> = own.iter().filter_map(|one| one.name.as_ref()).collect();
+        let addresses = own.iter().filter_map(|one| one.address.as_deref());
+        let hosts: BTreeSet<&str> = addresses.map(host).collect();
+        world.after_shell(at_ns) && names.len() <= 1 && hosts.len() <= 1
+    };
     let lab = world.input.meta.nodes.iter();
     let lab = lab
-        .filter(|node| !node.address.is_empty())
+        .filter(|node| !node.address.is_empty() && !is_replaced(&node.name))
         .map(|node| Member {
             name: Some(node.name.clone()),
             address: Some(node.address.clone()),

@@ -34,6 +34,12 @@ pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
     if world.changes.iter().any(may_join) {
         return Finding::Refuted("a join of it may have taken effect".to_owned());
     }
+    if world
+        .changed_by_shell(remove.member, world.horizon_ns)
+        .is_some()
+    {
+        return Finding::Refuted("a shell step may have added it".to_owned());
+    }
     let lists = |view: &View| Some(world.lists(view.members()?, remove.member));
     let rose = world.node_sources().into_iter().any(|of| {
         let readings = world.readings(of);
@@ -183,6 +189,9 @@ pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Finding {
             && claim.within(view.start_ns, view.end_ns)
             && claim.witness.nodes.iter().any(|node| **node == *view.node)
     };
+    if claim.witness.kind == "many-changes" && claim.world.after_shell(claim.witness.end_ns) {
+        return Finding::Refuted("a shell step may have written that configuration".to_owned());
+    }
     let views: Vec<&View> = claim.world.input.views.iter().filter(named).collect();
     let contradicts: fn(&View, &View) -> bool = match claim.witness.kind.as_str() {
         "two-leaders" => |one, other| {
@@ -279,6 +288,7 @@ pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
         .faults
         .iter()
         .filter_map(active_interval)
+        .chain(world.shell_steps.iter().copied())
         .collect();
     if witness.operations.is_empty() {
         ends = faults.iter().map(|(_, end)| *end).collect();

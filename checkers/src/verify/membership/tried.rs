@@ -3,42 +3,20 @@
 use std::collections::BTreeSet;
 
 use harness_core::{
-    event::ANSWERED_ERROR,
     fault::FaultRecord,
-    history::{Operation, Outcome},
+    history::Operation,
     membership::{
-        ChangeKind, DATA_WRITE, JoinValue, LIST, Purpose, REMOVED_PROBE, RETRY_UNWIPED,
-        WRITE_PROBE, member_of,
+        ChangeKind, DATA_WRITE, JoinValue, REMOVED_PROBE, WRITE_PROBE, member_of, refusal::NoAnswer,
     },
-    view::{Member, MemberState, Source},
+    view::View,
 };
 use serde_json::{Value, json};
 
 use super::{
-    super::{
-        Finding,
-        order::{self, ModelOp},
-    },
-    NO_OPERATIONS, WitnessClaim, error, is_ok,
-    world::{ImpliedMembership, RunFacts, VerifiedChange, is_stopped, stops},
+    super::Finding,
+    NO_OPERATIONS, WitnessClaim, error, is_ok, refuted,
+    world::{ImpliedMembership, RunFacts, is_stopped, stops},
 };
-
-/// Error kinds that are not a refusal by the system: the request was not sent or not answered.
-const NOT_REFUSALS: [&str; 9] = [
-    "killed",
-    "no-member",
-    "nonsense",
-    "not-allowed",
-    "not-begun",
-    "not-ready",
-    "not-sent",
-    "not-wiped",
-    "timeout",
-];
-
-fn refuted(why: &str) -> Finding {
-    Finding::Refuted(why.to_owned())
-}
 
 /// All of the witness's joins succeeded with the same token.
 pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
@@ -61,129 +39,6 @@ pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
     let proved =
         named.len() > 1 && named.iter().all(joined) && tokens.len() == 1 && !tokens.contains(&None);
     Finding::of(proved, "they did not all join with one token")
-}
-
-/// Joins, removes and lists are not linearizable. Tries each member alone, then all together.
-pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
-    let ends = claim
-        .operations()
-        .into_iter()
-        .filter_map(|one| one.completed_index);
-    let Some(until) = ends.max() else {
-        return refuted(NO_OPERATIONS);
-    };
-    let world = claim.world;
-    let lists = |one: &&Operation| &*one.f == LIST && is_ok(one);
-    let begun: Vec<&Operation> = world
-        .input
-        .history
-        .operations
-        .iter()
-        .filter(|one| one.index < until)
-        .collect();
-    let seen = begun
-        .iter()
-        .filter(|one| lists(one))
-        .flat_map(|one| one.output.as_array().into_iter().flatten());
-    let changed = world.changes.iter().map(|change| json!(change.member));
-    let first = world.first();
-    let members: Vec<Value> = seen
-        .cloned()
-        .chain(changed)
-        .chain(first.iter().map(|name| json!(name)))
-        .collect();
-    for (at, member) in members.iter().enumerate() {
-        if members[..at].contains(member) {
-            continue;
-        }
-        let acts = on_one(world, &begun, until, member);
-        let is_first = json!(first.iter().any(|name| member == name));
-        if order::exists("register", &is_first, &as_acts(&acts)) == Some(false) {
-            return Finding::Confirmed;
-        }
-    }
-    let acts = on_all(world, &begun, until);
-    let mut names: Vec<Value> = first.iter().map(|name| json!(name)).collect();
-    names.sort_by_key(Value::to_string);
-    match order::exists("membership", &names.into(), &as_acts(&acts)) {
-        Some(exists) => Finding::of(!exists, "there is a legal order"),
-        None => Finding::NotTried("too many operations to try all orders".to_owned()),
-    }
-}
-
-/// Projects the history onto one member, as a boolean register.
-fn on_one(
-    world: &RunFacts<'_>,
-    begun: &[&Operation],
-    until: u64,
-    member: &Value,
-) -> Vec<Operation> {
-    let change = |one: &Operation| {
-        let change = world
-            .changes
-            .iter()
-            .find(|change| change.operation.index == one.index)?;
-        (change.member == member).then_some(change.kind == ChangeKind::Join)
-    };
-    let one = |one: &&Operation| {
-        if let Some(joins) = change(one) {
-            let done = json!(joins);
-            return Some(as_act(one, "write", done, until));
-        }
-        let has = one.output.as_array()?.contains(member);
-        (&*one.f == LIST).then(|| as_act(one, "read", json!(has), until))
-    };
-    begun.iter().filter_map(one).filter(counts).collect()
-}
-
-fn on_all(world: &RunFacts<'_>, begun: &[&Operation], until: u64) -> Vec<Operation> {
-    let one = |one: &&Operation| {
-        if &*one.f == LIST {
-            return Some(as_act(one, LIST, Value::clone(&one.output), until));
-        }
-        let change = world
-            .changes
-            .iter()
-            .find(|change| change.operation.index == one.index)?;
-        let word = match change.kind {
-            ChangeKind::Join => "join",
-            ChangeKind::Remove => "remove",
-        };
-        Some(as_act(one, word, json!(change.member), until))
-    };
-    begun.iter().filter_map(one).filter(counts).collect()
-}
-
-/// Rewrites an operation for a model. An `ok` that completed after `until` becomes indeterminate.
-fn as_act(of: &Operation, f: &str, value: Value, until: u64) -> Operation {
-    let ended = of.completed_index.is_some_and(|end| end <= until);
-    Operation {
-        f: f.into(),
-        input: value.clone().into(),
-        output: value.into(),
-        outcome: if is_ok(of) && !ended {
-            Outcome::Info
-        } else {
-            of.outcome
-        },
-        ..of.clone()
-    }
-}
-
-/// Excludes failed operations and indeterminate reads.
-fn counts(act: &Operation) -> bool {
-    let reads = [LIST, "read"].contains(&&*act.f);
-    is_ok(act) || act.outcome == Outcome::Info && !reads
-}
-
-fn as_acts(operations: &[Operation]) -> Vec<ModelOp<'_>> {
-    let act = |operation| ModelOp {
-        operation,
-        argument: Value::clone(&operation.input),
-        result: Value::clone(&operation.output),
-        required: is_ok(operation),
-    };
-    operations.iter().map(act).collect()
 }
 
 /// A removed node could still read or write.
@@ -252,107 +107,36 @@ pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Finding {
     )
 }
 
-/// Every attempt at a canary or repair change failed, the last one with no active fault.
-pub(super) fn refused(claim: &WitnessClaim<'_, '_>) -> Finding {
-    let Some(change) = claim.change() else {
+/// A member accepted a write, and its next views listed no other member.
+pub(super) fn wrote_alone(claim: &WitnessClaim<'_, '_>) -> Finding {
+    let (world, until_ns) = (claim.world, claim.witness.end_ns);
+    let write = claim.operations().first().copied();
+    let Some((write, node)) = write.and_then(|write| Some((write, write.node.as_deref()?))) else {
         return refuted(NO_OPERATIONS);
     };
-    let world = claim.world;
-    let alike =
-        |one: &&VerifiedChange<'_>| one.member == change.member && one.purpose == change.purpose;
-    let probes: Vec<&VerifiedChange<'_>> = world.changes.iter().filter(alike).collect();
-    let same = || probes.iter().filter(|one| one.kind == change.kind);
-    let later = |one: &VerifiedChange<'_>| one.operation.index > change.operation.index;
-    let superseded = probes
+    let stayed = |name: &str| world.stayed(name, write.invoked_ns, until_ns);
+    let own: Vec<&View> = world
+        .input
+        .views
         .iter()
-        .any(|one| one.kind != change.kind && is_ok(one.operation) && later(one));
-    let tried_later = same().any(|one| later(one) && &*one.operation.f != RETRY_UNWIPED);
-    let until_ns = change.ended().min(world.horizon_ns);
-    let proved = change.purpose != Purpose::Load
-        && !same().any(|one| is_ok(one.operation))
-        && !superseded
-        && !tried_later
-        && !world.fault_active(change.began(), until_ns);
-    Finding::of(proved, "such a change succeeded, or a fault was active")
-}
-
-/// A partly present member could not be removed, or could not rejoin without a wipe.
-pub(super) fn way_out(claim: &WitnessClaim<'_, '_>) -> Finding {
-    let world = claim.world;
-    let named = claim.operations();
-    let tried: Vec<&VerifiedChange<'_>> = world
-        .changes
-        .iter()
-        .filter(|change| {
-            change.purpose != Purpose::Load
-                && named.iter().any(|one| one.index == change.operation.index)
-        })
+        .filter(|view| *view.node == *node && !view.is_history())
+        .filter(|view| Some(view.start_ns) >= write.completed_ns && view.end_ns <= until_ns)
         .collect();
-    let proves = |change: &&VerifiedChange<'_>| {
-        let one = change.operation;
-        let until_ns = change.ended().min(world.horizon_ns);
-        !world.fault_active(change.began(), until_ns)
-            && match (change.kind, one.outcome) {
-                (ChangeKind::Remove, Outcome::Fail) => {
-                    error(one) == "not-found" && partial_presence(world, change).0
-                }
-                (ChangeKind::Join, Outcome::Fail) => {
-                    &*one.f == RETRY_UNWIPED
-                        && !NOT_REFUSALS.contains(&error(one))
-                        && partial_presence(world, change).1
-                }
-                (ChangeKind::Join, Outcome::Info) => {
-                    &*one.f == RETRY_UNWIPED
-                        && error(one) == ANSWERED_ERROR
-                        && partial_presence(world, change).1
-                }
-                _ => false,
-            }
+    let is_alone = |view: &&View| {
+        let members = view.members().unwrap_or_default();
+        members.iter().all(|one| world.identify(one) == node)
     };
-    let proved = !tried.is_empty() && tried.iter().all(proves);
+    let mut nodes = world.input.meta.nodes.iter();
+    let proved = &*write.f == WRITE_PROBE
+        && is_ok(write)
+        && own.iter().any(|view| view.members().is_some())
+        && own.iter().all(is_alone)
+        && stayed(node)
+        && nodes.any(|other| other.name != node && stayed(&other.name));
     Finding::of(
         proved,
-        "its operations were not refused that way, or the member was fully present or absent",
+        "its sources listed other members, or there were none",
     )
-}
-
-/// From the last views before a change: whether a database or truststore listed the member, and whether some
-/// source lacked it or had it pending.
-fn partial_presence(world: &RunFacts<'_>, change: &VerifiedChange<'_>) -> (bool, bool) {
-    let until_ns = change.began();
-    let done = world.changes.iter().filter(|one| {
-        one.member == change.member
-            && one.operation.outcome != Outcome::Fail
-            && one.began() < until_ns
-    });
-    let from_ns = done.map(VerifiedChange::ended).max().unwrap_or(0);
-    let inside =
-        |view: &&harness_core::view::View| from_ns <= view.start_ns && view.end_ns <= until_ns;
-    let (mut kept, mut lacks) = (false, false);
-    for of in world.node_sources() {
-        if world.membership(of.2, until_ns) != ImpliedMembership::In {
-            continue;
-        }
-        let Some(members) = world
-            .readings(of)
-            .iter()
-            .copied()
-            .rfind(inside)
-            .and_then(|view| view.members())
-        else {
-            continue;
-        };
-        let entries: Vec<&Member> = members
-            .iter()
-            .filter(|one| world.identify(one) == change.member)
-            .collect();
-        kept |= !entries.is_empty() && [Source::Database, Source::Truststore].contains(&of.0);
-        lacks |= entries.is_empty()
-            || entries
-                .iter()
-                .any(|one| one.state == Some(MemberState::Pending));
-    }
-    (kept, lacks)
 }
 
 /// Two members, half of all or more, were down; one was started, and no write succeeded until the other was.
@@ -428,6 +212,7 @@ pub(super) fn hung(claim: &WitnessClaim<'_, '_>) -> Finding {
         return refuted("it has no completion");
     };
     let from_ns = one.invoked_ns.saturating_sub(claim.world.settle_ns());
-    let proved = error(one) == "timeout" && !claim.world.fault_active(from_ns, end_ns);
+    let proved =
+        error(one) == NoAnswer::Timeout.as_str() && !claim.world.fault_active(from_ns, end_ns);
     Finding::of(proved, "it did not time out, or a fault was active")
 }

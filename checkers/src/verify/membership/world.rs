@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{ChangeKind, Purpose, change, member_of},
+    membership::{ChangeKind, Purpose, change, member_of, shell},
     verdict::CheckInput,
     view::{Member, Reading, Role, Source, UnreadKind, View},
 };
@@ -65,6 +65,8 @@ pub(super) struct RunFacts<'a> {
     pub input: CheckInput<'a>,
     pub changes: Vec<VerifiedChange<'a>>,
     pub sources: Vec<Source>,
+    /// Start and end of each `shell` step.
+    pub shell_steps: Vec<(u64, u64)>,
     /// The views of each source, sorted by start time.
     readings: BTreeMap<SourceOnNode<'a>, Vec<&'a View>>,
     /// The time of the last view or completion.
@@ -75,6 +77,8 @@ pub(super) struct RunFacts<'a> {
     /// Node names by host. If two nodes share a host, the later wins.
     by_host: BTreeMap<&'a str, &'a str>,
     by_fingerprint: BTreeMap<&'a str, String>,
+    /// Node names by the names and hosts that their members got after a `shell` step.
+    aliases: BTreeMap<&'a str, String>,
 }
 
 impl<'a> RunFacts<'a> {
@@ -112,6 +116,8 @@ impl<'a> RunFacts<'a> {
             known: known.chain(configured.iter().copied()).collect(),
             changes,
             sources: Vec::new(),
+            shell_steps: shell::steps_ns(input.meta),
+            aliases: BTreeMap::new(),
             readings: BTreeMap::new(),
             horizon_ns: views.chain(ended).max().unwrap_or(0),
             first: None,
@@ -133,6 +139,7 @@ impl<'a> RunFacts<'a> {
                 world.by_fingerprint.entry(print).or_insert(name);
             }
         }
+        world.find_aliases();
         world.sources = world.find_sources();
         let configured = configured.into_iter().map(str::to_owned).collect();
         world.first = if given.is_some() {
@@ -141,6 +148,68 @@ impl<'a> RunFacts<'a> {
             world.seen_first()
         };
         world
+    }
+
+    fn find_aliases(&mut self) {
+        let mut by_raft_id: BTreeMap<u64, String> = BTreeMap::new();
+        for view in self
+            .input
+            .views
+            .iter()
+            .filter(|_| !self.shell_steps.is_empty())
+        {
+            for member in view.members().unwrap_or_default() {
+                let by_number = || by_raft_id.get(&member.raft_id?).cloned();
+                let Some(node) = self.recognize(member).or_else(by_number) else {
+                    continue;
+                };
+                by_raft_id.extend(member.raft_id.map(|id| (id, node.clone())));
+                let words = [member.name.as_deref(), member.address.as_deref().map(host)];
+                for word in words.into_iter().flatten() {
+                    if self.after_shell(view.end_ns) {
+                        self.aliases.entry(word).or_insert_with(|| node.clone());
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether a `shell` step had started by then.
+    pub fn after_shell(&self, at_ns: u64) -> bool {
+        self.shell_steps.iter().any(|(start, _)| *start <= at_ns)
+    }
+
+    /// The node's name for a name or address in the product's list.
+    pub fn unalias<'n>(&'n self, listed: &'n str) -> &'n str {
+        let alias = self.aliases.get(host(listed));
+        alias
+            .filter(|_| !self.known.contains(listed))
+            .map_or(listed, String::as_str)
+    }
+
+    /// The start of a `shell` step since which all other members came to contradict the history about this one.
+    pub fn changed_by_shell(&self, name: &str, at_ns: u64) -> Option<u64> {
+        let own = self.changes.iter().filter(|op| {
+            op.member == name && op.began() <= at_ns && op.operation.outcome != Outcome::Fail
+        });
+        let changed_ns = own.map(VerifiedChange::ended).max().unwrap_or(0);
+        let mut starts = self.shell_steps.iter().map(|(start, _)| *start);
+        let start_ns = starts.find(|start| (changed_ns..=at_ns).contains(start))?;
+        let is_in = self.membership(name, at_ns) == ImpliedMembership::In;
+        let all_contradict = |from_ns: u64, until_ns: u64| {
+            let last = |of| {
+                let mut views = self.readings(of).iter();
+                let last = views.rfind(|view| view.start_ns <= until_ns)?;
+                last.members().filter(|_| from_ns <= last.start_ns)
+            };
+            let mut listings = self.counted(until_ns, last);
+            listings.retain(|((.., on), _)| *on != name);
+            let mut lists = listings
+                .iter()
+                .map(|(_, members)| self.lists(members, name));
+            !listings.is_empty() && lists.all(|lists| lists != is_in)
+        };
+        (all_contradict(0, at_ns) && !all_contradict(changed_ns, start_ns)).then_some(start_ns)
     }
 
     fn option(&self, name: &str) -> Option<u64> {
@@ -206,13 +275,21 @@ impl<'a> RunFacts<'a> {
         name.or_else(lives).map(str::to_owned)
     }
 
+    /// The node that an entry belongs to, by any of its attributes.
+    fn recognize(&self, member: &Member) -> Option<String> {
+        let by_print = || self.by_fingerprint.get(member.fingerprint.as_deref()?);
+        let words = [member.name.as_deref(), member.address.as_deref().map(host)];
+        let by_alias = || words.into_iter().find_map(|word| self.aliases.get(word?));
+        self.resolve_name(member)
+            .or_else(|| by_print().or_else(by_alias).cloned())
+    }
+
     /// The member's node name, or a description that starts with "foreign".
     pub fn identify(&self, member: &Member) -> String {
-        let print = member.fingerprint.as_deref();
-        let by_print = || self.by_fingerprint.get(print?).cloned();
-        if let Some(name) = self.resolve_name(member).or_else(by_print) {
+        if let Some(name) = self.recognize(member) {
             return name;
         }
+        let print = member.fingerprint.as_deref();
         let certificate = print.map(|print| format!("certificate {print}"));
         let number = member.raft_id.map(|id| format!("raft id {id}"));
         let words = [
@@ -298,7 +375,8 @@ impl<'a> RunFacts<'a> {
         let changes = self.changes.iter().map(|op| (op.began(), op.ended()));
         let forming = [(0, 0)];
         let faults = self.input.faults.iter().filter_map(active_interval);
-        let mut all = changes.chain(forming).chain(faults);
+        let steps = self.shell_steps.iter().copied();
+        let mut all = changes.chain(forming).chain(faults).chain(steps);
         let settle_ns = self.settle_ns();
         all.all(|(start, end)| start >= at_ns && end > 0 || end.saturating_add(settle_ns) <= at_ns)
     }
@@ -367,15 +445,38 @@ impl<'a> RunFacts<'a> {
         let live = all.iter().filter(|((.., on), _)| live.contains(on));
         let live: SourceListings<'a> = live.copied().collect();
         let counts = |(of, _): &(SourceOnNode<'a>, &[Member])| {
-            of.0 != Source::Raft || !self.spare(&live, of.2)
+            of.0 != Source::Raft || !self.spare(&live, of.2, at_ns)
         };
         live.iter().copied().filter(counts).collect()
     }
 
-    /// Whether all voters list the node as a spare.
-    fn spare(&self, listings: &[(SourceOnNode<'a>, &'a [Member])], node: &str) -> bool {
-        let raft = listings.iter().filter(|(of, _)| of.0 == Source::Raft);
-        let voters = raft.filter(|(of, members)| self.role(members, of.2) == Some(Role::Voter));
+    /// Whether all voters list the node as a spare. A node that the leader or a later entry of the log has as a
+    /// spare is no voter, whatever its own view says.
+    fn spare(&self, listings: &[(SourceOnNode<'a>, &'a [Member])], node: &str, at_ns: u64) -> bool {
+        let raft = || listings.iter().filter(|(of, _)| of.0 == Source::Raft);
+        // Whether the copy's node leads, and the term and index of its configuration.
+        let rank = |(of, members): &(SourceOnNode<'a>, &'a [Member])| {
+            let mut views = self.readings(*of).iter();
+            let at = views
+                .rfind(|view| view.start_ns <= at_ns)
+                .and_then(|view| view.raft);
+            let at = at.unwrap_or_default();
+            let is_own = |one: &Member| one.raft_id == at.leader && self.identify(one) == of.2;
+            let leads = at.leader.is_some() && members.iter().any(is_own);
+            (leads, at.index.map(|index| (at.entry_term, index)))
+        };
+        let demoted = |voter: &str| {
+            let own = || raft().filter(|(of, _)| of.2 == voter).map(rank);
+            let (leads, entry) = (own().any(|own| own.0), own().filter_map(|own| own.1).max());
+            let demoting =
+                raft().filter(|(_, members)| self.role(members, voter) == Some(Role::Spare));
+            demoting
+                .map(rank)
+                .any(|other| (other.0 && !leads) || (entry.is_some() && other.1 > entry))
+        };
+        let voters = raft().filter(|(of, members)| {
+            self.role(members, of.2) == Some(Role::Voter) && !demoted(of.2)
+        });
         let mut roles = voters
             .map(|(_, members)| self.role(members, node))
             .peekable();
@@ -390,7 +491,7 @@ impl<'a> RunFacts<'a> {
     }
 
     /// Whether a node is meant to run and its latest views did not find it stopped.
-    fn runs(&self, node: &str, at_ns: u64) -> bool {
+    pub fn runs(&self, node: &str, at_ns: u64) -> bool {
         let stopped = |of: SourceOnNode<'a>| {
             let readings = self.readings(of);
             let last = readings.iter().rfind(|view| view.start_ns <= at_ns);

@@ -42,7 +42,7 @@ impl InvariantGroup {
             Self::Safety => "at all times",
             Self::Operation => "the sources match the outcome of each join and remove",
             Self::Quiescence => {
-                "once faults are healed, no join or remove is in progress and the settle time has passed"
+                "once faults are healed, no join or remove is in progress and the sources have had time to settle"
             }
             Self::Liveness => "the cluster makes progress within a time limit",
         }
@@ -106,9 +106,10 @@ invariants! {
     VoterTarget, "voter-target", Quiescence, "The number of voters matches the system's target.";
     IdentityAgreement, "identity-agreement", Quiescence, "A member's name, address, certificate and raft id match across all sources.";
     RemovedIsOut, "removed-is-out", Quiescence, "A removed node can neither read nor write.";
-    ProgressAfterHeal, "progress-after-heal", Liveness, "After healing, every live member accepts a write.";
+    ProgressAfterHeal, "progress-after-heal", Liveness, "After healing, every live member accepts a write that reaches the cluster.";
     RestartOneRestores, "restart-one-restores", Liveness, "After two members were stopped at once, starting one of them restores service.";
     MembershipProgress, "membership-progress", Liveness, "A fresh node, and every node whose last join or remove has an unknown outcome, can be joined and removed.";
     ConvergenceTime, "convergence-time", Liveness, "After each join, remove and heal the sources agree again in time.";
     NoHang, "no-hang", Liveness, "No operation times out unless there is a fault.";
+    MembersOnline, "members-online", Quiescence, "The product shows every running member as online.";
 }

@@ -1,4 +1,4 @@
-//! Known behaviour of a system, which checkers print beside a witness. It never changes a verdict.
+//! Known behaviour of a system, which checkers print beside a witness. Only `list_anomaly` can change a verdict.
 //!
 //! The system's descriptor supplies it, and the run stores it in `meta.json`.
 
@@ -12,7 +12,7 @@ use super::ChangeKind;
 pub struct KnownBehaviour {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub crashes: Vec<KnownCrash>,
-    /// Why lists of members can contradict joins and removes.
+    /// Set if lists show changes that are not committed, which is then allowed. It explains why.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub list_anomaly: Option<String>,
 }

@@ -7,10 +7,11 @@
 //! A node is **stopped** in a sample if any of its sources reports that the system is not running. Anything
 //! read from its disk in that sample is ignored.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{
     ChangeKind,
+    roles::{self, RaftRoles},
     roster::{Id, Roster},
     standing::Changes,
 };
@@ -76,6 +77,15 @@ impl<'a> CopyContents<'a> {
             .filter(move |entry| entry.id == id)
             .map(|entry| entry.member)
     }
+
+    fn roles(&self, node: Id, position: Option<RaftPosition>) -> RaftRoles {
+        let entries = self.members().into_iter().flatten();
+        RaftRoles::new(
+            node,
+            entries.map(|entry| (entry.id, entry.member)),
+            position,
+        )
+    }
 }
 
 /// A run of equal readings of one copy.
@@ -110,6 +120,8 @@ pub struct Observations<'a> {
     pub copies: Vec<SourceCopy<'a>>,
     /// Sorted by time.
     pub readings: Vec<ReadingRun<'a>>,
+    /// The position in raft's log at the last reading of each of `readings`.
+    pub positions: Vec<Option<RaftPosition>>,
     /// When each copy was last read.
     pub read_ns: Vec<u64>,
     /// When the last reading ended.
@@ -203,6 +215,7 @@ impl<'a> Observations<'a> {
                 // If a sibling copy has changed meanwhile, start a new run to confirm or contradict it.
                 Some((number, before_ns)) if !joined_since(before_ns) && *of_node <= before_ns => {
                     observations.readings[number].until_ns = start_ns;
+                    observations.positions[number] = view.raft;
                     number
                 }
                 _ => {
@@ -216,6 +229,7 @@ impl<'a> Observations<'a> {
                         until_ns: start_ns,
                         contents,
                     });
+                    observations.positions.push(view.raft);
                     observations.readings.len() - 1
                 }
             };
@@ -288,6 +302,28 @@ impl<'a> Observations<'a> {
         last
     }
 
+    /// The spares ([`roles::spares`]) according to those of these `readings` that are of raft.
+    pub fn spares(&self, readings: impl Iterator<Item = usize>) -> BTreeSet<Id> {
+        let raft = |number: usize| {
+            let reading = &self.readings[number];
+            let copy = &self.copies[reading.copy];
+            let node = copy.node.filter(|_| copy.source == Source::Raft)?;
+            let position = self.positions.get(number).copied().flatten();
+            Some(reading.contents.roles(node, position))
+        };
+        roles::spares(&readings.filter_map(raft).collect::<Vec<_>>())
+    }
+
+    /// The spares according to the last readings on the nodes that count.
+    pub fn last_spares(&self, counts: impl Fn(Id) -> bool) -> BTreeSet<Id> {
+        let readings = self.readings.iter().enumerate();
+        let last: HashMap<usize, usize> = readings
+            .filter(|(_, reading)| self.copies[reading.copy].node.is_some_and(&counts))
+            .map(|(number, reading)| (reading.copy, number))
+            .collect();
+        self.spares(last.into_values())
+    }
+
     /// The sources that were read anywhere, in the order in which they are shown.
     #[must_use]
     pub fn sources(&self) -> Vec<Source> {
@@ -336,39 +372,14 @@ fn contents_of<'a>(reading: &'a Reading, roster: &mut Roster) -> CopyContents<'a
     }
 }
 
-/// Members that every voter's raft lists as spares.
-///
-/// A spare receives no log, so its own view of raft is legitimately stale. A node counts as a voter if its
-/// own view says so.
-pub fn spares<'s, 'a: 's>(
-    rafts: impl Iterator<Item = (Id, &'s CopyContents<'a>)>,
-) -> std::collections::BTreeSet<Id> {
-    use crate::view::Role;
-    let role =
-        |contents: &CopyContents<'a>, id: Id| contents.entries(id).find_map(|member| member.role);
-    let voters: Vec<&CopyContents<'a>> = rafts
-        .filter(|(node, contents)| role(contents, *node) == Some(Role::Voter))
-        .map(|(_, contents)| contents)
-        .collect();
-    let Some(first) = voters.first().and_then(|contents| contents.members()) else {
-        return std::collections::BTreeSet::new();
-    };
-    let is_spare = |id: &Id| {
-        voters
-            .iter()
-            .all(|contents| role(contents, *id) == Some(Role::Spare))
-    };
-    first
-        .iter()
-        .map(|entry| entry.id)
-        .filter(is_spare)
-        .collect()
+/// [`roles::spares`] of readings whose positions in the log are unknown.
+pub fn spares<'s, 'a: 's>(rafts: impl Iterator<Item = (Id, &'s CopyContents<'a>)>) -> BTreeSet<Id> {
+    let rafts = rafts.map(|(node, contents)| contents.roles(node, None));
+    roles::spares(&rafts.collect::<Vec<_>>())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::view::Role;
 

@@ -3,6 +3,9 @@
 //! A member is matched by its name, else by its address, else by its certificate; certificates are learned
 //! from views that list one beside a name or an address. A member that matches no node and no operation is
 //! `foreign`. If name and address of one entry belong to two nodes, the name decides.
+//!
+//! A `shell` step may rename a member or change its address. From the first such step on, an unknown name or
+//! address in an entry of a known member belongs to that member.
 
 use std::collections::HashMap;
 
@@ -12,7 +15,7 @@ use crate::{
     view::{Member, View},
 };
 
-use super::{change, member_of};
+use super::{change, member_of, shell};
 
 /// Limit for the name of a foreign member, which comes from the system under test.
 const FOREIGN_CHARS: usize = 60;
@@ -77,11 +80,38 @@ impl Roster {
             .iter()
             .filter(|operation| change(&operation.f).is_some())
             .filter_map(member_of);
-        Self::new(
+        let mut roster = Self::new(
             nodes.map(|node| (node.name.as_str(), node.address.as_str())),
             changed.chain(first_members.iter().map(String::as_str)),
             views,
-        )
+        );
+        if let Some((from_ns, _)) = shell::steps_ns(meta).first() {
+            roster.learn_new_identities(views, *from_ns);
+        }
+        roster
+    }
+
+    /// Raft's entries have no names, so their raft ids connect an old address with a new one.
+    fn learn_new_identities(&mut self, views: &[View], from_ns: u64) {
+        let mut by_raft_id: HashMap<u64, Id> = HashMap::new();
+        for view in views {
+            for member in view.members().into_iter().flatten() {
+                let by_number = || by_raft_id.get(&member.raft_id?).copied();
+                let Some(id) = self.known(member).or_else(by_number) else {
+                    continue;
+                };
+                by_raft_id.extend(member.raft_id.map(|number| (number, id)));
+                if view.end_ns < from_ns {
+                    continue;
+                }
+                if let Some(name) = &member.name {
+                    self.by_name.entry(name.clone()).or_insert(id);
+                }
+                if let Some(address) = &member.address {
+                    self.by_host.entry(host(address).to_owned()).or_insert(id);
+                }
+            }
+        }
     }
 
     fn add(&mut self, name: &str) -> Id {
@@ -145,6 +175,13 @@ impl Roster {
     #[must_use]
     pub fn named(&self, name: &str) -> Option<Id> {
         self.by_name.get(name).copied()
+    }
+
+    /// The member that the product's list names so. A system without names lists an unknown member's address.
+    #[must_use]
+    pub fn listed(&self, name: &str) -> Option<Id> {
+        self.named(name)
+            .or_else(|| self.by_host.get(host(name)).copied())
     }
 
     /// The name of a foreign member starts with `foreign `.

@@ -59,6 +59,8 @@ findings! {
     "voter-count", ["voter-target"], "The cluster settled with more or fewer voters than its target.";
     "still-inside", ["removed-is-out"], "A removed node can still read or write.";
     "no-progress", ["progress-after-heal"], "A live member accepts no write after healing.";
+    "wrote-alone", ["progress-after-heal"], "A member runs as a cluster of its own, and accepts writes there.";
+    "shown-offline", ["members-online"], "The product shows a member as offline although it runs.";
     "not-restored", ["restart-one-restores"], "Starting one of two stopped members did not restore service.";
     "change-refused", ["membership-progress"], "A join or remove did not succeed in the healed cluster.";
     "way-out-refused", ["membership-progress"], "A half-joined member can be neither joined again without a wipe nor removed by force.";

@@ -155,7 +155,9 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
     if let Some(member) = cause.member {
         return match effect.checker {
             "convergence-time" => true,
-            "membership-progress" | "removed-is-out" => detail::mentions(&second.title, member),
+            "membership-progress" | "removed-is-out" | "members-online" => {
+                detail::mentions(&second.title, member)
+            }
             "no-hang" => detail::mentions(
                 second.story.split(" on ").next().unwrap_or_default(),
                 member,

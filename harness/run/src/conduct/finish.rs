@@ -167,11 +167,16 @@ impl ActiveRun<'_> {
         self.meta.started_wall_ns.saturating_add_signed(before_ns)
     }
 
-    pub(super) async fn collect(&mut self, ended_wall_ns: u64) {
+    /// The faults in the ledger so far.
+    pub(super) fn recorded_faults(&self) -> Vec<fault::FaultRecord> {
         let ledger = std::fs::read(self.setting.folder.path("ledger.jsonl")).unwrap_or_default();
-        let faults = fault::decode(&ledger)
+        fault::decode(&ledger)
             .map(|lines| fault::fold(&lines))
-            .unwrap_or_default();
+            .unwrap_or_default()
+    }
+
+    pub(super) async fn collect(&mut self, ended_wall_ns: u64) {
+        let faults = self.recorded_faults();
         let began_wall_ns = self.began_wall_ns();
         let collecting = collect::RunCollector {
             nodes: &self.setting.nodes,

@@ -1,7 +1,8 @@
-//! The extra steps of the `membership` workload: preparing non-members, sampling, settling and probes.
+//! The extra steps of the `membership` workload: preparing non-members, sampling and probes.
 
 use std::{sync::Arc, time::Duration};
 
+use harness_checkers::membership::RestRule;
 use harness_core::{generator::Combine, view::Source};
 use harness_lab::{Node, capability::Membership};
 use harness_nemesis::exec::Members;
@@ -17,7 +18,7 @@ use harness_workloads::{
     },
 };
 use serde_json::{Value, json};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 
 use super::{ActiveRun, ConductError, InterpreterCall, RunSetup};
 use crate::{
@@ -34,8 +35,6 @@ const SETTLE: Duration = Duration::from_secs(30);
 const SETTLE_MARGIN_INTERVALS: u32 = 2;
 /// Sampling intervals to wait after a retried join, enough to contain one whole round.
 const REJOIN_WAIT_INTERVALS: u32 = 3;
-/// Complete rounds after settling. Two equal rounds show a state that all sources had at the same time.
-const COMPLETE_ROUNDS: usize = 2;
 
 /// State of a run with joins and removes.
 pub(super) struct MembershipRun {
@@ -90,6 +89,7 @@ impl MembershipRun {
                 settle: SETTLE,
                 max_voters: None,
                 heartbeat: SETTLE / 2,
+                rest: None,
             }),
             sources,
             group,
@@ -103,6 +103,8 @@ impl MembershipRun {
         options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
         if let Some(point) = &setting.point {
             options["settle_ms"] = json!(point.unchanged_ms());
+        } else if let Some(rest) = self.timing.rest {
+            options["rest"] = json!(rest);
         }
         options["canary"] = json!(self.cast.canary);
         options["floor"] = json!(self.cast.floor);
@@ -112,6 +114,15 @@ impl MembershipRun {
         if let Some(max_voters) = self.timing.max_voters {
             options["max_voters"] = json!(max_voters);
         }
+    }
+
+    /// The longest wait for the sources to agree: the settle time, and time to sample them after it.
+    pub(super) fn settle_limit(&self, sample_interval: Duration) -> Duration {
+        self.timing.settle + sample_interval * SETTLE_MARGIN_INTERVALS
+    }
+
+    pub(super) fn rest_rule(&self) -> Option<RestRule> {
+        self.timing.rest
     }
 
     /// The number of initial members.
@@ -212,21 +223,6 @@ impl ActiveRun<'_> {
         Ok(nodes)
     }
 
-    /// Waits for the settle time, then reads all sources.
-    pub(super) async fn settle(&mut self) -> Result<(), ConductError> {
-        let Some(membership_run) = &self.membership else {
-            return Ok(());
-        };
-        let margin = self.setting.sample_interval * SETTLE_MARGIN_INTERVALS;
-        let duration = membership_run.timing.settle + margin;
-        self.begin_phase("settle", Some(duration))?;
-        sleep(duration).await;
-        for _ in 0..COMPLETE_ROUNDS {
-            self.sample_all_sources().await;
-        }
-        Ok(())
-    }
-
     /// Reads every source on every node.
     pub(super) async fn sample_all_sources(&mut self) {
         if let Some(sampler) = &self.sampler
@@ -252,7 +248,8 @@ impl ActiveRun<'_> {
             joins.clear();
         }
         let probes = FinalProbes::new(&membership_run.cast.canary, in_doubt, removed)
-            .with_unwiped_retries(&joins, self.setting.sample_interval * REJOIN_WAIT_INTERVALS);
+            .with_unwiped_retries(&joins, self.setting.sample_interval * REJOIN_WAIT_INTERVALS)
+            .with_settle_pause(membership_run.settle_limit(self.setting.sample_interval));
         self.begin_phase("probes", None)?;
         self.interpret(InterpreterCall {
             generator: probes.boxed(),

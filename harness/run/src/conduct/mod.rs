@@ -10,7 +10,7 @@
 //!
 //! Checking is separate: [`crate::judge`] works from the run's folder alone, for new and stored runs alike.
 //!
-//! This file orders the phases; `form`, `load`, `finish` and `membership` implement them. `point` is the
+//! This file orders the phases; `form`, `load`, `finish`, `settle` and `membership` implement them. `point` is the
 //! shorter sequence for one crash point of a sweep.
 
 use std::{
@@ -59,6 +59,7 @@ mod form;
 mod load;
 mod membership;
 mod point;
+mod settle;
 mod skip;
 mod steps;
 
@@ -377,7 +378,7 @@ impl<'a> ActiveRun<'a> {
             self.recover(&recorder).await?;
         }
         if has(FinalPhase::Settle) {
-            self.settle().await?;
+            self.settle(&recorder).await?;
         }
         if has(FinalPhase::Probes) {
             self.probe(&recorder).await?;
@@ -386,7 +387,7 @@ impl<'a> ActiveRun<'a> {
             self.final_reads(&recorder).await?;
         }
         if has(FinalPhase::Probes) && has(FinalPhase::Settle) {
-            self.settle().await?;
+            self.settle(&recorder).await?;
         }
         self.end(&recorder).await?;
         Ok(heal)

@@ -24,8 +24,6 @@ const ARM_LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often to check whether the sources changed.
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Complete rounds after settling, as in a whole run.
-const COMPLETE_ROUNDS: usize = 2;
 
 /// The inputs of a crash point's run, which does not form a cluster.
 #[derive(Clone, Debug)]
@@ -108,9 +106,7 @@ impl ActiveRun<'_> {
             unchanged,
             took: began.elapsed(),
         });
-        for _ in 0..COMPLETE_ROUNDS {
-            self.sample_all_sources().await;
-        }
+        self.sample_completely().await;
         Ok(())
     }
 }

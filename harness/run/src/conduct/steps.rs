@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use harness_core::{generator::Combine, length};
+use harness_core::{generator::Combine, length, membership::shell};
 use tokio::time::{Instant, timeout};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
@@ -68,6 +68,10 @@ impl ActiveRun<'_> {
         if !self.cancel.is_raised() {
             // Reports show this as the length of the load. The limit stays in the settings.
             self.meta.time_limit_s = began.elapsed().as_secs_f64().ceil();
+        }
+        let shell_steps = script.shell_steps_ns(&log);
+        if self.membership.is_some() && !shell_steps.is_empty() {
+            self.meta.workload_options[shell::OPTION] = serde_json::json!(shell_steps);
         }
         log.write(&self.setting.folder)?;
         loaded

@@ -12,7 +12,7 @@ use std::{
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::Outcome,
-    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE},
+    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE, refusal::NoAnswer},
     view::Role,
 };
 use harness_lab::{
@@ -23,7 +23,6 @@ use harness_lab::{
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::{Clients, Completion, Invocation},
-    membership::refusal,
     systems::System,
     workload::set,
 };
@@ -405,13 +404,15 @@ impl StepCluster {
             Completion::Info(error) => (EventType::Info, Outcome::Info, error),
         };
         record(event_type, Value::Null, Some(error.clone()));
-        match error.kind.as_str() {
-            // The harness refused it, so the system was never asked.
-            NOT_OFFERED | refusal::NONSENSE | refusal::NOT_ALLOWED | refusal::NOT_READY => {
-                Err(error.message)
-            }
-            _ => Ok((outcome, error.message)),
+        let by_harness = matches!(
+            NoAnswer::from_word(&error.kind),
+            Some(NoAnswer::Nonsense | NoAnswer::NotAllowed | NoAnswer::NotReady)
+        );
+        // The harness refused it, so the system was never asked.
+        if by_harness || error.kind == NOT_OFFERED {
+            return Err(error.message);
         }
+        Ok((outcome, error.message))
     }
 }
 

@@ -7,7 +7,10 @@ use harness_nemesis::plan::{self, Lane, TriggerSpec};
 use regex::bytes::Regex;
 
 pub use super::compile::{ScriptTarget, compile};
-use super::file::{ClusterCheck, Expected, FinalPhase, Pick};
+use super::{
+    file::{ClusterCheck, Expected, FinalPhase, Pick},
+    outcome::{StepLog, StepRecord},
+};
 
 /// As a node: the leader when the step starts.
 pub(super) const LEADER: &str = "leader";
@@ -97,6 +100,20 @@ impl Script {
             StepAction::Fault(fault) => Some(&*fault.example),
             _ => None,
         })
+    }
+
+    /// Start and end of each `shell` step that ran.
+    pub(crate) fn shell_steps_ns(&self, log: &StepLog) -> Vec<(u64, u64)> {
+        let is_shell = |record: &&StepRecord| {
+            self.steps.iter().any(|step| {
+                (step.line, &step.text) == (record.line, &record.step)
+                    && matches!(step.action, StepAction::Request(StepRequest::Shell(_)))
+            })
+        };
+        let records = log.steps.iter().filter(is_shell);
+        records
+            .map(|record| (record.start_ns, record.end_ns))
+            .collect()
     }
 
     /// Whether the steps turn the load off before they do anything else.

@@ -24,6 +24,7 @@ use dqlite_wire::{
     client::{ClientError, Deadline, Limits, connect},
     outcome::Sent,
 };
+use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_core::view::Role;
 use harness_lab::{
     Node,
@@ -192,7 +193,7 @@ impl Dqlite {
                     "{} is the leader, and a forced removal does not contact it; stop it, or remove it without force",
                     member.name
                 );
-                return Err(outcome::refused("leads", message));
+                return Err(outcome::refused(Refusal::Leads.as_str(), message));
             }
             self.make_another_lead(&mut leader, &members, tried, deadline)
                 .await?;
@@ -265,8 +266,9 @@ impl Membership for Dqlite {
         let members = session::members(&mut leader, deadline).await?;
         drop(leader);
         // An error before the process starts proves that the join had no effect.
-        let not_begun =
-            |error: CapabilityError| outcome::refused("not-begun", outcome::with_sources(&error));
+        let not_begun = |error: CapabilityError| {
+            outcome::refused(NoAnswer::NotBegun.as_str(), outcome::with_sources(&error))
+        };
         let prior = self.prior_state(member).await.map_err(not_begun)?;
         let known = find_member(&members, member).ok().map(|found| found.id);
         if prior.id.is_some() && prior.id != known && !prior.is_joining {
@@ -274,7 +276,7 @@ impl Membership for Dqlite {
                 "{} has the data of an earlier membership; wipe it first",
                 member.name
             );
-            return Err(outcome::refused("not-wiped", message));
+            return Err(outcome::refused(NoAnswer::NotWiped.as_str(), message));
         }
         let mut addresses = vec![paths::db_address(via)];
         addresses.extend(members.into_iter().map(|found| found.address));
@@ -407,7 +409,7 @@ impl Dqlite {
             tokio::time::sleep(POLL_INTERVAL.min(left(deadline))).await;
         }
         let message = format!("{} was not observed to join in time: {last}", member.name);
-        Err(outcome::indeterminate("timeout", message))
+        Err(outcome::indeterminate(NoAnswer::Timeout.as_str(), message))
     }
 
     /// Whether the leader lists the member under its current id.

@@ -14,6 +14,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
 use harness_lab::{
     Exec, Node,
@@ -49,6 +50,10 @@ pub const FORM_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How many voters go-dqlite keeps.
 pub const VOTER_TARGET: usize = 3;
+/// How many stand-bys it keeps.
+const STAND_BY_TARGET: usize = 3;
+/// Time for a refresh of `cluster.yaml` that has its answer to be written.
+const REFRESH_MS: u64 = 2_000;
 /// The interval at which each node rewrites its `cluster.yaml` and the leader adjusts roles. `dqlite-demo`
 /// uses go-dqlite's default in 1.11.5, 2.0.0 and 3.0.4.
 pub const ROLES_PERIOD: Duration = Duration::from_secs(30);
@@ -198,6 +203,15 @@ impl System for Dqlite {
             settle: self.options.settle.unwrap_or(period + ATTEMPT_TIMEOUT),
             max_voters: Some(self.options.voters()),
             heartbeat: period,
+            // Its timers copy the leader's configuration as it is then, and no source has a status.
+            rest: Some(RestRule {
+                detection_ms: 0,
+                hold_ms: REFRESH_MS,
+                max_standby: self
+                    .options
+                    .app
+                    .map_or(STAND_BY_TARGET, |app| app.stand_bys),
+            }),
         })
     }
 

@@ -21,6 +21,7 @@ use dqlite_wire::{
     outcome::{self, Outcome, Sent},
 };
 use harness_core::event::OpError;
+use harness_core::membership::refusal::NoAnswer;
 use harness_lab::capability::{CapabilityError, ChangeError};
 
 /// Marks a failed ADD in a joiner's log.
@@ -70,16 +71,16 @@ pub fn is_no_listener(error: &ClientError) -> bool {
 /// The error's kind in the history.
 fn error_kind(error: &ClientError) -> &'static str {
     match error {
-        error if is_no_listener(error) => "not-running",
-        ClientError::NotSent(_) => "not-sent",
+        error if is_no_listener(error) => NoAnswer::NotRunning.as_str(),
+        ClientError::NotSent(_) => NoAnswer::NotSent.as_str(),
         ClientError::Rejected { code, .. } if *code == outcome::BUSY => "busy",
         ClientError::Rejected { code, .. } if *code == outcome::NOT_LEADER => "not-leader",
         ClientError::Rejected { code, .. } if *code == outcome::LEADERSHIP_LOST => {
             "leadership-lost"
         }
         ClientError::Rejected { .. } => "rejected",
-        ClientError::Lost(LostCause::Timeout) => "timeout",
-        ClientError::Lost(_) => "connection-lost",
+        ClientError::Lost(LostCause::Timeout) => NoAnswer::Timeout.as_str(),
+        ClientError::Lost(_) => NoAnswer::ConnectionLost.as_str(),
     }
 }
 

@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
+use harness_core::membership::refusal::Refusal;
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, ProcessEvidence, Transfer},
@@ -103,7 +104,7 @@ impl Dqlite {
                 "{} leads, and no other member could take its place",
                 leader.node.address
             );
-            return Err(outcome::refused("leads", message));
+            return Err(outcome::refused(Refusal::Leads.as_str(), message));
         };
         let within = deadline.within(TRANSFER_TIMEOUT);
         let connection = &mut leader.connection;

@@ -127,7 +127,14 @@ impl<F: Flavor> Product for Options<F> {
         text: &str,
         timeout: Duration,
     ) -> Result<(), RestError> {
-        cluster.write_description(node, text, timeout).await
+        let until = tokio::time::Instant::now() + timeout;
+        cluster.write_description(node, text, timeout).await?;
+        // A wiped daemon runs alone, and takes the write into a database of its own.
+        let left = until.saturating_duration_since(tokio::time::Instant::now());
+        match cluster.is_clustered(node, left).await? {
+            true => Ok(()),
+            false => Err(RestError::NotClustered),
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use harness_core::membership::FailBy;
+use harness_core::membership::refusal::NoAnswer;
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence},
@@ -62,7 +63,7 @@ impl<F: Flavor> Cluster<F> {
         refusals::without_membership_change(&output)?;
         token::parse(&output.stdout_text(), name).map_err(|detail| {
             ChangeError::Indeterminate(op_error(
-                "nonsense",
+                NoAnswer::Nonsense.as_str(),
                 format!("invalid join token: {detail}"),
             ))
         })
@@ -90,7 +91,9 @@ impl<F: Flavor> Cluster<F> {
         let preseed = self
             .options()
             .join_preseed(name, address, token)
-            .map_err(|error| ChangeError::Refused(op_error("not-sent", error.to_string())))?;
+            .map_err(|error| {
+                ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), error.to_string()))
+            })?;
         let output = self
             .init(member, &preseed, deadline)
             .await
@@ -128,7 +131,8 @@ impl<F: Flavor> Membership for Cluster<F> {
         invitation: &Invitation,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        let refused = |message: String| ChangeError::Refused(op_error("not-sent", message));
+        let refused =
+            |message: String| ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), message));
         let token = invitation
             .token
             .as_deref()
@@ -211,7 +215,10 @@ impl<F: Flavor> Membership for Cluster<F> {
             .map(|member| member["server_name"].as_str().map(str::to_owned))
             .collect::<Option<_>>()
             .ok_or_else(|| {
-                ChangeError::Indeterminate(op_error("nonsense", "a member without a name"))
+                ChangeError::Indeterminate(op_error(
+                    NoAnswer::Nonsense.as_str(),
+                    "a member without a name",
+                ))
             })
     }
 

@@ -17,6 +17,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
+use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
 use harness_lab::{Node, capability::Capabilities, doctor::SystemNeeds};
 
@@ -86,6 +87,12 @@ impl<F: Flavor> System for Cluster<F> {
             settle: self.options.settle(),
             max_voters: Some(self.options.max_voters),
             heartbeat: self.options.heartbeat(),
+            // A round of heartbeats carries the list from its start, and takes up to one interval.
+            rest: Some(RestRule {
+                detection_ms: self.options.offline_threshold_s * 1000,
+                hold_ms: self.options.offline_threshold_s * 1000 / 2,
+                max_standby: self.options.max_standby,
+            }),
         })
     }
 

@@ -12,6 +12,7 @@
 //!   given.
 
 use harness_core::event::{ANSWERED_ERROR, OpError};
+use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{ExitStatus, Output, TransportError, capability::ChangeError};
 
 use super::commands::error_message;
@@ -71,14 +72,14 @@ const LOOKED_UP_FIRST: &str =
 
 const REMOVE: [RefusalRule; 3] = [
     RefusalRule {
-        kind: "not-found",
+        kind: Refusal::NotFound.as_str(),
         how: Match::Whole,
         text: "Cluster member not found",
         why: LOOKED_UP_FIRST,
     },
     // Incus 7.
     RefusalRule {
-        kind: "not-found",
+        kind: Refusal::NotFound.as_str(),
         how: Match::UpTo("\": Cluster member not found"),
         text: "Failed to get member \"",
         why: LOOKED_UP_FIRST,
@@ -137,11 +138,11 @@ fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
             None => ChangeError::Indeterminate(op_error(ANSWERED_ERROR, message)),
         }),
         ExitStatus::TimedOut => Err(ChangeError::Indeterminate(op_error(
-            "timeout",
+            NoAnswer::Timeout.as_str(),
             format!("did not finish within {} ms", output.duration.as_millis()),
         ))),
         ExitStatus::Signal(signal) => Err(ChangeError::Indeterminate(op_error(
-            "killed",
+            NoAnswer::Killed.as_str(),
             format!("the command was ended by signal {signal}"),
         ))),
     }
@@ -185,9 +186,13 @@ pub fn not_run(error: &TransportError) -> ChangeError {
     };
     match error {
         // Without a session the command never started.
-        TransportError::Unreachable { .. } => ChangeError::Refused(op_error("not-sent", message)),
-        TransportError::TimedOut { .. } => ChangeError::Indeterminate(op_error("timeout", message)),
-        _ => ChangeError::Indeterminate(op_error("connection-lost", message)),
+        TransportError::Unreachable { .. } => {
+            ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), message))
+        }
+        TransportError::TimedOut { .. } => {
+            ChangeError::Indeterminate(op_error(NoAnswer::Timeout.as_str(), message))
+        }
+        _ => ChangeError::Indeterminate(op_error(NoAnswer::ConnectionLost.as_str(), message)),
     }
 }
 

@@ -58,6 +58,15 @@ impl<F: Flavor> Cluster<F> {
         rows(metadata)
     }
 
+    pub(super) async fn is_clustered(
+        &self,
+        node: &Node,
+        timeout: Duration,
+    ) -> Result<bool, RestError> {
+        let cluster = self.rest(node, &Method::GET, "/1.0/cluster", None, timeout);
+        Ok(cluster.await?["enabled"] != false)
+    }
+
     /// Sets the description of the probe's project through a node's daemon, creating the project if needed.
     ///
     /// # Errors

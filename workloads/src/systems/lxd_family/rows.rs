@@ -136,9 +136,12 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, SourceReadError> {
         let message = format!("the list gives {name} the unknown {what} {word:?}");
         unread(UnreadKind::Error, message)
     };
-    let state = match status {
-        "Evacuated" | "Evacuating" | "Restoring" => MemberState::Evacuated,
-        "Online" | "Offline" | "Blocked" => MemberState::Active,
+    let (state, online) = match status {
+        "Evacuated" | "Evacuating" | "Restoring" => (MemberState::Evacuated, None),
+        "Online" => (MemberState::Active, Some(true)),
+        "Offline" => (MemberState::Active, Some(false)),
+        // It waits for the others to be upgraded.
+        "Blocked" => (MemberState::Active, None),
         other => return Err(unknown("status", &other)),
     };
     let role = raft_role(roles).map_err(|word| unknown("role", &word))?;
@@ -147,6 +150,7 @@ pub(super) fn listed(entry: &Value) -> Result<Option<Member>, SourceReadError> {
         address: Some(url.strip_prefix("https://").unwrap_or(url).to_owned()),
         role,
         state: Some(state),
+        online,
         ..Member::default()
     }))
 }
@@ -348,6 +352,8 @@ mod tests {
         ] {
             let got = listed(&entry(&json!([]), status)).unwrap().unwrap();
             assert_eq!(got.state, Some(state));
+            let online = status.ends_with("line").then_some(status == "Online");
+            assert_eq!(got.online, online);
         }
         for (entry, word) in [
             (

@@ -23,7 +23,6 @@ use harness_lab::{
     Node,
     capability::{ReadCost, SourceStore, Sources, StoreReading},
 };
-use hyper::Method;
 
 use super::{
     Cluster, Flavor,
@@ -125,10 +124,7 @@ impl<F: Flavor> Cluster<F> {
     }
 
     async fn raft(&self, node: &Node, deadline: Duration) -> SourceResult {
-        let clustered = async {
-            let cluster = self.rest(node, &Method::GET, "/1.0/cluster", None, deadline);
-            Ok(cluster.await?["enabled"] != false)
-        };
+        let clustered = self.is_clustered(node, deadline);
         self.read_raft(node, deadline, clustered).await
     }
 

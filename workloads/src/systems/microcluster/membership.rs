@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use harness_core::membership::FailBy;
+use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence},
@@ -38,9 +39,15 @@ const JOIN_REFUSALS: &Refusals = &[
 const REMOVE_REFUSALS: &Refusals = &[
     ("Membership consistency check failed", "inconsistent"),
     ("Failed to gather membership data", "unavailable"),
-    ("No remote exists with the given name", "not-found"),
-    ("not found in truststore", "not-found"),
-    ("not found in dqlite or database", "not-found"),
+    (
+        "No remote exists with the given name",
+        Refusal::NotFound.as_str(),
+    ),
+    ("not found in truststore", Refusal::NotFound.as_str()),
+    (
+        "not found in dqlite or database",
+        Refusal::NotFound.as_str(),
+    ),
     ("Cannot leave a cluster with", "last-member"),
     ("no remaining non-pending members", "last-member"),
 ];
@@ -51,7 +58,9 @@ fn classify(refusals: &Refusals, error: &RestError) -> ChangeError {
         .find(|(text, _)| error.message_contains(text))
     {
         Some((_, kind)) => ChangeError::Refused(op_error(kind, error.describe())),
-        None if error.kind() == "not-sent" => ChangeError::Refused(error.to_op_error()),
+        None if error.kind() == NoAnswer::NotSent.as_str() => {
+            ChangeError::Refused(error.to_op_error())
+        }
         None => ChangeError::Indeterminate(error.to_op_error()),
     }
 }
@@ -156,7 +165,10 @@ impl Microcluster {
         }
         let message =
             format!("the join succeeded, but {name} was not observed to leave the role PENDING");
-        Err(ChangeError::Indeterminate(op_error("timeout", message)))
+        Err(ChangeError::Indeterminate(op_error(
+            NoAnswer::Timeout.as_str(),
+            message,
+        )))
     }
 
     async fn wait_for_reset(&self, node: &Node, until: Instant) {
@@ -216,7 +228,8 @@ impl Membership for Microcluster {
         invitation: &Invitation,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        let missing = || ChangeError::Refused(op_error("not-sent", "a join needs a token"));
+        let missing =
+            || ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), "a join needs a token"));
         let token = invitation.token.as_deref().ok_or_else(missing)?;
         let (name, address) = (member.name.as_str(), self.address(member));
         self.join_as(member, name, &address, token, Instant::now() + deadline)
@@ -264,7 +277,7 @@ impl Membership for Microcluster {
         let mut removed = send(via).await;
         // v2 looks the name up in the local truststore, and only the leader's has pending members.
         if force
-            && matches!(&removed, Err(ChangeError::Refused(error)) if error.kind == "not-found")
+            && matches!(&removed, Err(ChangeError::Refused(error)) if error.kind == Refusal::NotFound.as_str())
             && let Some(leader) = self.leader(std::slice::from_ref(via)).await
         {
             removed = send(&leader).await;

@@ -12,6 +12,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
 use harness_lab::{
     Exec, Node,
@@ -244,6 +245,12 @@ impl System for Microcluster {
             settle: self.options.settle(),
             max_voters: Some(MAX_VOTERS),
             heartbeat: self.options.longest_heartbeat_gap(),
+            // Its list asks each member at once. One heartbeat must have confirmed the state.
+            rest: Some(RestRule {
+                detection_ms: 0,
+                hold_ms: self.options.heartbeat_ms * 2,
+                max_standby: MAX_STANDBY,
+            }),
         })
     }
 

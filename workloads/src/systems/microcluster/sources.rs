@@ -56,6 +56,9 @@ struct MemberRecord {
     address: String,
     certificate: String,
     role: Option<String>,
+    /// Only in the list.
+    #[serde(default)]
+    status: Option<String>,
 }
 
 fn malformed(error: impl std::fmt::Display) -> SourceReadError {
@@ -75,6 +78,12 @@ impl MemberRecord {
             Some("") => (None, active),
             Some(other) => return Err(malformed_value("a member's role", &other)),
         };
+        let online = match self.status.as_deref() {
+            Some("ONLINE") => Some(true),
+            Some("UNREACHABLE" | "NOT TRUSTED" | "NOT FOUND") => Some(false),
+            // During an upgrade the list does not contact the members.
+            _ => None,
+        };
         let der = X509::from_pem(self.certificate.as_bytes()).and_then(|pem| pem.to_der());
         let der = der.map_err(|_| malformed_value("the certificate of a member", &self.name))?;
         Ok(Member {
@@ -88,6 +97,7 @@ impl MemberRecord {
             ),
             role,
             state,
+            online,
             raft_id: None,
         })
     }
@@ -220,6 +230,15 @@ xcEaxtCvN9b5wN8WactRNFCHJK9XyAg=
         assert_eq!(parse("stand-by").unwrap()[0].role, Some(Role::StandBy));
         assert_eq!(parse("").unwrap()[0].role, None);
         assert!(parse("learner").is_err());
+        for (status, online) in [
+            ("ONLINE", Some(true)),
+            ("UNREACHABLE", Some(false)),
+            ("UPGRADING", None),
+        ] {
+            let item =
+                json!({"name": "n4", "address": "", "certificate": CERTIFICATE, "status": status});
+            assert_eq!(parse_entries(json!([item])).unwrap()[0].online, online);
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_core::membership::roles;
 use harness_lab::{
     Node,
     capability::{CapabilityError, ChangeError, Kill, Membership, ProcessEvidence, Start},
@@ -39,8 +40,6 @@ pub const FORM_TIMEOUT: Duration = Duration::from_secs(90);
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const MIN_STATE_DEPTH: usize = 3;
-/// A smaller cluster has a single voter.
-const MEMBERS_FOR_VOTERS: usize = 3;
 
 /// The options of a system, and the steps in which it differs from the others.
 #[async_trait]
@@ -126,14 +125,6 @@ pub(super) fn check_state_folder(folder: &Path) -> Result<(), String> {
 pub(super) fn is_variable(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
     name.chars().all(allowed) && name.starts_with(|c: char| !c.is_ascii_digit())
-}
-
-/// The voters and stand-bys that a cluster of this size settles on; `None` if it is too small to tell.
-fn roles_wanted(members: usize, max_voters: usize, max_standby: usize) -> Option<(usize, usize)> {
-    (members >= MEMBERS_FOR_VOTERS).then(|| {
-        let voters = members.min(max_voters);
-        (voters, (members - voters).min(max_standby))
-    })
 }
 
 impl<P: Product> RestDaemon<P> {
@@ -238,7 +229,7 @@ impl<P: Product> RestDaemon<P> {
         };
         let voters = count(dqlite_wire::Role::Voter);
         let standby = count(dqlite_wire::Role::StandBy);
-        let wanted = roles_wanted(members.len(), max_voters, max_standby);
+        let wanted = roles::wanted(members.len(), max_voters, max_standby);
         if servers.len() == members.len() && wanted.is_none_or(|roles| roles == (voters, standby)) {
             return Ok(());
         }
@@ -302,28 +293,5 @@ impl<P: Product> SaveRestore for RestDaemon<P> {
     async fn prefer_leader(&self, members: &[Node], wanted: &Node) {
         // The caller checks which member leads afterwards.
         let _ = self.request_transfer(members, wanted).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn expected_roles_match_lxd() {
-        for (members, max_voters, max_standby, wanted) in [
-            (1, 3, 2, None),
-            (2, 3, 2, None),
-            (3, 3, 2, Some((3, 0))),
-            (4, 3, 2, Some((3, 1))),
-            (7, 3, 2, Some((3, 2))),
-            (4, 5, 0, Some((4, 0))),
-        ] {
-            assert_eq!(
-                roles_wanted(members, max_voters, max_standby),
-                wanted,
-                "{members} members"
-            );
-        }
     }
 }

@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::event::{ANSWERED_ERROR, OpError};
+use harness_core::membership::refusal::NoAnswer;
 use harness_lab::{
     Address, Node, TransportError,
     capability::{CapabilityError, ChangeError, Query},
@@ -39,6 +40,8 @@ pub enum RestError {
     },
     #[error("the daemon's response is malformed: {0}")]
     Malformed(String),
+    #[error("the daemon is in no cluster, so the write stayed on its node")]
+    NotClustered,
 }
 
 pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
@@ -53,12 +56,15 @@ impl RestError {
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
-            Self::Unanswered(HttpError::Connect(TransportError::TimedOut { .. })) => "timeout",
-            Self::Unanswered(HttpError::Connect(_)) => "not-sent",
-            Self::Unanswered(HttpError::TimedOut(_)) => "timeout",
-            Self::Unanswered(HttpError::Cut(_)) => "connection-lost",
+            Self::Unanswered(HttpError::Connect(TransportError::TimedOut { .. })) => {
+                NoAnswer::Timeout.as_str()
+            }
+            Self::Unanswered(HttpError::Connect(_)) => NoAnswer::NotSent.as_str(),
+            Self::Unanswered(HttpError::TimedOut(_)) => NoAnswer::Timeout.as_str(),
+            Self::Unanswered(HttpError::Cut(_)) => NoAnswer::ConnectionLost.as_str(),
             Self::Answer { .. } => ANSWERED_ERROR,
-            Self::Malformed(_) => "nonsense",
+            Self::NotClustered => "not-clustered",
+            Self::Malformed(_) => NoAnswer::Nonsense.as_str(),
         }
     }
 
@@ -81,9 +87,9 @@ impl RestError {
 
     /// The outcome of a request that changes no membership: any answer is a refusal.
     pub(crate) fn into_read_error(self) -> ChangeError {
-        match self.kind() {
-            "not-sent" | ANSWERED_ERROR => ChangeError::Refused(self.to_op_error()),
-            _ => ChangeError::Indeterminate(self.to_op_error()),
+        match self.kind() == ANSWERED_ERROR || self.kind() == NoAnswer::NotSent.as_str() {
+            true => ChangeError::Refused(self.to_op_error()),
+            false => ChangeError::Indeterminate(self.to_op_error()),
         }
     }
 
@@ -226,7 +232,9 @@ impl<P: Product> Client for WriteProbe<P> {
         let text = format!("{} {} {}", self.node.name, self.process, self.writes);
         match P::write(&self.daemon, &self.node, &text, invocation.deadline).await {
             Ok(()) => Completion::Ok(json!(self.node.name.as_str())),
-            Err(error) if error.kind() == "not-sent" => Completion::Fail(error.to_op_error()),
+            Err(error) if error.kind() == NoAnswer::NotSent.as_str() => {
+                Completion::Fail(error.to_op_error())
+            }
             Err(error) => Completion::Info(error.to_op_error()),
         }
     }

@@ -10,6 +10,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_core::{
     event::OpError,
     view::{Member, MemberState, Reading, Role, Source, UnreadKind},
@@ -267,7 +268,7 @@ impl Membership for SimCluster {
         };
         if first && self.plant == Some(SimBug::HalfJoin) {
             return Err(ChangeError::Indeterminate(OpError {
-                kind: "connection-lost".to_owned(),
+                kind: NoAnswer::ConnectionLost.as_str().to_owned(),
                 message: "SIMULATION: the joiner was killed".to_owned(),
             }));
         }
@@ -305,7 +306,10 @@ impl Membership for SimCluster {
             let state = self.lock();
             // A pending member is in no list, so it is not found, as in a real product.
             if state.rows.get(name) != Some(&false) {
-                return Err(refused("not-found", format!("{name} is not a member")));
+                return Err(refused(
+                    Refusal::NotFound.as_str(),
+                    format!("{name} is not a member"),
+                ));
             }
             state.raft.iter().find(|peer| peer.name == name).cloned()
         };

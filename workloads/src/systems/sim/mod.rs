@@ -187,6 +187,7 @@ impl System for Sim {
             settle: SETTLE,
             max_voters: Some(VOTERS),
             heartbeat: SETTLE / 2,
+            rest: None,
         })
     }
 

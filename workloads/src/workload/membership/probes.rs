@@ -15,7 +15,8 @@
 //! The unwiped retry is a user's first attempt, on the restarted daemon as it is. A listed member skips it.
 //!
 //! Each removed node is probed for whether it still takes part. A step is tried up to [`TRIES`] times: two
-//! refusals from a settled cluster count as permanent.
+//! refusals from a settled cluster count as permanent. A removal of unknown outcome may have worked, so the
+//! sources get time to settle after it.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -24,7 +25,7 @@ use harness_core::{
     generator::{Context, Generator, Next, Op, OpSpec},
     membership::{
         CANARY_JOIN, CANARY_REMOVE, JoinValue, LIST, REMOVED_PROBE, RETRY_JOIN, RETRY_REMOVE,
-        RETRY_UNWIPED, RemoveValue,
+        RETRY_UNWIPED, RemoveValue, refusal::Refusal,
     },
 };
 use serde_json::{Value, json};
@@ -33,9 +34,6 @@ use serde_json::{Value, json};
 pub const TRIES: u32 = 2;
 /// Pause between attempts.
 pub const PAUSE: Duration = Duration::from_secs(2);
-
-/// The error kind for a forced removal of the leader.
-const LEADS: &str = "leads";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FinalStep {
@@ -65,6 +63,7 @@ pub struct FinalProbes {
     not_before_ns: u64,
     in_flight: bool,
     sample_pause: Duration,
+    settle_pause: Duration,
 }
 
 impl FinalProbes {
@@ -89,6 +88,7 @@ impl FinalProbes {
             not_before_ns: 0,
             in_flight: false,
             sample_pause: Duration::ZERO,
+            settle_pause: Duration::ZERO,
         }
     }
 
@@ -105,13 +105,21 @@ impl FinalProbes {
         self
     }
 
+    /// Sets the pause after a removal of unknown outcome.
+    #[must_use]
+    pub fn with_settle_pause(mut self, settle_pause: Duration) -> Self {
+        self.settle_pause = settle_pause;
+        self
+    }
+
     fn then(&mut self, step: FinalStep, member: &str) {
         self.steps.push_front((step, member.to_owned()));
     }
 
     fn pause(&mut self, duration: Duration, event: &Event) {
         let duration_ns = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        self.not_before_ns = event.time_ns.saturating_add(duration_ns);
+        let until_ns = event.time_ns.saturating_add(duration_ns);
+        self.not_before_ns = self.not_before_ns.max(until_ns);
     }
 
     fn ended(&mut self, event: &Event) {
@@ -120,6 +128,10 @@ impl FinalProbes {
         };
         let ok = event.event_type == EventType::Ok;
         self.tried += 1;
+        if event.event_type == EventType::Info && [RETRY_REMOVE, CANARY_REMOVE].contains(&&*event.f)
+        {
+            self.pause(self.settle_pause, event);
+        }
         // An indeterminate join is not retried, since its name may now be taken.
         let again = match step {
             FinalStep::CanaryJoin | FinalStep::RetryUnwiped | FinalStep::RetryJoin { .. } => {
@@ -135,10 +147,7 @@ impl FinalProbes {
         if again && self.tried < TRIES {
             self.pause(PAUSE, event);
             // A leader needs a graceful remove, because a forced one does not contact it.
-            let leads = event
-                .error
-                .as_ref()
-                .is_some_and(|error| error.kind == LEADS);
+            let leads = Refusal::of(event.error.as_ref()) == Some(Refusal::Leads);
             let next = match step {
                 FinalStep::RetryRemove { .. } => FinalStep::RetryRemove { force: !leads },
                 FinalStep::RetryRemoveLast { .. } => FinalStep::RetryRemoveLast { force: !leads },
@@ -390,6 +399,36 @@ mod tests {
         );
     }
 
+    #[test]
+    fn the_sources_get_time_to_settle_after_a_removal_of_unknown_outcome() {
+        let settle = 10 * PAUSE;
+        let mut probes = FinalProbes::new("n5", ["n4"], []).with_settle_pause(settle);
+        let mut removals = 0;
+        let mut respond = |op: &Op| {
+            removals += u32::from(&*op.f == RETRY_REMOVE);
+            SimulatedResponse {
+                latency_ns: 0,
+                event_type: if removals == 1 {
+                    EventType::Info
+                } else {
+                    EventType::Ok
+                },
+                value: Value::Null,
+            }
+        };
+        let events = simulate(
+            &mut probes,
+            1,
+            1000,
+            &mut |op, _| respond(op),
+            &mut |_, _, _| {},
+        )
+        .events;
+        let removals = events.iter().filter(|event| &*event.f == RETRY_REMOVE);
+        let times: Vec<u128> = removals.map(|event| event.time_ns.into()).collect();
+        assert_eq!(times[2] - times[1], settle.as_nanos());
+    }
+
     /// A forced removal of the leader is refused; a graceful one transfers leadership first.
     #[test]
     fn leader_in_doubt_is_removed_gracefully() {
@@ -410,7 +449,7 @@ mod tests {
             });
             probes.steps.front().map(|(step, _)| *step)
         };
-        for (kind, force) in [(LEADS, false), ("busy", true)] {
+        for (kind, force) in [(Refusal::Leads.as_str(), false), ("busy", true)] {
             probes.steps = [(FinalStep::RetryRemove { force: true }, "n2".to_owned())].into();
             probes.tried = 0;
             let next = fails(&mut probes, kind);

@@ -44,7 +44,7 @@ const fn row(
 }
 
 #[rustfmt::skip]
-pub const TABLE: [Mutation; 40] = [
+pub const TABLE: [Mutation; 42] = [
     row("the row of a joined member is gone", REPLICATED_TRUST, joined_row_gone, &["convergence-time", "no-lost", "ok-join-durable", "three-source-agreement"]),
     row("a joined member is gone from everywhere", LOCAL_TRUST, joined_gone, &["no-lost", "ok-join-durable"]),
     row("one node lost a certificate", REPLICATED_TRUST, certificate_gone, &["convergence-time", "no-lost", "three-source-agreement"]),
@@ -85,6 +85,8 @@ pub const TABLE: [Mutation; 40] = [
     row("a certificate is left whose member is not found, and which joins once it is wiped", LOCAL_TRUST, certificate_not_found, &["convergence-time", "info-join-atomic", "membership-progress", "three-source-agreement"]),
     row("a join is refused of the node as it is, and works once it is wiped", RAFT_ONLY, refused_unwiped, &["membership-progress"]),
     row("a list hangs", REPLICATED_TRUST, list_hangs, &["no-hang"]),
+    row("a running member is shown as offline", REPLICATED_TRUST, shown_offline, &["members-online"]),
+    row("a wiped member runs alone and takes a write", REPLICATED_TRUST, runs_alone, &["progress-after-heal"]),
 ];
 
 fn is(member: &Member, node: usize) -> bool {
@@ -158,6 +160,7 @@ pub fn gain(
                     raft_id: raft.then_some(900 + node as u64),
                     role: raft.then_some(Role::Spare),
                     state: (source == Source::Database).then_some(state),
+                    online: None,
                 });
             },
         );

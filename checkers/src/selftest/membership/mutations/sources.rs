@@ -372,3 +372,25 @@ pub(super) fn most_down(run: &mut ModelRun) -> bool {
     }
     true
 }
+
+pub(super) fn shown_offline(run: &mut ModelRun) -> bool {
+    let from = run.final_ns;
+    let list = |view: &View| view.label.as_deref() == Some("list");
+    edit(run, from, list, |members| {
+        let own = members.iter_mut().filter(|member| is(member, 4));
+        own.for_each(|member| member.online = Some(false));
+    })
+}
+
+/// Only in the sample after the writes, which is in no quiet window.
+pub(super) fn runs_alone(run: &mut ModelRun) -> bool {
+    let write = run.events.iter().rfind(|event| &*event.f == "availability");
+    let from = write.unwrap().time_ns;
+    let next = run.views.iter().find(|view| view.start_ns >= from);
+    let sample = next.unwrap().sample;
+    let own = |view: &View| &*view.node == "n4" && view.sample == sample && !view.is_history();
+    for view in run.views.iter_mut().filter(|view| own(view)) {
+        view.raft = None;
+    }
+    edit(run, from, own, Vec::clear)
+}

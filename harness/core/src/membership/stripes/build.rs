@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{CombinedRole, Presence, Stripe, Stripes, ValueInterval};
 use crate::{
     membership::{
-        observations::{CopyContents, Observations, spares},
+        observations::{CopyContents, Observations},
         roster::{Id, Roster},
         standing::Changes,
     },
@@ -185,12 +185,9 @@ impl<'a> StripePass<'_, 'a> {
     }
 
     fn spares_now(&self) -> BTreeSet<Id> {
-        let raft = self
-            .sources
-            .iter()
-            .position(|source| *source == Source::Raft);
-        let copies = raft.map_or(&[] as &[usize], |raft| &self.copies[raft]);
-        spares(copies.iter().filter_map(|copy| self.live(*copy)))
+        let live = (0..self.now.len()).filter(|copy| self.live(*copy).is_some());
+        self.observations
+            .spares(live.filter_map(|copy| self.now[copy]))
     }
 
     /// The node and current contents of a copy, if the node is live.

@@ -176,6 +176,9 @@ fn deviations(entries: &[&Member], source: Source, expected: &ExpectedEntry) -> 
         if entry.state == Some(MemberState::Pending) {
             odd.push("pending".to_owned());
         }
+        if entry.online == Some(false) {
+            odd.push("offline".to_owned());
+        }
         let usual = &expected.member;
         if entry.role.is_some() && entry.role != usual.role {
             odd.extend(entry.role.map(|role| role.as_str().to_owned()));
@@ -198,6 +201,9 @@ fn describe_entry(entry: &Member) -> String {
         Some(MemberState::Pending) => parts.push("pending".to_owned()),
         Some(MemberState::Evacuated) => parts.push("evacuated".to_owned()),
         Some(MemberState::Active) | None => {}
+    }
+    if entry.online == Some(false) {
+        parts.push("offline".to_owned());
     }
     parts.extend(entry.role.map(|role| role.as_str().to_owned()));
     parts.extend(entry.raft_id.map(|id| format!("raft id {id}")));

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Outcome,
     membership::{
-        observations::{CopyContents, Observations, spares},
+        observations::{CopyContents, Observations},
         roster::Roster as Who,
         standing::Changes,
     },
@@ -172,15 +172,7 @@ pub(super) fn matrix(observations: &Observations<'_>, context: &MatrixInput<'_>)
         .collect();
     let counts = |node: Id| transitions[node].1;
     let listings = observations.last();
-    let rafts = observations
-        .copies
-        .iter()
-        .zip(&listings)
-        .filter_map(|(copy, reading)| {
-            let node = copy.node.filter(|node| counts(*node))?;
-            (copy.source == Source::Raft).then_some((node, &(*reading)?.contents))
-        });
-    let spares = spares(rafts);
+    let spares = observations.last_spares(counts);
     let last: Vec<LastReading<'_, '_>> = observations
         .copies
         .iter()
@@ -393,12 +385,10 @@ fn row(
     };
     let entries = || live().flat_map(|last| last.reading.contents.entries(id));
     let member = Member {
-        name: None,
-        address: None,
         fingerprint: most_frequent(entries().filter_map(|entry| entry.fingerprint.clone())),
         raft_id: most_frequent(entries().filter_map(|entry| entry.raft_id)),
         role: most_frequent(entries().filter_map(|entry| entry.role)),
-        state: None,
+        ..Member::default()
     };
     let expected = ExpectedEntry { inside, member };
     let mut before: Option<String> = None;
