@@ -142,7 +142,8 @@ fn step_before(
     (!was_so).then_some(start_ns)
 }
 
-/// The name and the address that all entries give a node, where they are not the lab's.
+/// The name and the address that all entries give a node, where they are not the lab's. An entry without an
+/// address is a certificate, whose name LXD and Incus keep when they rename its member.
 fn new_identity(
     analysis: &MembershipAnalysis<'_>,
     id: Id,
@@ -157,7 +158,8 @@ fn new_identity(
         only.filter(|value| **value != old && !old.is_empty())
             .map(|value| (*value).to_owned())
     };
-    let names = entries.iter().filter_map(|entry| entry.name.as_deref());
+    let named = entries.iter().filter(|entry| entry.address.is_some());
+    let names = named.filter_map(|entry| entry.name.as_deref());
     let addresses = entries.iter().filter_map(|entry| entry.address.as_deref());
     let name = new(names.collect(), &node.name).map(ShellEffect::Name);
     let address = new(addresses.map(host).collect(), host(&node.address));
@@ -174,7 +176,7 @@ pub(super) fn add_gaps(
 ) -> Judgement {
     for change in analysis.shell_changes.iter().filter(|one| is_chosen(one)) {
         let what = match &change.effect {
-            ShellEffect::Name(name) => format!("has the name {}", cut(name, 40)),
+            ShellEffect::Name(name) => format!("has the member name {}", cut(name, 40)),
             ShellEffect::Address(address) => format!("has the address {}", cut(address, 40)),
             ShellEffect::Joined => "is a member".to_owned(),
             ShellEffect::Removed => "is no longer a member".to_owned(),

@@ -203,8 +203,9 @@ fn replace(value: &mut Option<String>, old: &str, new: &str) {
     *value = value.as_ref().map(|value| value.replace(old, new));
 }
 
+/// As in Incus 6.0.4, the certificate keeps its name.
 fn rename(members: &mut Vec<Member>) {
-    for member in members {
+    for member in members.iter_mut().filter(|member| member.address.is_some()) {
         replace(&mut member.name, "n4", "fourth");
     }
 }
@@ -229,7 +230,7 @@ fn a_member_that_changed_everywhere_after_a_shell_step_is_unknown() {
         (
             rename,
             "identity-agreement",
-            "n4 has the name fourth in all sources",
+            "n4 has the member name fourth in all sources",
         ),
         (
             readdress,

@@ -247,7 +247,9 @@ fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str, at_ns
     // After a shell step, a name and an address on which all sources agree replace the lab's.
     let is_replaced = |node: &str| {
         let entries = listings.iter().flat_map(|(_, members)| members.iter());
-        let own: Vec<&Member> = entries.filter(|one| world.identify(one) == node).collect();
+        let own: Vec<&Member> = entries
+            .filter(|one| one.address.is_some() && world.identify(one) == node)
+            .collect();
         let names: BTreeSet<&String> = own.iter().filter_map(|one| one.name.as_ref()).collect();
         let addresses = own.iter().filter_map(|one| one.address.as_deref());
         let hosts: BTreeSet<&str> = addresses.map(host).collect();
