@@ -3,14 +3,19 @@
 //! Rules:
 //! - it only reads, and only regular files whose real path is inside the results folder;
 //! - it answers only requests addressed to a loopback name, so that a web site cannot reach it by its own name;
-//! - what a node wrote is sent as plain text, never as a page.
+//! - what a node wrote is sent as plain text, never as a page;
+//! - a client that stalls delays no other: it times out, or is dropped when its place is needed.
 
 use std::{
+    collections::VecDeque,
     convert::Infallible,
     fs, io,
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -31,8 +36,12 @@ use hyper::{
     server::conn::http1,
     service::service_fn,
 };
-use hyper_util::rt::TokioIo;
-use tokio::{net::TcpListener, sync::Semaphore};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    task::JoinHandle,
+};
 
 use super::results;
 use crate::{
@@ -43,7 +52,12 @@ use crate::{
     terminal,
 };
 
-const CONNECTIONS_MAX: usize = 128;
+/// Well below the usual limit of 1,024 open files.
+const CONNECTIONS_MAX: usize = 256;
+/// Answers that are computed at once.
+const ANSWERS_MAX: usize = 32;
+/// For the head of a request.
+const REQUEST_TIME: Duration = Duration::from_secs(5);
 /// For one request and its answer.
 const CONNECTION_TIME: Duration = Duration::from_secs(120);
 /// How often the page of a running run reloads, in seconds.
@@ -58,6 +72,7 @@ struct Site {
     /// The real path of the results folder.
     root: PathBuf,
     catalog: Mutex<Catalog>,
+    answering: Semaphore,
 }
 
 pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
@@ -71,6 +86,7 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
     let site = Arc::new(Site {
         catalog: Mutex::new(Catalog::open(&root)),
         root,
+        answering: Semaphore::new(ANSWERS_MAX),
     });
     super::runtime()?.block_on(async {
         let refused = |error: io::Error| Failure::usage(format!("port: cannot listen on {}: {error}; --port 0 takes a free one", args.port));
@@ -88,29 +104,53 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
     })
 }
 
+struct OpenConnection {
+    task: JoinHandle<()>,
+    has_request: Arc<AtomicBool>,
+}
+
 async fn accept_all(listener: TcpListener, site: Arc<Site>) -> io::Error {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut open: VecDeque<OpenConnection> = VecDeque::new();
     loop {
-        let slot = Arc::clone(&slots).acquire_owned().await;
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
             Err(error) => return error,
         };
-        let site = Arc::clone(&site);
-        tokio::spawn(async move {
-            let service = service_fn(move |request: Request<Incoming>| {
-                let reply = tokio::task::block_in_place(|| site.answer(&request));
-                std::future::ready(Ok::<_, Infallible>(reply))
-            });
-            let connection = http1::Builder::new()
-                .keep_alive(false)
-                .serve_connection(TokioIo::new(stream), service);
-            // A browser that goes away is not an error of the server.
-            let _ = tokio::time::timeout(CONNECTION_TIME, connection).await;
-            drop(slot);
-        });
+        open.retain(|connection| !connection.task.is_finished());
+        if open.len() >= CONNECTIONS_MAX {
+            let is_silent = |it: &OpenConnection| !it.has_request.load(Ordering::Relaxed);
+            let oldest = open.iter().position(is_silent).unwrap_or(0);
+            if let Some(dropped) = open.remove(oldest) {
+                dropped.task.abort();
+            }
+        }
+        let has_request = Arc::new(AtomicBool::new(false));
+        let task = tokio::spawn(converse(
+            stream,
+            Arc::clone(&site),
+            Arc::clone(&has_request),
+        ));
+        open.push_back(OpenConnection { task, has_request });
     }
+}
+
+async fn converse(stream: TcpStream, site: Arc<Site>, has_request: Arc<AtomicBool>) {
+    let service = service_fn(move |request: Request<Incoming>| {
+        has_request.store(true, Ordering::Relaxed);
+        let site = Arc::clone(&site);
+        async move {
+            let _slot = site.answering.acquire().await;
+            Ok::<_, Infallible>(tokio::task::block_in_place(|| site.answer(&request)))
+        }
+    });
+    let connection = http1::Builder::new()
+        .keep_alive(false)
+        .timer(TokioTimer::new())
+        .header_read_timeout(REQUEST_TIME)
+        .serve_connection(TokioIo::new(stream), service);
+    // A browser that goes away is not an error of the server.
+    let _ = tokio::time::timeout(CONNECTION_TIME, connection).await;
 }
 
 fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
