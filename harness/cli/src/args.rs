@@ -12,6 +12,7 @@ use crate::options::{CHECK_MEMORY_MIB, RunOptions, SystemOptions, default_system
 pub mod campaign;
 mod checkers;
 pub mod compare;
+pub mod consent;
 mod errors;
 pub mod explain;
 pub mod export;

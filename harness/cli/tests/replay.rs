@@ -10,6 +10,8 @@ use std::{
 
 use serde_json::{Value, json};
 
+#[path = "replay/consent.rs"]
+mod consent;
 #[path = "replay/search.rs"]
 mod search;
 #[expect(dead_code, reason = "each test program uses what it needs")]

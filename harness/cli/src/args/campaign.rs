@@ -60,6 +60,8 @@ pub struct CampaignArgs {
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
+    pub consent: super::consent::ConsentArgs,
+    #[command(flatten)]
     pub output: CampaignOutput,
 }
 

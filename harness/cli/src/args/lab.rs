@@ -78,6 +78,8 @@ pub enum LabCommand {
         /// Also remove the agent and its guard from the nodes; they are reinstalled when needed
         #[arg(long)]
         purge: bool,
+        #[command(flatten)]
+        consent: super::consent::ConsentArgs,
     },
     /// Take the nodes down
     Down {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use super::consent::ConsentArgs;
+
 /// A stored run, and where to run it again.
 #[derive(clap::Args, Debug)]
 pub struct RecordedRunArgs {
@@ -17,6 +19,8 @@ pub struct RecordedRunArgs {
     /// Install this .deb or folder on the nodes, or "none"; may be given several times [default: as recorded]
     #[arg(long, value_name = "PATH")]
     pub with_file: Vec<String>,
+    #[command(flatten)]
+    pub consent: ConsentArgs,
     /// Folder that contains runs/
     #[arg(
         long,

@@ -63,6 +63,8 @@ pub struct SweepArgs {
     /// Resume an interrupted sweep with its stored parameters: its folder, or "latest"
     #[arg(long, value_name = "DIR", conflicts_with_all = ["op", "fail_by", "victim", "pattern", "points", "members", "first"])]
     pub resume: Option<PathBuf>,
+    #[command(flatten)]
+    pub consent: super::consent::ConsentArgs,
     /// Print one command that reproduces each distinct outcome
     #[arg(long)]
     pub minimal: bool,

@@ -22,7 +22,10 @@ use harness_run::clock;
 use harness_workloads::options::positive_time;
 use serde_json::json;
 
-use super::results::{PAGE, display_path};
+use super::{
+    consent::{StoredEffects, origin},
+    results::{PAGE, display_path},
+};
 use crate::{
     args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput, FailOn},
     failure::Failure,
@@ -78,6 +81,7 @@ fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
     let pool = Pool::open(labs, plan.jobs)?;
     plan.started_wall_ns = clock::wall_ns();
     let campaign = StoredCampaign::create(&args.output.results, plan, known)?;
+    origin::mark(&campaign.folder);
     campaign.write(stored::SOURCE, file.text())?;
     run(campaign, pool, labs, &args.output)
 }
@@ -86,6 +90,13 @@ fn resume(which: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
     let mut campaign = open(which, &args.output)?;
     campaign.observe_runs();
     let labs = allot(args, &mut campaign.plan)?;
+    let mut effects = StoredEffects::of(&campaign.folder);
+    for configuration in &campaign.plan.configurations {
+        let arguments = plan::arguments(configuration, 0, campaign.plan.lab.as_deref());
+        let has_given_lab = args.lab.is_some() && !configuration.simulated;
+        effects.add_run(&arguments, has_given_lab.then_some("lab").as_slice());
+    }
+    effects.confirm(args.consent)?;
     let pool = Pool::open(labs, campaign.plan.jobs)?;
     campaign.plan.state = CampaignState::Unfinished;
     campaign.plan.missing_shards.clear();

@@ -47,7 +47,11 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
             command,
             timeout,
         } => exec(&node, command, &timeout),
-        LabCommand::Heal { run, purge } => heal(run, purge),
+        LabCommand::Heal {
+            run,
+            purge,
+            consent,
+        } => heal(run, purge, consent),
         LabCommand::Down { forget } => down(forget),
     }
 }
@@ -466,7 +470,11 @@ fn down(forget: bool) -> Result<Exit, Failure> {
     })
 }
 
-fn heal(run: Option<PathBuf>, purge: bool) -> Result<Exit, Failure> {
+fn heal(
+    run: Option<PathBuf>,
+    purge: bool,
+    consent: crate::args::consent::ConsentArgs,
+) -> Result<Exit, Failure> {
     // Report a wrong path even if no lab is up.
     if let Some(run) = &run
         && !run.join("ledger.jsonl").try_exists().unwrap_or(true)
@@ -475,6 +483,11 @@ fn heal(run: Option<PathBuf>, purge: bool) -> Result<Exit, Failure> {
             "run: {}: ledger.jsonl not found; name the folder of a run",
             run.display()
         )));
+    }
+    if let Some(run) = &run {
+        let mut effects = super::consent::StoredEffects::of(run);
+        effects.add_ledger();
+        effects.confirm(consent)?;
     }
     elevate_to_change()?;
     let state = state()?;

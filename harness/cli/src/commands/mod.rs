@@ -7,6 +7,7 @@ mod campaign;
 mod check;
 mod compare;
 mod completions;
+mod consent;
 mod convert;
 mod doctor;
 mod explain;
@@ -26,6 +27,7 @@ mod scenario;
 mod selftest;
 mod serve;
 mod shrink;
+mod stored_files;
 mod sweep;
 mod trace_op;
 

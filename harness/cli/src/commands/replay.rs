@@ -23,7 +23,11 @@ use recorded::{JudgedTry, RecordedRun, scratch_folder, version_differences};
 pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
     let recorded = RecordedRun::open(&args.recorded)?;
     let labs = recorded.labs()?;
-    if !args.dry_run {
+    let effects = recorded.effects(&args.recorded)?;
+    if args.dry_run {
+        effects.show(args.recorded.consent)?;
+    } else {
+        effects.confirm(args.recorded.consent)?;
         labs.elevate()?;
     }
     let scratch = scratch_folder()?;

@@ -173,6 +173,7 @@ fn files_of(folder: &Path) -> Vec<(String, u64)> {
         for entry in std::fs::read_dir(next).into_iter().flatten().flatten() {
             match entry.metadata() {
                 Ok(meta) if meta.is_dir() => open.push(entry.path()),
+                Ok(_) if entry.file_name() == super::consent::origin::FILE => {}
                 // This marker is removed when the run ends.
                 Ok(_) if entry.file_name() == running::FILE => {}
                 Ok(meta) => {

@@ -7,8 +7,8 @@ use harness_core::exit::Exit;
 use harness_report::text::one_line;
 use serde_json::{Value, json};
 
-pub use self::tries::outcome_of;
 use self::tries::{TryCommand, TryCounts};
+pub use self::tries::{outcome_of, parse_run};
 use super::run;
 use crate::{
     args::scenario::{ScenarioArgs, ScenarioCommand, ScenarioRunArgs},

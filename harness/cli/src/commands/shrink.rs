@@ -42,6 +42,8 @@ pub fn shrink(args: ShrinkArgs) -> Result<Exit, Failure> {
     let budget = positive_time("budget", &args.budget)?;
     let failing = FailingRun::open(&args)?;
     let labs = failing.recorded.labs()?;
+    let effects = failing.recorded.effects(&args.recorded)?;
+    effects.confirm(args.recorded.consent)?;
     let jobs = args.jobs.unwrap_or(labs.default_jobs().min(DEFAULT_JOBS));
     let pool = Pool::open(labs, jobs)?;
     let scratch = scratch_folder()?;

@@ -201,6 +201,7 @@ async fn create_sweep(
     };
     let folder = made()
         .map_err(|error| Failure::usage(format!("results: {}: {error}", folder.display())))?;
+    super::consent::origin::mark(&folder);
     let journal = Journal::create(&folder, head).map_err(|error| Failure::usage(chain(&error)))?;
     Ok((folder, journal))
 }

@@ -210,6 +210,7 @@ impl IssueInput<'_> {
     fn commands(&self) -> Vec<String> {
         let folder = text::shell_word(&self.model.headline.folder);
         vec![
+            "A run can bring shell steps, programs, folders to delete and a `lab.yaml`, and repeating it uses them **as root**. `harness replay --dry-run` lists them, and `harness replay --untrusted` refuses a run that has any. `harness run` does not ask, so read the files that it names.".to_owned(),
             "On a fresh cluster. The seed repeats the plan, not the timing, so it may take several tries:".to_owned(),
             format!("    {}", self.command),
             "The archive that `harness export` writes has the logs, the history, `report.html` and the input files. Where it was unpacked:".to_owned(),

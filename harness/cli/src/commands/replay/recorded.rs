@@ -33,7 +33,9 @@ use serde_json::Value;
 
 use crate::{
     args::replay::RecordedRunArgs,
-    commands::{requested_faults::RequestedFaults, results, run::relocated},
+    commands::{
+        consent::StoredEffects, requested_faults::RequestedFaults, results, run::relocated,
+    },
     failure::{Failure, chain},
     options::{CHECK_MEMORY_MIB, RunConfig, common_default, file},
     pool::{Finished, Labs},
@@ -96,6 +98,19 @@ impl RecordedRun {
 
     pub fn labs(&self) -> Result<Labs, Failure> {
         Labs::of(self.config.system.simulated, self.config.lab.as_deref())
+    }
+
+    /// What the run's files would make its tries execute and delete.
+    pub fn effects(&self, args: &RecordedRunArgs) -> Result<StoredEffects, Failure> {
+        let given = [
+            args.lab.as_ref().map(|_| "lab"),
+            args.with_file.first().map(|_| "with-file"),
+        ];
+        // Faults are the harness's own, so no lanes file is needed.
+        let arguments = self.arguments(&self.options, &[], Path::new(""), &args.results)?;
+        let mut effects = StoredEffects::of(self.run.folder.folder());
+        effects.add_run(&arguments, &Vec::from_iter(given.into_iter().flatten()));
+        Ok(effects)
     }
 
     /// The verdict to compare new runs with. A run of another build is judged again, in memory, because that

@@ -18,7 +18,7 @@ use harness_run::store::{RunFolder, StoreError};
 use harness_workloads::options::Values;
 
 use super::RunCommand;
-use crate::options::file::NO_FILE;
+use crate::{commands::consent::origin, options::file::NO_FILE};
 
 /// The copy of a file that an option names.
 struct CopiedInput {
@@ -66,6 +66,7 @@ impl RunCommand {
         for input in self.inputs() {
             folder.write(&input.file, input.text.as_bytes())?;
         }
+        origin::mark(folder.folder());
         Ok(())
     }
 

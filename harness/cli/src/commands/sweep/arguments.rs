@@ -9,6 +9,7 @@ use regex::Regex;
 
 use crate::{
     args::SweepArgs,
+    commands::consent::StoredEffects,
     failure::{Failure, chain},
     options::ChosenSystem,
 };
@@ -69,6 +70,9 @@ pub(super) fn validate(args: SweepArgs) -> Result<ValidatedSweepArgs, Failure> {
         };
         let mut system = system(&head.system)?;
         if let Some(stored) = (system.descriptor.restore)(&head.system_config) {
+            let mut effects = StoredEffects::of(&folder);
+            effects.add_system(&stored.stored, &system.configured.stored);
+            effects.confirm(args.consent)?;
             system.configured = stored;
         }
         return Ok(ValidatedSweepArgs {
