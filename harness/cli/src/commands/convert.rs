@@ -43,6 +43,7 @@ impl OutputSink {
                 .map(|file| Self::Device(BufWriter::new(file)))
                 .map_err(failed);
         }
+        super::stored_files::refuse_to_replace(path, &[])?;
         // Replace the target of a symlink, not the link.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let folder = path

@@ -1,8 +1,9 @@
 //! `harness export`: one archive for a bug report.
 //!
-//! Every file of the run is copied through [`secrets`], unless there is a reason to leave it out. The reports
+//! Only the files that a run records are copied, each through [`secrets`]. The reports
 //! are then made again from the copy, so they cannot show anything that was removed.
 
+mod encoded;
 mod secrets;
 
 use std::{
@@ -28,21 +29,20 @@ use harness_run::{
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{convert, results, run::relocated_as};
+use super::{
+    consent::origin,
+    convert, results,
+    run::relocated_as,
+    stored_files::{self, REPORTS},
+};
 use crate::{
     args::export::ExportArgs, failure::Failure, options::CHECK_MEMORY_MIB, signatures, terminal,
 };
 use secrets::Secrets;
 
 const README: &str = "README.md";
-/// Files that are written anew, or mean nothing elsewhere.
-const NOT_COPIED: [&str; 5] = [
-    results::PAGE,
-    "summary.md",
-    "junit.xml",
-    README,
-    running::FILE,
-];
+/// Files beside the reports that are written anew, or mean nothing elsewhere.
+const NOT_COPIED: [&str; 3] = [README, running::FILE, origin::FILE];
 
 pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
     let copy = SharedCopy::new(&args.results, &args.run, &args.redact)?;
@@ -77,6 +77,7 @@ pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
 
 /// Writes an output file, which under sudo belongs to the invoking user.
 pub fn write_for_user(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    stored_files::refuse_to_replace(path, &REPORTS)?;
     convert::write_file(path, bytes)?;
     match FileOwner::from_sudo().filter(|_| path.is_file() && !path.is_symlink()) {
         Some(owner) => owner
@@ -230,12 +231,23 @@ fn copy_redacted(
             changes
                 .left_out
                 .insert(name.display().to_string(), "it is a link or a special file");
-        } else if !NOT_COPIED.iter().any(|file| name == Path::new(file)) {
+        } else if stored_files::is_recorded_by_a_run(&name) {
             let path = from.join(&name);
             sources.push((
                 name,
                 Mapped::open(&path).map_err(|error| unreadable(&path, error))?,
             ));
+        } else if !REPORTS
+            .iter()
+            .chain(&NOT_COPIED)
+            .any(|file| name == Path::new(file))
+        {
+            // A stray folder is named once.
+            let top = name.iter().next().filter(|top| *top != "logs");
+            let stray = top.map_or(name.as_path(), Path::new);
+            changes
+                .left_out
+                .insert(stray.display().to_string(), "it is not a file of a run");
         }
     }
     let contents = sources

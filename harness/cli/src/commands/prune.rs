@@ -1,7 +1,10 @@
 //! `harness prune`: removes the runs that no rule keeps.
 //!
 //! Whatever the rules say, it leaves a run in progress, a run whose ledger has faults to heal, and every
-//! folder whose `meta.json` does not carry the folder's name. Links are never followed.
+//! folder whose `meta.json` does not carry the folder's name. Links are never followed, and a run
+//! with a mount point in it stays.
+
+mod mounts;
 
 use std::{collections::BTreeSet, fs, io, path::Path, time::Duration};
 
@@ -70,9 +73,19 @@ fn unwanted<'a>(runs: &'a [IndexedRun], rules: &[KeepRule], now_s: u64) -> Vec<&
 }
 
 /// Why a run must stay although no rule keeps it.
-fn protection(folder: &RunFolder) -> Option<String> {
+fn protection(runs: &Path, folder: &RunFolder) -> Option<String> {
     if folder.process().is_some() {
         return Some("it is running".to_owned());
+    }
+    match mounts::crossed(runs, folder.folder()) {
+        Ok(None) => {}
+        Ok(Some(point)) => {
+            return Some(format!(
+                "{} is a mount point; unmount it, and prune again",
+                point.display()
+            ));
+        }
+        Err(error) => return Some(format!("its mount points cannot be listed: {error}")),
     }
     match load_faults(&folder.path("ledger.jsonl"), &mut Vec::new()) {
         Err(error) => Some(format!("its faults may need healing: {}", chain(&error))),
@@ -119,7 +132,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
         .into_iter()
         .map(folder_of)
     {
-        if let Some(why) = protection(&folder) {
+        if let Some(why) = protection(results::store(&args.results).root(), &folder) {
             protected.push((folder, why));
             continue;
         }

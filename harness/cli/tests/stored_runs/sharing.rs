@@ -6,6 +6,11 @@ use std::{
     process::{Child, Stdio},
 };
 
+use base64::{
+    Engine as _,
+    engine::general_purpose::{STANDARD, URL_SAFE},
+};
+
 use super::*;
 
 /// Part of every planted secret, except one that is also the name of a source of membership.
@@ -53,9 +58,21 @@ joining with eyJzZXJ2ZXJfbmFtZSI6Im40IiwiZq7In0= as Zq7-by-hand {"password": "Zq
         &run.join("logs/n4/lxd.log"),
         format!("{log}{key}last line\n"),
     );
+    for stray in [".env", "notes/a.txt", "notes/b.txt", "logs/n4/.env"] {
+        write(&run.join(stray), MARK);
+    }
     write(&run.join("report.html"), MARK);
     write(&run.join("dump.db"), "\0Zq7");
     symlink(run.join("report.html"), run.join("link")).unwrap();
+}
+
+/// Returns the folder of the unpacked run.
+fn unpack(folder: &Folder, exported: &Value, elsewhere: &Folder) -> PathBuf {
+    let archive = fs::File::open(folder.at(exported["archive"].as_str().unwrap())).unwrap();
+    tar::Archive::new(flate2::read::GzDecoder::new(archive))
+        .unpack(elsewhere.path())
+        .unwrap();
+    elsewhere.at(exported["run"].as_str().unwrap())
 }
 
 #[test]
@@ -67,14 +84,17 @@ fn an_export_has_no_secret_and_works_elsewhere() {
     let exported = folder.answer("export 0263 --redact Zq7-by-hand");
     assert_eq!(
         Vec::from_iter(exported["left_out"].as_object().unwrap().keys()),
-        ["dump.db", "link"]
+        [
+            ".env",
+            "client.key",
+            "dump.db",
+            "link",
+            "logs/n4/.env",
+            "notes"
+        ]
     );
-    let archive = fs::File::open(folder.at(exported["archive"].as_str().unwrap())).unwrap();
-    tar::Archive::new(flate2::read::GzDecoder::new(archive))
-        .unpack(elsewhere.path())
-        .unwrap();
     let id = exported["run"].as_str().unwrap();
-    let unpacked = elsewhere.at(id);
+    let unpacked = unpack(&folder, &exported, &elsewhere);
     for (name, _) in harness_run::files::tree(&unpacked).unwrap() {
         let text = read(&unpacked.join(&name));
         let leak = text
@@ -101,10 +121,83 @@ fn an_export_has_no_secret_and_works_elsewhere() {
         "{judged}"
     );
     let readme = read(&unpacked.join("README.md"));
+    assert!(readme.contains("**as root**") && readme.contains("--untrusted"));
     let repeat = readme
         .lines()
         .find_map(|line| line.strip_prefix("    harness run "));
     elsewhere.command(&format!("run --dry-run {}", repeat.unwrap()), 0);
+}
+
+#[test]
+fn an_export_has_no_secret_in_base64() {
+    let (folder, elsewhere) = (Folder::with_runs(), Folder::new());
+    let run = folder.at(CRASH);
+    let body = "Zq7 is not a real key. ".repeat(8);
+    let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{body}\n-----END EC PRIVATE KEY-----\n");
+    let der = [&b"\x30\x77\x02\x01\x01\x04\x20"[..], body.as_bytes()].concat();
+    let bundle = STANDARD.encode(format!("{body}{pem}"));
+    let wrapped = Vec::from_iter(bundle.as_bytes().chunks(76).map(String::from_utf8_lossy));
+    let blocks = [
+        STANDARD.encode(&pem),
+        format!("file/{}", URL_SAFE.encode(&pem)),
+        wrapped.join("\n"),
+        STANDARD.encode(der),
+        STANDARD.encode(format!("core.trust_password: {body}")),
+    ];
+    let harmless = STANDARD.encode(format!("-----BEGIN CERTIFICATE-----\n{body}"));
+    let log = |blocks: &[String]| format!("a: {}; b: {harmless}\n", blocks.join("; a: "));
+    write(&run.join("logs/n1/more.log"), log(&blocks));
+    edit(&run.join("meta.json"), |meta| {
+        meta["environment"]["blob"] = json!(blocks[2])
+    });
+    let history = read(&run.join("history.jsonl"));
+    let nodes = format!(r#""node":"{}""#, blocks[0]);
+    write(
+        &run.join("history.jsonl"),
+        history.replacen(r#""node":"n1""#, &nodes, 1),
+    );
+    let exported = folder.answer("export 04c9");
+    assert_eq!(
+        exported["redacted"],
+        json!(["history.jsonl", "logs/n1/more.log", "meta.json"])
+    );
+    let unpacked = unpack(&folder, &exported, &elsewhere);
+    assert_eq!(
+        read(&unpacked.join("logs/n1/more.log")),
+        log(&blocks.map(|_| "REDACTED".to_owned()))
+    );
+}
+
+#[test]
+fn no_output_replaces_a_stored_file() {
+    let folder = Folder::with_runs();
+    folder.command("report 5a3b", 0);
+    write(&folder.at("campaigns/c/runs.jsonl"), "");
+    symlink(folder.at(VALID).join("meta.json"), folder.at("link")).unwrap();
+    let contents = || {
+        let run = folder.at(VALID);
+        let names = harness_run::files::tree(&run).unwrap().into_iter();
+        Vec::from_iter(names.map(|(name, _)| (fs::read(run.join(&name)).unwrap(), name)))
+    };
+    let before = contents();
+    for line in [
+        format!("export 04c9 -o {VALID}/history.jsonl"),
+        format!("export 04c9 -o {VALID}/report.html"),
+        format!("export 04c9 -o {VALID}/views.jsonl"),
+        "export 04c9 -o link".to_owned(),
+        "export 04c9 -o campaigns/c/runs.jsonl".to_owned(),
+        format!("compare 04c9 5a3b -o {VALID}/../../../{VALID}/verdict.json"),
+        format!("report 04c9 --output {VALID}/ledger.jsonl"),
+        format!("generate --operations 5 --output {VALID}/history.jsonl"),
+    ] {
+        let message = stderr(&folder.command(&line, 254));
+        assert!(message.contains("name another file"), "{line}: {message}");
+    }
+    assert!(before == contents());
+    write(&folder.at("earlier"), "an earlier archive");
+    folder.command("export 04c9 -o earlier", 0);
+    folder.command(&format!("export 04c9 -o {VALID}"), 0);
+    folder.command(&format!("report 5a3b --output {VALID}/report.html"), 0);
 }
 
 #[test]
@@ -126,6 +219,9 @@ fn an_issue_has_versions_actions_expectation_witness_and_command() {
         "{text}"
     );
 }
+
+/// After this long, a server counts as hung.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
 
 struct Server {
     process: Child,
@@ -156,6 +252,7 @@ impl Server {
 
     fn request(&self, line: &str, host: &str) -> String {
         let mut stream = TcpStream::connect(&self.address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
         write!(stream, "{line} HTTP/1.1\r\nHost: {host}\r\n\r\n").unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
@@ -217,4 +314,51 @@ fn serve_follows_a_run_and_stays_inside_the_results() {
             .request("DELETE /", "localhost")
             .starts_with("HTTP/1.1 405")
     );
+}
+
+#[test]
+fn stalled_requests_block_no_other_and_are_closed() {
+    let folder = Folder::new();
+    let server = Server::start(folder.path());
+    let stall = |_| {
+        let address = server.address.parse().unwrap();
+        let mut stream = TcpStream::connect_timeout(&address, PATIENCE).unwrap();
+        stream.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
+        stream
+    };
+    // More than the server keeps open.
+    let mut stalled: Vec<TcpStream> = (0..300).map(stall).collect();
+    assert!(server.get("index.json").starts_with("HTTP/1.1 200"));
+    let newest = stalled.last_mut().unwrap();
+    newest.set_read_timeout(Some(PATIENCE)).unwrap();
+    newest.read_to_end(&mut Vec::new()).unwrap();
+}
+
+#[test]
+fn prune_does_not_delete_through_a_bind_mount() {
+    let in_namespace = |script: &str| {
+        let mut command = std::process::Command::new("unshare");
+        command.args(["--map-root-user", "--mount", "sh", "-c", script]);
+        command
+    };
+    if !in_namespace("mount --bind /tmp /tmp")
+        .status()
+        .is_ok_and(|it| it.success())
+    {
+        return eprintln!("skipped: this user cannot make a mount namespace");
+    }
+    let folder = Folder::with_runs();
+    write(&folder.at("mine/file"), MARK);
+    fs::create_dir(folder.at(VALID).join("my data")).unwrap();
+    let script =
+        format!("mount --bind mine '{VALID}/my data' && \"$0\" prune --keep 0 --results .");
+    let mut prune = in_namespace(&script);
+    prune
+        .arg(env!("CARGO_BIN_EXE_harness"))
+        .current_dir(folder.path());
+    let output = prune.output().unwrap();
+    expect_code(&output, 0);
+    assert!(stdout(&output).contains("my data is a mount point"));
+    assert_eq!(read(&folder.at("mine/file")), MARK);
+    assert_eq!(folder.listed(""), "5a3b");
 }

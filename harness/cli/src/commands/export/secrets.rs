@@ -5,6 +5,8 @@
 //! - by form: private keys, join tokens, credentials in an address or a header;
 //! - by value: what the configuration holds under such a name is removed wherever else it occurs.
 //!
+//! A block of base64 is removed if it decodes to a private key or to any of these.
+//!
 //! JSON and YAML are parsed, including YAML inside a string such as a preseed, so that they stay well formed.
 //! A password that could be an ordinary word (`raft`, `test`) is removed by value only from logs and messages,
 //! since elsewhere that word is data which the checkers need.
@@ -14,6 +16,8 @@ use std::{borrow::Cow, collections::BTreeSet, path::Path};
 use harness_core::text;
 use regex::bytes::Regex;
 use serde_yaml::Value;
+
+use super::encoded::EncodedSecrets;
 
 pub const PLACEHOLDER: &str = "REDACTED";
 
@@ -52,6 +56,7 @@ pub struct Secrets {
     patterns: Vec<Regex>,
     /// Values that could be ordinary words.
     words: Option<Regex>,
+    encoded: EncodedSecrets,
 }
 
 #[derive(Clone, Copy)]
@@ -149,6 +154,7 @@ impl Secrets {
             name: Regex::new(&format!(r"(?-u)^[\w.-]*{NAME}$"))?,
             patterns: patterns.collect::<Result<_, _>>()?,
             words: None,
+            encoded: EncodedSecrets::new()?,
         };
         let mut values = BTreeSet::new();
         for (name, bytes) in files {
@@ -231,6 +237,7 @@ impl Secrets {
         if !context.configuration
             && !bytes.contains(&b'\\')
             && !patterns.any(|pattern| pattern.is_match(bytes))
+            && !self.encoded.is_match(bytes, &self.patterns)
         {
             return bytes.into();
         }
@@ -358,7 +365,8 @@ impl Secrets {
 
     fn redact_text<'a>(&self, bytes: &'a [u8], prose: bool) -> Cow<'a, [u8]> {
         let replacement = format!("${{before}}{PLACEHOLDER}${{after}}");
-        let mut clean = Cow::Borrowed(bytes);
+        // First, because a pattern would remove only the first line of a wrapped block.
+        let mut clean = self.encoded.replace(bytes, &self.patterns, PLACEHOLDER);
         for pattern in self
             .patterns
             .iter()
