@@ -33,7 +33,11 @@ struct Shell {
 impl Shell {
     fn new(replacements: &[(&str, &str)]) -> Self {
         let notes = tempfile::tempdir().unwrap();
-        let own = [(NOTES, notes.path().to_str().unwrap())];
+        let own = [
+            (NOTES, notes.path().to_str().unwrap()),
+            // No systemd, unless a replacement before this one says so.
+            ("/proc/1/cgroup", "/dev/null"),
+        ];
         let all = replacements.iter().chain(&own);
         Self {
             replacements: all.map(|(a, b)| ((*a).into(), (*b).into())).collect(),
@@ -207,6 +211,36 @@ fn the_last_of_two_faults_restores_the_group() {
     );
     shell.run(&faults[0].heal);
     assert_eq!(session.state(), before);
+}
+
+#[test]
+fn under_systemd_the_group_of_the_unit_is_left_as_it_is() {
+    let mut session = Session::new();
+    let init = tempfile::NamedTempFile::new().unwrap();
+    fs::write(init.path(), "0::/init.scope\n").unwrap();
+    let systemd = ("/proc/1/cgroup".into(), init.path().display().to_string());
+    session.shell.replacements.insert(0, systemd);
+    let (shell, before) = (&session.shell, session.state());
+    let faults = [1, 2].map(|number| shell.scripts(&memory::FAULT, &[LIMIT], number));
+    for fault in &faults {
+        shell.run(&fault.inject);
+    }
+    let limited = session.mount.join("harness-limited");
+    let during = (
+        read(limited.join("cgroup.procs")),
+        session.members(""),
+        read(session.group.join("cgroup.subtree_control")),
+    );
+    for fault in faults.iter().rev() {
+        shell.run(&fault.heal);
+    }
+    let pids = (shell.process.id(), session.bystander.id());
+    assert_eq!(
+        during,
+        (pids.0.to_string(), pids.1.to_string(), String::new())
+    );
+    assert_eq!(session.state(), before);
+    assert!(!limited.exists());
 }
 
 #[test]

@@ -12,6 +12,9 @@
 //! GROUP/harness-limited     the system's process, with the limits of all active faults
 //! ```
 //!
+//! Under systemd, GROUP is the root instead, and the heal moves the process back to its unit. That unit is often
+//! the SSH server, which systemd would stop after an OOM kill in its group, and could not start in a divided one.
+//!
 //! Source: the kernel's "Control Group v2", sections "Top-down Constraint" and "No Internal Process Constraint".
 
 use crate::fault::script::{ScriptEnv, Scripts, noted, process};
@@ -68,10 +71,12 @@ const DISSOLVE: &str = r#"dissolve() {
 const LOCK: &str =
     "exec 9<\"$notes/..\" && flock -w 20 9 || fail 'another fault holds the control groups'\n";
 
-/// Sets `$v` to the cgroup version, and `$group` to the cgroup of process `$1` for this controller.
+/// Sets `$v` to the cgroup version, and `$group` to the cgroup of process `$1` for this controller. Under
+/// systemd with version 2, `$group` is the root, and `$unit` is the group of the process.
 fn find_group(name: &str) -> String {
     format!(
         r#"group_of() {{
+  unit=
   at=$(awk -F: -v c={name} '{{ n = split($2, names, ","); for (i = 1; i <= n; i++) if (names[i] == c) {{ sub(/^[^:]*:[^:]*:/, ""); print; exit }} }}' "/proc/$1/cgroup")
   if [ -n "$at" ]; then
     v=1
@@ -81,6 +86,7 @@ fn find_group(name: &str) -> String {
     at=$(sed -n 's/^0:://p' "/proc/$1/cgroup")
     at=${{at%/harness-others}}; at=${{at%/harness-limited}}
     mount=$(awk '$3 == "cgroup2" {{ print $2; exit }}' /proc/mounts)
+    if grep -qsx '0::/init.scope' /proc/1/cgroup; then unit=$mount$at at=; fi
   fi
   group=$mount${{at%/}}
 }}
@@ -108,6 +114,9 @@ rmdir "$trial"
 fn enable(name: &str) -> String {
     format!(
         r#": >"$notes/shared"
+# If another fault has moved the process already, that fault knows its unit.
+[ "$unit" != "$mount" ] || unit=$(cat "$notes"/../*/unit 2>/dev/null | head -n 1)
+[ -z "$unit" ] || echo "$unit" >"$notes/unit"
 # Only the machine's root group has no type.
 if [ -e "$group/cgroup.type" ]; then
   mkdir -p "$group/harness-others" || exit 1
@@ -139,6 +148,7 @@ for other in "$notes"/../*/shared; do
 done
 back=$group
 [ ! -d "$group/harness-others" ] || back=$group/harness-others
+[ -e "$notes/unit" ] && read -r unit <"$notes/unit" && [ -d "$unit" ] && back=$unit
 [ -n "$in_use" ] || dissolve "$ours" "$back"
 # An ancestor keeps the controller if another of its children has begun to use it.
 [ ! -e "$notes/enabled" ] || while read -r level; do
@@ -168,7 +178,7 @@ pub(crate) fn render(
          echo \"$pid $start $v $group $ours\" >\"$notes/process\" || exit 1\n\
          if [ $v = 1 ]; then mkdir \"$ours\"; else\n{enable}mkdir -p \"$ours\"; fi || exit 1\n\
          {{ {count}; }} >\"$notes/before\"\n{write}\
-         echo $pid >\"$ours/cgroup.procs\" || exit 1\n\
+         {{ echo $pid >\"$ours/cgroup.procs\"; }} 2>/dev/null || fail \"process $pid has ended, or cannot be moved to $ours\"\n\
          echo \"process $pid is in a control group of {description}\"\n",
         process = process(env),
         find = find_group(controller.name),
