@@ -446,6 +446,9 @@ async fn child_of_the_kill_test() {
 
 /// Set for the copy of this program that has a network namespace of its own.
 const OWN_NETWORK: &str = "HARNESS_TEST_OWN_NETWORK";
+/// LXC looks for the bridge in `/sys`, which must show that namespace, and still the machine's control groups.
+const OWN_SYSFS: &str = "mount --rbind /sys/fs/cgroup /mnt; mount -t sysfs sysfs /sys; \
+    mount --rbind /mnt /sys/fs/cgroup; umount --lazy /mnt; exec \"$@\"";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_firewall_that_drops_bridged_traffic_is_found_and_its_remedy_works() {
@@ -458,7 +461,7 @@ async fn a_firewall_that_drops_bridged_traffic_is_found_and_its_remedy_works() {
             .unwrap();
         let name = "a_firewall_that_drops_bridged_traffic_is_found_and_its_remedy_works";
         let inside = Command::new("unshare")
-            .arg("--net")
+            .args(["--net", "--mount", "--", "sh", "-ec", OWN_SYSFS, "sh"])
             .arg(std::env::current_exe().unwrap())
             .args(["--exact", name])
             .env(OWN_NETWORK, "1")

@@ -36,6 +36,8 @@ const POLL: Duration = Duration::from_millis(10);
 const END_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the kernel may take to remove its interface.
 const INTERFACE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many errors of LXC's log go into the error of a failed start.
+const START_ERROR_LINES: usize = 3;
 
 /// Connects and reads the first bytes that an SSH server sends.
 pub(super) fn ssh_banner(address: SocketAddr) -> std::io::Result<()> {
@@ -110,7 +112,7 @@ impl Container {
         let log = fs::read_to_string(&log).unwrap_or(ran.stderr);
         Err(LabError::Start {
             node: self.name.clone(),
-            detail: host::last_lines(&log),
+            detail: start_failure(&log),
         })
     }
 
@@ -258,6 +260,16 @@ fn children(parent: u32) -> impl Iterator<Item = u32> {
     })
 }
 
+/// The cause of a failed start. LXC logs it first; the last lines are the same for every cause.
+fn start_failure(log: &str) -> String {
+    let errors = log.lines().filter(|line| line.contains(" ERROR "));
+    let first: Vec<&str> = errors.take(START_ERROR_LINES).collect();
+    match first.is_empty() {
+        true => host::last_lines(log),
+        false => first.join("; "),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -271,5 +283,14 @@ mod tests {
                 .monitor_pids()
                 .is_empty()
         );
+    }
+
+    #[test]
+    fn a_failed_start_is_explained_by_the_first_errors() {
+        let cause = "lxc-start n1 1 ERROR    network - bridge interface doesn't exist";
+        let log = format!("lxc-start n1 0 WARN     cgfsng\n{cause}\n")
+            + &"lxc-start n1 2 ERROR    lxc_start - The container failed to start\n".repeat(9);
+        assert!(start_failure(&log).starts_with(cause));
+        assert_eq!(start_failure("no such option\n"), "no such option");
     }
 }
