@@ -18,6 +18,7 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     generator::{BoxGenerator, Context, Generator, Next, Op, ThreadSet},
 };
+use harness_lab::patience::scaled;
 use harness_nemesis::exec::HoldReceiver;
 use harness_workloads::client::{Clients, Completion};
 use serde_json::Value;
@@ -37,8 +38,8 @@ use crate::{
     worker::{HOLD_LIMIT, Job, JobResult, Worker},
 };
 
-/// How long after an operation's deadline its worker is abandoned. A held operation's deadline starts on
-/// release.
+/// How long after an operation's deadline its worker is abandoned, on an ordinary machine. Time in which the
+/// controller itself stalls does not count. A held operation's deadline starts on release.
 pub const GRACE: Duration = Duration::from_secs(2);
 /// How often to check for overdue operations.
 pub const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -141,6 +142,8 @@ struct InFlightOperation {
     since_ns: u64,
     /// Whether the nemesis may delay its start.
     held: bool,
+    /// How many checks have found it past its deadline.
+    overdue_checks: u32,
 }
 
 /// Which pending operations to abandon.
@@ -372,6 +375,7 @@ impl Interpreter {
             f,
             since_ns: event.time_ns,
             held: is_held,
+            overdue_checks: 0,
         });
         // A dead worker (its client panicked on drop) is later abandoned like one that hangs.
         let _ = slot.jobs.try_send(job);
@@ -478,7 +482,7 @@ impl Interpreter {
     fn abandon(&mut self, which: Abandon) {
         let now_ns = self.clock.now_ns();
         for thread in 0..self.threads.len() {
-            let Some(open) = &self.threads[thread].open else {
+            let Some(open) = &mut self.threads[thread].open else {
                 continue;
             };
             let deadline = self.deadlines.of(&open.f);
@@ -487,9 +491,11 @@ impl Interpreter {
             } else {
                 Duration::ZERO
             };
-            let limit = before + deadline + GRACE;
-            let limit_ns = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX);
-            if which == Abandon::Overdue && now_ns.saturating_sub(open.since_ns) < limit_ns {
+            let waited = Duration::from_nanos(now_ns.saturating_sub(open.since_ns));
+            open.overdue_checks += u32::from(waited >= before + deadline);
+            // The grace is counted in checks: a stall delays them as it delays the worker.
+            let is_overdue = WATCH_INTERVAL * open.overdue_checks > scaled(GRACE);
+            if which == Abandon::Overdue && !is_overdue {
                 continue;
             }
             let f = Arc::clone(&open.f);

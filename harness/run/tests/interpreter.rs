@@ -344,6 +344,19 @@ async fn a_client_that_blocks_its_thread_is_given_up() {
 }
 
 #[tokio::test]
+async fn a_stall_of_the_controller_is_not_blamed_on_a_client() {
+    let bench = Bench::new();
+    // The runtime has one thread, so this stops the interpreter and the worker alike.
+    tokio::spawn(async {
+        tokio::time::sleep(TIMEOUT / 2).await;
+        std::thread::sleep(TIMEOUT + GRACE);
+    });
+    let summary = bench.run(operations([op("hang")]), 1).await;
+    assert!(summary.harness_failures.is_empty(), "{summary:?}");
+    assert_eq!(kinds(&bench.history())[0].2, "timeout");
+}
+
+#[tokio::test]
 async fn processes_go_on_over_several_phases() {
     let bench = Bench::new();
     let first = operations(["info", "info", "ok", "ok", "ok"].map(op));
