@@ -1,4 +1,5 @@
-# Runs workloads/campaigns/nightly.yaml on LXD containers, in shards. It fails for new signatures, not known ones.
+# Runs workloads/campaigns/nightly.yaml on LXD containers, in shards. It fails for new signatures, not known ones,
+# and if most runs are unknown.
 # The steps are the scripts in .github/nightly; workloads/campaigns/README.md describes them.
 name: nightly
 on:

@@ -17,6 +17,8 @@ matrix:
       - { suite: bookworm, nemesis: "kill:subject@join/fn=github.com/lxc/lxd/lxd/cluster.Join" }
       - { suite: trixie, nemesis: "kill:subject@join/fn=github.com/canonical/lxd/lxd/cluster.Join" }
 
+  # Blocks take turns, and each of the four shards makes every fourth run. With five blocks of at least four
+  # configurations, a shard reaches all of them in its first five runs.
   - system: dqlite
     workload: membership
     nemesis: [partition, "kill:leader", [partition, pause]]
@@ -34,6 +36,18 @@ matrix:
       - {}
       - { max-standby: 0 }
       - { max-voters: 5, nodes: 7, initial: 5 }
+
+  - system: incus
+    suite: trixie
+    workload: membership
+    nemesis: [partition, "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
+    settings: [{}, { max-standby: 0 }]
+
+  - system: microcluster
+    suite: trixie
+    workload: membership
+    rate: 3
+    nemesis: [partition, "kill:leader", "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
 exclude:
   # The largest labs run on one suite only.
   - { suite: bookworm, nodes: 7 }

@@ -6,6 +6,7 @@ mod support;
 
 use std::{
     fs,
+    os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -14,6 +15,7 @@ use harness_lab::{inventory, provider::ProviderKind};
 use serde_json::Value;
 use support::{Folder, expect_code, harness, stderr, stdout};
 
+const NOBODY: u32 = 65534;
 const NEED_ROOT: [&str; 3] = ["/install", "/doctor", "/down"];
 
 fn top() -> PathBuf {
@@ -132,6 +134,48 @@ fn a_new_signature_fails_the_night_and_the_next_night_remembers_it() {
         code == 255 && log.contains("No shard left results"),
         "{log}"
     );
+
+    // Without a final read, a set cannot be judged.
+    let scenario = "title: t\nskip: [final-reads]\nreproduced: [{checker: set-full}]";
+    fs::write(github.join("unread.yaml"), scenario).unwrap();
+    let unread =
+        "seeds: 2\nmatrix: {system: sim, workload: set, time-limit: 200ms, scenario: unread.yaml}";
+    fs::write(github.join("tiny.yaml"), unread).unwrap();
+    let (code, log) = night(4, 2);
+    assert!(log.contains("2 unknown"), "{log}");
+    assert!(
+        code == 2 && log.contains("::error title=no result"),
+        "{log}"
+    );
+}
+
+#[test]
+fn doctor_runs_as_root_for_an_ordinary_user() {
+    let folder = Folder::new();
+    copy(&top().join(".github/nightly"), folder.path());
+    let sudo = folder.path().join("sudo");
+    fs::write(&sudo, "#!/bin/sh\necho sudo \"$@\"\n").unwrap();
+    for path in [&sudo, folder.path()] {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let mut doctor = Command::new(folder.path().join("doctor"));
+    if rustix::process::geteuid().is_root() {
+        doctor.uid(NOBODY).gid(NOBODY);
+    }
+    let output = doctor
+        .current_dir(folder.path())
+        .env("PATH", format!("{}:/usr/bin:/bin", folder.path().display()))
+        .env("HOME", "/nonexistent")
+        .env("HARNESS_STATE", "/srv/state")
+        .output()
+        .unwrap();
+    expect_code(&output, 0);
+    let line = stdout(&output);
+    assert!(line.starts_with("sudo env ") && line.contains(" HARNESS_STATE=/srv/state "));
+    assert!(
+        line.ends_with("/harness doctor --lab lab/nightly.yaml\n"),
+        "{line}"
+    );
 }
 
 #[test]
@@ -159,5 +203,12 @@ fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
         "lxd · trixie · membership · kill:subject@join+0ms..1200ms",
     ] {
         assert!(plans[1].contains(wanted), "{wanted} in {}", plans[1]);
+    }
+    // A shard that its budget cuts short still reaches every system.
+    for shard in 0..4 {
+        let first: Vec<_> = plans[1].lines().skip(shard).step_by(4).take(6).collect();
+        for system in ["  dqlite ·", "  lxd ·", "  incus ·", "  microcluster ·"] {
+            assert!(first.iter().any(|run| run.contains(system)), "{first:#?}");
+        }
     }
 }
