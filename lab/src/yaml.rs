@@ -11,6 +11,7 @@
 //! [`serde::de::Visitor`]: `#[serde(untagged)]` loses the position.
 
 mod explain;
+mod keys;
 mod relax;
 mod walk;
 
@@ -19,6 +20,7 @@ use std::{
     fmt,
     io::{ErrorKind, Read as _},
     path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
 };
 
 use harness_core::text::{self, Position};
@@ -29,15 +31,26 @@ use thiserror::Error;
 pub const LIMIT_BYTES: u64 = 1024 * 1024;
 /// Limit on the values that are coerced in one file (see `relax`).
 const RELAXED_MAX: usize = 500;
+/// Each coerced value takes another pass over the text; all passes together read at most this much.
+const RELAXED_BYTES: usize = 32 << 20;
 /// Maximum bracket depth; equal to the parser's recursion limit.
 pub const NESTING_MAX: usize = 128;
 
-/// A valid YAML text with the name of its file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A valid YAML text with the name of its file. Clones share the text.
+#[derive(Clone, Debug)]
 pub struct Document {
     file: PathBuf,
-    text: String,
+    text: Arc<str>,
+    keys: Arc<OnceLock<keys::KeyIndex>>,
 }
+
+impl PartialEq for Document {
+    fn eq(&self, other: &Self) -> bool {
+        self.file == other.file && self.text == other.text
+    }
+}
+
+impl Eq for Document {}
 
 /// An error in a YAML file, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -115,7 +128,8 @@ impl Document {
         let text = decode(file, &relax::readable_comments(bytes))?;
         let document = Self {
             file: file.to_owned(),
-            text: relax::plain_spaces(text),
+            text: relax::plain_spaces(text).into(),
+            keys: Arc::default(),
         };
         if let Some(position) = text::deep_brackets(&document.text, NESTING_MAX) {
             let reason = format!("brackets are nested more than {NESTING_MAX} deep");
@@ -152,8 +166,8 @@ impl Document {
     /// # Errors
     /// At the first field that does not fit.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, YamlError> {
-        let mut text = Cow::Borrowed(self.text.as_str());
-        let mut left = RELAXED_MAX;
+        let mut text = Cow::Borrowed(self.text());
+        let mut left = (RELAXED_BYTES / text.len().max(1)).min(RELAXED_MAX);
         loop {
             let error = match serde_yaml::from_str(&text) {
                 Ok(value) => return Ok(value),
@@ -170,26 +184,31 @@ impl Document {
     /// The position of a field's key or a list item. For a missing value, that of its nearest ancestor.
     #[must_use]
     pub fn position(&self, path: &[YamlStep<'_>]) -> Option<Position> {
-        (1..=path.len())
-            .rev()
-            .find_map(|length| walk::find(&self.text, &path[..length]))
+        let mut ancestors = (1..=path.len()).rev().map(|length| &path[..length]);
+        ancestors.find_map(|path| {
+            let indexed = self.keys().position(&self.text, path);
+            indexed.or_else(|| walk::find(&self.text, path))
+        })
+    }
+
+    /// The line of the first key of the mapping at this path. Unlike [`Document::position`] of a list item, it
+    /// does not read the text again.
+    #[must_use]
+    pub fn first_line(&self, path: &[YamlStep<'_>]) -> Option<usize> {
+        self.keys().first_line(path)
+    }
+
+    fn keys(&self) -> &keys::KeyIndex {
+        self.keys.get_or_init(|| keys::KeyIndex::new(&self.text))
     }
 
     /// An error about the value at this path.
     #[must_use]
     pub fn error(&self, path: &[YamlStep<'_>], message: impl fmt::Display) -> YamlError {
-        let mut field = String::new();
-        for step in path {
-            match step {
-                YamlStep::Field(name) if field.is_empty() => field.push_str(name),
-                YamlStep::Field(name) => field.push_str(&format!(".{name}")),
-                YamlStep::Item(index) => field.push_str(&format!("[{index}]")),
-            }
-        }
         YamlError {
             file: self.file.clone(),
             position: self.position(path),
-            field,
+            field: field_name(path),
             message: message.to_string(),
         }
     }
@@ -203,6 +222,20 @@ impl Document {
             message: explained.message,
         }
     }
+}
+
+/// A path as errors show it: `nodes[0].port`.
+#[must_use]
+pub fn field_name(path: &[YamlStep<'_>]) -> String {
+    let mut field = String::new();
+    for step in path {
+        match step {
+            YamlStep::Field(name) if field.is_empty() => field.push_str(name),
+            YamlStep::Field(name) => field.push_str(&format!(".{name}")),
+            YamlStep::Item(index) => field.push_str(&format!("[{index}]")),
+        }
+    }
+    field
 }
 
 /// Reads a user-written text file up to a limit, detecting its encoding.

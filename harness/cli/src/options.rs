@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::failure::Failure;
 
+pub mod conditions;
 mod declared;
 pub mod file;
 mod flags;

@@ -407,7 +407,8 @@ fn supervise(
         .stdout(stdout.file.try_clone()?)
         .stderr(stderr.file.try_clone()?)
         .spawn()?;
-    let (mut sent, mut sent_at) = (CancelLevel::Run, Instant::now());
+    let started = Instant::now();
+    let (mut sent, mut sent_at) = (CancelLevel::Run, started);
     let status = loop {
         if let Some(status) = child.try_wait()? {
             break status;
@@ -429,7 +430,8 @@ fn supervise(
         } else if sent == CancelLevel::Leave && sent_at.elapsed() > patience::scaled(HEAL_TIMEOUT) {
             child.kill()?;
         }
-        thread::sleep(POLL);
+        // A dry run ends within milliseconds, and a campaign makes thousands.
+        thread::sleep((started.elapsed() / 8).clamp(Duration::from_millis(1), POLL));
     };
     let mut stderr = stderr.into_text();
     let exit = match exit_of(status) {

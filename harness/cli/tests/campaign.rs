@@ -126,6 +126,31 @@ fn mistakes_are_refused_with_their_place_before_anything_runs() {
 }
 
 #[test]
+fn files_past_a_limit_are_refused() {
+    let rates: Vec<_> = (1..=2_000).map(|rate| rate.to_string()).collect();
+    let matrix = format!("matrix:\n  rate: [{}]\n", rates.join(","));
+    for (text, limit) in [
+        (
+            format!("{matrix}exclude:\n{}", "- rate: 7\n".repeat(50_000)),
+            "exclude[10000]: exclude names at most 10000",
+        ),
+        (
+            format!("{matrix}  nemesis: {}", "x".repeat(500_000)),
+            "matrix.nemesis: the values of all combinations have more than 16 MiB",
+        ),
+    ] {
+        let error = stderr(&Folder::with_campaign(&text).call("campaign c.yaml", 254));
+        assert!(error.contains(limit), "{error}");
+    }
+    let most = rates[1..].iter().cycle().take(10_000);
+    let exclude: String = most.map(|rate| format!("- rate: {rate}\n")).collect();
+    let plan = Folder::with_campaign(&format!("{matrix}exclude:\n{exclude}"))
+        .campaign("c.yaml --dry-run", 0);
+    assert_eq!(plan["runs"].as_array().unwrap().len(), 1);
+    assert_eq!(plan["configurations"][0]["options"]["rate"], "1");
+}
+
+#[test]
 fn failures_are_grouped_marked_as_known_and_compared_with_the_last_campaign() {
     let folder = Folder::with_campaign("seeds: 2\nmatrix: {plant: [null, broken-total]}");
     let first = folder.campaign("c.yaml --jobs 4 --fail-on new", 1);

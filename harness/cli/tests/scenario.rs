@@ -5,6 +5,13 @@ mod support;
 
 use std::{fs, process::Output};
 
+use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
+use harness_lab::yaml::Document;
+use harness_run::{
+    load::LoadedRun,
+    scenario::{Scenario, outcome},
+    store::RunFolder,
+};
 use serde_json::{Value, json};
 use support::{Folder, expect_code, harness, stderr, stdout};
 
@@ -124,6 +131,31 @@ fn errors_name_line_field_and_remedy() {
             "when[0].log",
             "literal",
         ),
+        (
+            "false-alarm: {when: [{checker: set-full, witness: losst}]}",
+            "when[0].witness",
+            "did you mean \"lost\"",
+        ),
+        (
+            "false-alarm: {when: [{any: [{invariant: no-ghost, witness: pending}]}]}",
+            "when[0].any[0].witness",
+            "there are ghost",
+        ),
+        (
+            "variants: [{name: a, reproduced: [{signature: SIGSEGV}]}]",
+            "reproduced[0].signature",
+            "hexadecimal",
+        ),
+        (
+            "variants: [{name: a, reproduced: [{checker: bank}, {checker: faults}]}]",
+            "variants[0].reproduced: can never hold",
+            "name one of",
+        ),
+        (
+            "variants: [{name: a, reproduced: [{all: [{log: x}, {checker: stats}]}]}]",
+            "can never hold",
+            "stats is never invalid",
+        ),
         ("lanes: [{fault: kill, target: n9}]", "target", "n1"),
         ("suites: {sid: {}}", "suites.sid", "trixie"),
         (
@@ -151,6 +183,84 @@ fn a_planted_bug_is_reproduced_and_its_absence_is_not() {
     assert!(stdout(&scenario(&folder, "run s.yaml", 0)).contains("not in 1 try"));
     let output = scenario(&folder, "run s.yaml:bug --repeat 2 --jobs 2", 1);
     assert!(stdout(&output).contains("reproduced 2 of 2 (34–100 %)"));
+}
+
+#[test]
+fn the_start_of_a_signature_matches() {
+    let file = |id| {
+        with_file(format!(
+            "title: t\noptions: {{system: sim, workload: set, plant: lost-write, time-limit: 1s, rate: 1000, seed: 1}}\n\
+             reproduced: [{{signature: {id}}}]"
+        ))
+    };
+    assert!(stdout(&scenario(&file("95D4"), "run s.yaml", 1)).contains("signature 95d4"));
+    scenario(&file("5d4"), "run s.yaml", 0);
+}
+
+#[test]
+fn the_checker_membership_stands_for_all_invariants() {
+    let ghost =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released");
+    let run = LoadedRun::load_with_logs(RunFolder::at(
+        &ghost.join("runs/lxd-membership-kill/20261218T020739Z-0263"),
+    ))
+    .unwrap();
+    let mut verdict = run.verdict.clone().unwrap();
+    let outcome = |condition: &str, verdict: &VerdictFile| {
+        let text = format!("title: t\nreproduced: [{{checker: membership{condition}}}]");
+        let scenario = Scenario::parse(Document::from_text("s.yaml", &text).unwrap()).unwrap();
+        let end = outcome::judge_with(&scenario, &run, Some(verdict), &[]);
+        end.outcome.to_string()
+    };
+    verdict.results.retain(|it| it.verdict != Verdict::Unknown);
+    let complete = CheckResult::new("completeness", Verdict::Valid, "");
+    verdict.results.push(complete);
+    assert_eq!(outcome("", &verdict), "reproduced");
+    assert_eq!(outcome(", witness: pending", &verdict), "reproduced");
+    assert_eq!(outcome(", witness: hung", &verdict), "not reproduced");
+    let undecided = CheckResult::new("no-hang", Verdict::Unknown, "");
+    verdict.results.push(undecided);
+    assert_eq!(outcome(", witness: hung", &verdict), "could not tell");
+}
+
+#[test]
+fn files_past_a_limit_are_refused_and_those_at_it_are_read() {
+    let constant = format!("constants: {{c: {}}}\n", "x".repeat(40_000));
+    let variants = |count| {
+        let each = (0..count).map(|number| format!("- name: v{number}\n"));
+        format!("variants:\n{}", each.collect::<String>())
+    };
+    let steps = |count| format!("steps:\n{}", "- wait: 1s\n".repeat(count));
+    let head = format!("{HEAD}reproduced: [{{log: x}}]\n");
+    for (body, limit) in [
+        (
+            format!("{constant}steps: [{{phase: {}}}]", "$c".repeat(40_000)),
+            "16 MiB of text",
+        ),
+        (
+            format!("{constant}steps: [{{repeat: 9999, steps: [{{phase: $c}}]}}]"),
+            "16 MiB of text",
+        ),
+        (variants(20_000), "at most 1000 variants"),
+        (variants(999) + &steps(300), "more than 200000 steps"),
+        (steps(10_001), "at most 10000 steps"),
+        (
+            "false-alarm: {when: [{log: '(a{999}){99}'}]}".to_owned(),
+            "more than 1 MiB",
+        ),
+    ] {
+        let message = stderr(&scenario(
+            &with_file(head.clone() + &body),
+            "show s.yaml",
+            254,
+        ));
+        assert!(message.contains(limit), "{limit}: {message}");
+    }
+    let longest = with_file(head.clone() + &steps(10_000));
+    let dry = parsed(&scenario(&longest, "run s.yaml --dry-run --json", 0));
+    assert_eq!(dry["steps"][9_999]["line"], 10_005);
+    let list = scenario(&with_file(head + &variants(1_000)), "list s.yaml", 0);
+    assert_eq!(stdout(&list).lines().count(), 1_001);
 }
 
 #[test]

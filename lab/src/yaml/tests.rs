@@ -192,6 +192,7 @@ fn unambiguous_mistakes_are_accepted() {
 #[test]
 fn size_depth_and_alias_limits_fail_fast() {
     let levels = 100_000;
+    let aliased = |value: &str| format!("a: &a {value}\nb: [{}]", "*a,".repeat(20_000));
     let bomb: String = ('b'..='j')
         .zip('a'..)
         .map(|(name, before)| {
@@ -215,6 +216,9 @@ fn size_depth_and_alias_limits_fail_fast() {
             ),
             "aliases (`*name`) repeat",
         ),
+        (aliased(&"long ".repeat(8_000)), "16 MiB of text"),
+        (aliased(&format!("0.{}", "1".repeat(40_000))), "16 MiB"),
+        (aliased(&format!("{{{}: x}}", "k".repeat(1_000))), "16 MiB"),
         ("#".repeat(1 << 20) + "\n", "is longer than 1 MiB"),
     ] {
         let error = parse(&text).unwrap_err();
@@ -265,4 +269,21 @@ fn a_path_leads_to_its_line_in_every_style() {
     assert_eq!(document.position(&["gone".into()]), None);
     let error = document.error(&["lanes".into(), 0.into(), "name".into()], "is taken");
     assert_eq!(error.to_string(), "lanes.yaml:3:5: lanes[0].name: is taken");
+}
+
+#[test]
+fn the_index_of_keys_agrees_with_the_parser() {
+    let text = "é: {ü: 1, 'b': 2}\r\nc: &c\r\n  - !tag x\r  - {d: ~,\n     \"e\": 1.5}\nf: *c\n";
+    let index = keys::KeyIndex::new(text);
+    for path in [
+        &["é".into(), "ü".into()][..],
+        &["é".into(), "b".into()],
+        &["c".into(), 1.into(), "d".into()],
+        &["c".into(), 1.into(), "e".into()],
+        &["f".into(), 1.into(), "e".into()],
+    ] {
+        let expected = walk::find(text, path).unwrap();
+        assert_eq!(index.position(text, path), Some(expected), "{path:?}");
+    }
+    assert_eq!(index.first_line(&["c".into(), 1.into()]), Some(4));
 }

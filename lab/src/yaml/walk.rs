@@ -15,33 +15,59 @@ use super::YamlStep;
 
 /// Limit on values after alias expansion. Without aliases, a file within the size limit has fewer.
 const VALUES_MAX: usize = 1_000_000;
+/// Limit on the text of all keys and values after alias expansion.
+const TEXT_MAX_BYTES: usize = 16 << 20;
 
 /// Checks what holds for every YAML file here: one document, valid syntax, no key twice in one mapping.
 pub fn check(text: &str) -> Result<(), serde_yaml::Error> {
-    let left = Cell::new(VALUES_MAX);
+    let is_numeric = |letter: char| letter.is_ascii_hexdigit() || "xo.+-".contains(letter);
+    let numbers = text.split(|letter| !is_numeric(letter)).map(str::len);
+    let left = Allowance {
+        values: Cell::new(VALUES_MAX),
+        text_bytes: Cell::new(TEXT_MAX_BYTES),
+        number_bytes: numbers.max().filter(|_| text.contains('*')).unwrap_or(0),
+    };
     AnyYamlValue { left: &left }.deserialize(serde_yaml::Deserializer::from_str(text))
+}
+
+/// What aliases may still expand to.
+struct Allowance {
+    values: Cell<usize>,
+    text_bytes: Cell<usize>,
+    /// The most that a number can take. A visitor does not see its text, but a field of type string would.
+    number_bytes: usize,
+}
+
+fn spend<E: serde::de::Error>(left: &Cell<usize>, amount: usize) -> Result<(), E> {
+    let rest = left.get().checked_sub(amount).ok_or_else(|| {
+        E::custom(format_args!(
+            "aliases (`*name`) repeat more than {VALUES_MAX} values or {} MiB of text; use fewer",
+            TEXT_MAX_BYTES >> 20
+        ))
+    })?;
+    left.set(rest);
+    Ok(())
 }
 
 /// Any value.
 #[derive(Clone, Copy)]
 struct AnyYamlValue<'a> {
-    left: &'a Cell<usize>,
+    left: &'a Allowance,
 }
 
 impl<'de> DeserializeSeed<'de> for AnyYamlValue<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        let left = self.left.get().checked_sub(1).ok_or_else(|| {
-            D::Error::custom("aliases (`*name`) repeat too much; write the values out")
-        })?;
-        self.left.set(left);
+        spend::<D::Error>(&self.left.values, 1)?;
         from.deserialize_any(self)
     }
 }
 
-macro_rules! accept {
-    ($($visit:ident: $kind:ty),*) => { $(fn $visit<E>(self, _: $kind) -> Result<(), E> { Ok(()) })* };
+macro_rules! accept_numbers {
+    ($($visit:ident: $kind:ty),*) => { $(fn $visit<E: serde::de::Error>(self, _: $kind) -> Result<(), E> {
+        spend(&self.left.text_bytes, self.left.number_bytes)
+    })* };
 }
 
 impl<'de> Visitor<'de> for AnyYamlValue<'_> {
@@ -51,7 +77,15 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
         f.write_str("a value")
     }
 
-    accept!(visit_bool: bool, visit_i64: i64, visit_i128: i128, visit_u64: u64, visit_u128: u128, visit_f64: f64, visit_str: &str);
+    accept_numbers!(visit_i64: i64, visit_i128: i128, visit_u64: u64, visit_u128: u128, visit_f64: f64);
+
+    fn visit_bool<E>(self, _: bool) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<(), E> {
+        spend(&self.left.text_bytes, text.len())
+    }
 
     fn visit_unit<E>(self) -> Result<(), E> {
         Ok(())
@@ -68,7 +102,10 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         let mut seen = HashSet::new();
-        while entries.next_key_seed(NewKey(&mut seen))?.is_some() {
+        while entries
+            .next_key_seed(NewKey(&mut seen, self.left))?
+            .is_some()
+        {
             entries.next_value_seed(self)?;
         }
         Ok(())
@@ -76,13 +113,14 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
 
     /// A value with a tag.
     fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<(), A::Error> {
-        let (_, value) = tagged.variant::<String>()?;
+        let (tag, value) = tagged.variant::<String>()?;
+        spend::<A::Error>(&self.left.text_bytes, tag.len())?;
         value.newtype_variant_seed(self)
     }
 }
 
 /// A key that fails if it is a duplicate.
-struct NewKey<'a>(&'a mut HashSet<String>);
+struct NewKey<'a>(&'a mut HashSet<String>, &'a Allowance);
 
 impl<'de> DeserializeSeed<'de> for NewKey<'_> {
     type Value = ();
@@ -100,6 +138,7 @@ impl Visitor<'_> for NewKey<'_> {
     }
 
     fn visit_str<E: serde::de::Error>(self, key: &str) -> Result<(), E> {
+        spend::<E>(&self.1.text_bytes, key.len())?;
         match self.0.insert(key.to_owned()) {
             true => Ok(()),
             false => Err(E::custom(format_args!(

@@ -3,6 +3,8 @@
 mod matrix;
 mod tries;
 
+use std::collections::BTreeSet;
+
 use harness_core::exit::Exit;
 use harness_report::text::one_line;
 use serde_json::{Value, json};
@@ -32,10 +34,10 @@ fn find_all(given: &[String]) -> Result<Vec<NamedScenario>, Failure> {
         .iter()
         .map(|(name, _)| *name)
         .filter(|_| given.is_empty());
-    let mut all: Vec<NamedScenario> = Vec::new();
+    let (mut all, mut names) = (Vec::new(), BTreeSet::new());
     for name in given.iter().map(String::as_str).chain(built_in) {
         for named in NamedScenario::find(name)?.with_variants() {
-            if all.iter().all(|known| known.name() != named.name()) {
+            if names.insert(named.name()) {
                 all.push(named);
             }
         }
@@ -78,7 +80,7 @@ fn show(given: &str, as_json: bool) -> Result<Exit, Failure> {
         run::plan_try(tries::parse_run(&tries::run_arguments(&one))?)?;
     }
     match as_json {
-        true => crate::json::print(json!({"name": named.name(), "file": named.scenario.file})),
+        true => crate::json::print(json!({"name": named.name(), "file": *named.scenario.file})),
         false => terminal::print_bytes(named.scenario.document.text().as_bytes()),
     }
     Ok(Exit::Valid)

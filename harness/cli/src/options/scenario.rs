@@ -1,6 +1,10 @@
 //! `--scenario`: finds the file, and merges its options below flags and variables.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+};
 
 use harness_core::text::Position;
 use harness_lab::yaml::{Document, YamlError, YamlStep};
@@ -11,7 +15,7 @@ use harness_workloads::{
 };
 use serde::Deserialize;
 
-use super::{default_system, file::ConfigEntries};
+use super::{conditions, default_system, file::ConfigEntries};
 use crate::failure::Failure;
 
 /// Name and text of each file in `workloads/scenarios`.
@@ -26,6 +30,7 @@ pub struct NamedScenario {
     /// A built-in name or a path.
     pub source: String,
     pub scenario: Scenario,
+    layers: Arc<OnceLock<Result<OptionLayers, YamlError>>>,
 }
 
 /// The options of a file, of a suite or of a variant, read with their declared types.
@@ -50,6 +55,24 @@ impl NamedScenario {
             }
             _ => (given, None),
         };
+        let mut named = Self::read_once(source)?;
+        named.scenario = named.scenario.select(variant).map_err(usage)?;
+        Ok(named)
+    }
+
+    /// Commands validate each variant as a run of its own, and must not parse the file for each.
+    fn read_once(source: &str) -> Result<Self, Failure> {
+        static READ: Mutex<BTreeMap<String, NamedScenario>> = Mutex::new(BTreeMap::new());
+        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(named) = read.get(source) {
+            return Ok(named.clone());
+        }
+        let named = Self::read(source)?;
+        read.insert(source.to_owned(), named.clone());
+        Ok(named)
+    }
+
+    fn read(source: &str) -> Result<Self, Failure> {
         let document = match BUILT_IN.iter().find(|(name, _)| *name == source) {
             Some((name, text)) => Document::from_text(&format!("{name}.yaml"), text),
             None if source.contains(['/', '.']) || Path::new(source).exists() => {
@@ -63,12 +86,14 @@ impl NamedScenario {
                 )));
             }
         };
-        let scenario = document
-            .and_then(Scenario::parse)
-            .and_then(|scenario| scenario.select(variant));
+        let scenario = document.and_then(Scenario::parse).map_err(usage)?;
+        for one in scenario.with_variants() {
+            conditions::check_names(&one).map_err(usage)?;
+        }
         Ok(Self {
             source: source.to_owned(),
-            scenario: scenario.map_err(usage)?,
+            scenario,
+            layers: Arc::default(),
         })
     }
 
@@ -86,8 +111,8 @@ impl NamedScenario {
             return vec![self];
         }
         let named = |scenario| Self {
-            source: self.source.clone(),
             scenario,
+            ..self.clone()
         };
         self.scenario.with_variants().map(named).collect()
     }
@@ -95,14 +120,15 @@ impl NamedScenario {
     /// Adds the options of the variant, then those of the suite, then those of the file.
     fn add_options(&self, values: &mut Values, suite: &str) -> Result<(), YamlError> {
         let document = &self.scenario.document;
-        let file: OptionLayers = document.parse()?;
+        let file = self.layers.get_or_init(|| document.parse());
+        let file = file.as_ref().map_err(Clone::clone)?;
         let variant = self.scenario.variant_index();
         let layers: [Option<(Vec<YamlStep<'_>>, _)>; 3] = [
             variant.map(|index| (vec!["variants".into(), index.into()], &file.variants[index])),
             file.suites
                 .get(suite)
                 .map(|layer| (vec!["suites".into(), suite.into()], layer)),
-            Some((Vec::new(), &file)),
+            Some((Vec::new(), file)),
         ];
         for (path, layer) in layers.into_iter().flatten() {
             for (name, value) in layer.options.iter().flat_map(|entries| &entries.0) {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use harness_core::membership::DATA_WRITE;
-use harness_lab::yaml::{YamlError, YamlStep};
+use harness_lab::yaml::{YamlError, YamlStep, field_name};
 use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
     target::{Selector, Target},
@@ -29,6 +29,8 @@ use super::{
 
 /// The most steps after `repeat` is unrolled.
 const MAX_STEPS: usize = 10_000;
+/// The most text in all steps, after constants are inserted and `repeat` is unrolled.
+const MAX_TEXT_BYTES: usize = 16 << 20;
 
 const REQUEST: &[&str] = &[
     "via",
@@ -111,6 +113,7 @@ pub fn compile(scenario: &Scenario, target: &ScriptTarget<'_>) -> Result<Script,
         target,
         constants: scenario.constants(target.suite),
         path: Vec::new(),
+        text_bytes: 0,
         picked: BTreeSet::new(),
         faults: BTreeSet::from([ALL.to_owned()]),
         awaitable: BTreeSet::new(),
@@ -128,6 +131,8 @@ struct StepCompiler<'a> {
     constants: BTreeMap<&'a str, &'a str>,
     /// Of the current step.
     path: FieldPath,
+    /// Of all steps so far.
+    text_bytes: usize,
     /// Names that earlier steps gave; those of nodes start with `$`.
     picked: BTreeSet<String>,
     faults: BTreeSet<String>,
@@ -147,6 +152,28 @@ impl StepCompiler<'_> {
         })
     }
 
+    /// The length of [`Self::expand`]'s result or a little more, without making it.
+    fn expanded_bytes(&self, text: &str) -> usize {
+        let mut inserted = 0;
+        substitute(text, |name| {
+            inserted += self.constants.get(name).map_or(0, |value| value.len());
+            None
+        });
+        text.len() + inserted
+    }
+
+    fn count_text(&mut self, field: &'static str, bytes: usize) -> Result<(), YamlError> {
+        self.text_bytes = self.text_bytes.saturating_add(bytes);
+        if self.text_bytes > MAX_TEXT_BYTES {
+            let reason = format!(
+                "with constants and repeats, the steps have more than {} MiB of text; use fewer or shorter ones",
+                MAX_TEXT_BYTES >> 20
+            );
+            return Err(self.error(field, reason));
+        }
+        Ok(())
+    }
+
     fn list(
         &mut self,
         written: &[WrittenStep],
@@ -159,6 +186,10 @@ impl StepCompiler<'_> {
             let body = self.list(&step.steps, &below(&path, "steps"))?;
             self.path = path;
             let Some(rounds) = step.repeat else {
+                if steps.len() == MAX_STEPS {
+                    let reason = format!("a scenario has at most {MAX_STEPS} steps; use fewer");
+                    return Err(self.error(kind, reason));
+                }
                 steps.push(self.step(step, kind)?);
                 continue;
             };
@@ -169,6 +200,8 @@ impl StepCompiler<'_> {
                 );
                 return Err(self.error("repeat", reason));
             }
+            let body_bytes: usize = body.iter().map(|step| step.text.len()).sum();
+            self.count_text("repeat", body_bytes * (rounds - 1))?;
             steps.extend(body.iter().cycle().take(count).cloned());
         }
         Ok(steps)
@@ -176,6 +209,8 @@ impl StepCompiler<'_> {
 
     fn step(&mut self, step: &WrittenStep, kind: &'static str) -> Result<ScriptStep, YamlError> {
         let mut fields = written(step);
+        let texts = fields.values().filter_map(|value| value.as_str());
+        self.count_text(kind, texts.map(|text| self.expanded_bytes(text)).sum())?;
         let value = self.expand(&unquoted(&fields.remove(kind).unwrap_or_default()));
         let mut text = format!("{kind} {}", value.trim());
         for (name, value) in fields {
@@ -191,10 +226,9 @@ impl StepCompiler<'_> {
             .matches
             .as_ref()
             .map(|text| pattern(&self.expand(text)));
-        let place = self.scenario.document.error(&self.path, "");
         let compiled = ScriptStep {
-            line: place.position.map_or(0, |position| position.line),
-            field: place.field,
+            line: self.scenario.document.first_line(&self.path).unwrap_or(0),
+            field: field_name(&self.path),
             text,
             action: self.action(step, kind, value)?,
             name: step.r#as.clone(),

@@ -6,13 +6,17 @@
 mod actions;
 mod checks;
 mod compile;
+mod conditions;
 pub(crate) mod driver;
 pub mod file;
 pub(crate) mod gate;
 pub mod outcome;
 pub mod script;
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use harness_core::{meta::Meta, suggest::nearest};
 use harness_lab::{
@@ -27,6 +31,11 @@ use crate::store::RunFolder;
 
 /// The copy of the scenario in a run's folder.
 pub const COPY: &str = "scenario.yaml";
+const MAX_VARIANTS: usize = 1_000;
+/// Limit on steps, conditions, lanes and constants, where each variant counts those that it inherits too.
+const MAX_ITEMS: usize = 200_000;
+/// Limit on the compiled form of a regular expression.
+const PATTERN_LIMIT_BYTES: usize = 1 << 20;
 
 type FieldPath = Vec<YamlStep<'static>>;
 /// The fields that select a kind of step or condition, each with the details that it takes.
@@ -36,7 +45,7 @@ type FieldTable = [(&'static str, &'static [&'static str])];
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub document: Document,
-    pub file: ScenarioFile,
+    pub file: Arc<ScenarioFile>,
     variant: Option<usize>,
 }
 
@@ -53,11 +62,14 @@ impl Scenario {
                 return Err(document.error(&["suites".into(), suite.as_str().into()], error));
             }
         }
+        if file.variants.len() > MAX_VARIANTS {
+            let reason = format!("a scenario has at most {MAX_VARIANTS} variants; split the file");
+            return Err(document.error(&["variants".into()], reason));
+        }
+        let mut names = BTreeSet::new();
         for (index, Variant { name, .. }) in file.variants.iter().enumerate() {
             let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-            let is_taken = file.variants[..index]
-                .iter()
-                .any(|other| other.name == *name);
+            let is_taken = !names.insert(name);
             if name.is_empty() || !name.chars().all(plain) || is_taken {
                 let path = ["variants".into(), index.into(), "name".into()];
                 let reason = "give each variant a name of its own, of letters, digits, -, _ and .";
@@ -66,13 +78,39 @@ impl Scenario {
         }
         let scenario = Self {
             document,
-            file,
+            file: Arc::new(file),
             variant: None,
         };
+        let mut items = 0;
+        for one in scenario.with_variants() {
+            items += one.item_count();
+            if items > MAX_ITEMS {
+                let reason = format!(
+                    "all variants together have more than {MAX_ITEMS} steps, conditions, lanes and constants; split the file"
+                );
+                return Err(scenario.document.error(&["variants".into()], reason));
+            }
+        }
         scenario
             .with_variants()
-            .try_for_each(|one| outcome::validate(&one))?;
+            .try_for_each(|one| conditions::validate(&one))?;
         Ok(scenario)
+    }
+
+    fn item_count(&self) -> usize {
+        let file = &self.file;
+        self.all_steps().len() + self.conditions().len() + file.lanes.len() + file.constants.len()
+    }
+
+    /// The steps as written, with those inside `repeat`.
+    fn all_steps(&self) -> Vec<&WrittenStep> {
+        let mut all: Vec<_> = self.steps().0.iter().collect();
+        let mut next = 0;
+        while let Some(step) = all.get(next).copied() {
+            all.extend(&step.steps);
+            next += 1;
+        }
+        all
     }
 
     /// The scenario that a stored run tried, if any.
@@ -256,8 +294,15 @@ pub fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
         .multi_line(true)
         // Logs need not be UTF-8, and the binary has no Unicode tables for `\d` or `(?i)`.
         .unicode(false)
+        .size_limit(PATTERN_LIMIT_BYTES)
         .build();
     built.map_err(|error| {
+        if let regex::Error::CompiledTooBig(_) = error {
+            return format!(
+                "this regular expression needs more than {} MiB; shorten it, or write * for a count in braces",
+                PATTERN_LIMIT_BYTES >> 20
+            );
+        }
         let error = error.to_string();
         let reason = error.lines().next_back().unwrap_or_default();
         format!(

@@ -9,16 +9,14 @@ use harness_checkers::crashes::CORES_LOST;
 use harness_checkers::registry;
 use harness_core::{
     history::Outcome,
-    membership::invariants::INVARIANTS,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
-use harness_lab::yaml::{YamlError, YamlStep};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FieldTable, Scenario, below,
-    file::{Condition, Expected, WrittenStep},
-    pattern, unknown,
+    Scenario,
+    file::{Condition, Expected},
+    pattern,
 };
 use crate::{
     load::LoadedRun,
@@ -30,17 +28,6 @@ const STEPS_FILE: &str = "steps.json";
 const FORMAT_VERSION: u32 = 1;
 /// How much of a log line is quoted.
 const QUOTED_BYTES: usize = 300;
-
-const KINDS: &FieldTable = &[
-    ("invariant", &["witness", "matches"]),
-    ("checker", &["witness", "matches"]),
-    ("signature", &[]),
-    ("log", &[]),
-    ("step", &["outcome", "matches"]),
-    ("all", &[]),
-    ("any", &[]),
-    ("not", &[]),
-];
 
 /// What the steps of a try did.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -135,72 +122,10 @@ impl TryOutcome {
     }
 }
 
-pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
-    fn flatten(steps: &[WrittenStep]) -> Vec<&WrittenStep> {
-        steps
-            .iter()
-            .flat_map(|step| [vec![step], flatten(&step.steps)].concat())
-            .collect()
-    }
-    let steps = flatten(scenario.steps().0);
-    let (reproduced, path) = scenario.reproduced();
-    if reproduced.is_empty() && steps.iter().all(|step| step.assert.is_none()) {
-        let reason = "is missing; list what counts as the failure, such as - invariant: no-ghost";
-        return Err(scenario.document.error(&path, reason));
-    }
-    let names: Vec<&str> = steps
-        .iter()
-        .filter_map(|step| step.r#as.as_deref())
-        .collect();
-    validate_list(scenario, &names, reproduced, &path)?;
-    let (alarm, path) = scenario.false_alarm();
-    validate_list(scenario, &names, &alarm.when, &below(&path, "when"))
-}
-
-fn validate_list(
-    scenario: &Scenario,
-    steps: &[&str],
-    conditions: &[Condition],
-    path: &[YamlStep<'static>],
-) -> Result<(), YamlError> {
-    let mut numbered = conditions.iter().enumerate();
-    numbered
-        .try_for_each(|(index, one)| validate_condition(scenario, steps, one, &below(path, index)))
-}
-
-fn validate_condition(
-    scenario: &Scenario,
-    steps: &[&str],
-    condition: &Condition,
-    path: &[YamlStep<'static>],
-) -> Result<(), YamlError> {
-    let kind = scenario.kind_of(condition, KINDS, path)?;
-    let error =
-        |field: &'static str, reason: String| scenario.document.error(&below(path, field), reason);
-    let invariants = INVARIANTS.map(|invariant| invariant.name);
-    let checkers = [&registry::names(), &invariants[..]].concat();
-    for (name, known) in [
-        (&condition.invariant, &invariants[..]),
-        (&condition.checker, &checkers),
-        (&condition.step, steps),
-    ] {
-        if let Some(name) = name.as_deref().filter(|name| !known.contains(name)) {
-            return Err(error(kind, unknown(kind, name, known.iter().copied())));
-        }
-    }
-    for (field, text) in [("log", &condition.log), ("matches", &condition.matches)] {
-        text.as_deref()
-            .map(pattern)
-            .transpose()
-            .map_err(|reason| error(field, reason))?;
-    }
-    let inner = below(path, kind);
-    validate_list(scenario, steps, &condition.all, &inner)?;
-    validate_list(scenario, steps, &condition.any, &inner)?;
-    condition
-        .not
-        .iter()
-        .try_for_each(|one| validate_condition(scenario, steps, one, &inner))
+/// Whether a condition that names this checker or invariant is about the result of that name.
+#[must_use]
+pub fn is_result_of(named: &str, result: &str) -> bool {
+    named == result || registry::info(result).is_some_and(|info| info.name == named)
 }
 
 /// Ordered so that "all" is the minimum and "any" the maximum.
@@ -370,9 +295,10 @@ impl StoredTry<'_> {
         } else if let Some(text) = &condition.log {
             self.log_line(text)
         } else if let Some(id) = &condition.signature {
-            match self.signatures.contains(id) {
-                true => (Truth::True, format!("signature {id}")),
-                false => (Truth::False, format!("no signature {id}")),
+            let start = id.to_ascii_lowercase();
+            match self.signatures.iter().find(|own| own.starts_with(&start)) {
+                Some(own) => (Truth::True, format!("signature {own}")),
+                None => (Truth::False, format!("no signature {id}")),
             }
         } else if let Some(inner) = &condition.not {
             match self.evaluate(inner) {
@@ -387,15 +313,35 @@ impl StoredTry<'_> {
         }
     }
 
+    /// A name such as `membership` stands for several results, of which one must be invalid.
     fn checker(
         &self,
         name: &str,
         kind: Option<&str>,
         matches: impl Fn(&str) -> bool,
     ) -> (Truth, String) {
-        let Some(result) = self.result(name) else {
+        let results = self.verdict.iter().flat_map(|file| &file.results);
+        let each: Vec<_> = results
+            .filter(|result| is_result_of(name, &result.checker))
+            .map(|result| self.finding(result, kind, &matches))
+            .collect();
+        let Some(truth) = each.iter().map(|(truth, _)| *truth).max() else {
             return (Truth::Undecided, format!("{name} did not judge this run"));
         };
+        if truth == Truth::False && each.len() > 1 {
+            return (truth, format!("{name} found no such violation"));
+        }
+        let first = each.into_iter().find(|(one, _)| *one == truth);
+        (truth, first.map(|(_, why)| why).unwrap_or_default())
+    }
+
+    fn finding(
+        &self,
+        result: &CheckResult,
+        kind: Option<&str>,
+        matches: impl Fn(&str) -> bool,
+    ) -> (Truth, String) {
+        let name = result.checker.as_str();
         let is_meant = (kind.is_none() && matches(&result.summary))
             || result.witnesses.iter().any(|witness| {
                 kind.is_none_or(|kind| kind == witness.kind)

@@ -2,7 +2,7 @@
 //! format.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Display,
     path::{Path, PathBuf},
     time::Duration,
@@ -20,6 +20,10 @@ use crate::options::RunOptions;
 
 const MAX_CONFIGURATIONS: usize = 2_000;
 const MAX_RUNS: usize = 100_000;
+/// Combinations of values that all entries of `exclude` stand for.
+const MAX_EXCLUDED: usize = 10_000;
+/// Limit on the values of all combinations together, also in `exclude`.
+const MAX_TEXT_BYTES: usize = 16 << 20;
 /// Keys of a block that are not options of `run`.
 const BLOCK_KEYS: [&str; 3] = ["seeds", "priority", "settings"];
 
@@ -83,6 +87,11 @@ pub struct CampaignFile {
 
 fn below<'a>(field: &[YamlStep<'a>], step: impl Into<YamlStep<'a>>) -> Field<'a> {
     [field, &[step.into()]].concat()
+}
+
+fn text_bytes(assignments: &[Assignment<'_>]) -> usize {
+    let values = assignments.iter().flat_map(BTreeMap::values);
+    values.flat_map(|value| &value.text).map(String::len).sum()
 }
 
 fn scalar(value: &Value) -> Option<String> {
@@ -209,7 +218,7 @@ impl CampaignFile {
             None => vec![first_seed],
         };
         let mut all = Vec::new();
-        let mut runs = 0;
+        let (mut runs, mut bytes) = (0, 0);
         for (block, (value, field)) in self
             .alternatives(&self.raw.matrix, &matrix)?
             .into_iter()
@@ -242,7 +251,10 @@ impl CampaignFile {
             let axes = own
                 .iter()
                 .filter(|(key, _)| !matches!(key.as_str(), Some("seeds" | "priority")));
-            for values in self.expand(common, axes.collect(), &field)? {
+            let combinations = self.expand(common, axes.collect(), &field)?;
+            bytes += text_bytes(&combinations);
+            self.limit_text(bytes, &field)?;
+            for values in combinations {
                 runs += seeds.len();
                 if runs > MAX_RUNS || all.len() == MAX_CONFIGURATIONS {
                     return Err(self.too_large(&field));
@@ -263,31 +275,73 @@ impl CampaignFile {
         self.error(field, format!("a campaign has at most {MAX_CONFIGURATIONS} configurations and {MAX_RUNS} runs; use fewer values or seeds"))
     }
 
+    fn limit_text(&self, bytes: usize, field: &[YamlStep<'_>]) -> Result<(), YamlError> {
+        if bytes <= MAX_TEXT_BYTES {
+            return Ok(());
+        }
+        Err(self.error(field, format!("the values of all combinations have more than {} MiB of text; use fewer or shorter ones", MAX_TEXT_BYTES >> 20)))
+    }
+
+    /// The combinations of values that each entry of `exclude` stands for.
+    fn exclusions(&self) -> Result<Vec<Vec<Assignment<'_>>>, YamlError> {
+        let mut all = Vec::new();
+        let (mut count, mut bytes) = (0, 0);
+        for (index, entry) in self.raw.exclude.iter().enumerate() {
+            let field = ["exclude".into(), index.into()];
+            let patterns = self.expand(vec![Assignment::new()], entry.iter().collect(), &field)?;
+            count += patterns.len();
+            bytes += text_bytes(&patterns);
+            self.limit_text(bytes, &field)?;
+            if count > MAX_EXCLUDED {
+                return Err(self.error(&field, format!("exclude names at most {MAX_EXCLUDED} combinations; leave options out of its entries, so that each matches more")));
+            }
+            all.push(patterns);
+        }
+        Ok(all)
+    }
+
     fn without_excluded<'a>(
         &self,
         mut all: Vec<Combination<'a>>,
     ) -> Result<Vec<Combination<'a>>, YamlError> {
-        let matches = |combination: &Combination<'_>, patterns: &[Assignment<'_>]| {
-            patterns.iter().any(|pattern| {
-                pattern.iter().all(|(name, value)| {
-                    combination.values.get(name).and_then(|it| it.text.as_ref())
-                        == value.text.as_ref()
-                })
-            })
-        };
-        let mut excluded = Vec::new();
-        for (index, entry) in self.raw.exclude.iter().enumerate() {
-            let field = ["exclude".into(), index.into()];
-            let patterns = self.expand(vec![Assignment::new()], entry.iter().collect(), &field)?;
-            if !all.iter().any(|it| matches(it, &patterns)) {
+        let exclusions = self.exclusions()?;
+        // For each value in `exclude`, the combinations that have it.
+        let mut having: BTreeMap<(&str, &Option<String>), BTreeSet<usize>> = BTreeMap::new();
+        for (name, value) in exclusions.iter().flatten().flatten() {
+            having.entry((*name, &value.text)).or_default();
+        }
+        let names: BTreeSet<&str> = having.keys().map(|(name, _)| *name).collect();
+        let default = None;
+        for (at, combination) in all.iter().enumerate() {
+            for name in &names {
+                let text = combination.values.get(name).map_or(&default, |it| &it.text);
+                having.entry((*name, text)).or_default().insert(at);
+            }
+        }
+        let everything: BTreeSet<usize> = (0..all.len()).collect();
+        let mut is_excluded = vec![false; all.len()];
+        for (index, patterns) in exclusions.iter().enumerate() {
+            let mut has_matched = false;
+            for pattern in patterns {
+                let sets = pattern.iter().map(|(name, it)| &having[&(*name, &it.text)]);
+                let sets: Vec<_> = sets.collect();
+                let rarest = sets.iter().copied().min_by_key(|set| set.len());
+                for at in rarest.unwrap_or(&everything) {
+                    if !(has_matched && is_excluded[*at]) && sets.iter().all(|set| set.contains(at))
+                    {
+                        (has_matched, is_excluded[*at]) = (true, true);
+                    }
+                }
+            }
+            if !has_matched {
                 return Err(self.error(
-                    &field,
+                    &["exclude".into(), index.into()],
                     "matches no combination; write the values as the matrix does, or remove it",
                 ));
             }
-            excluded.extend(patterns);
         }
-        all.retain(|it| !matches(it, &excluded));
+        let mut is_excluded = is_excluded.into_iter();
+        all.retain(|_| is_excluded.next() == Some(false));
         if all.is_empty() {
             return Err(self.error(&["exclude".into()], "leaves nothing to run; exclude less"));
         }
@@ -306,7 +360,9 @@ impl CampaignFile {
         for (key, values) in axes {
             let name = self.axis_name(key, parent)?;
             let mut choices = Vec::new();
+            let (bytes_so_far, mut choice_bytes) = (text_bytes(&so_far), 0);
             for (value, field) in self.alternatives(values, &below(parent, name))? {
+                let before = choices.len();
                 if name == "settings" {
                     let inner = self.mapping(value, &field)?.iter().collect();
                     choices.extend(self.expand(vec![Assignment::new()], inner, &field)?);
@@ -317,6 +373,9 @@ impl CampaignFile {
                 if so_far.len() * choices.len() > MAX_CONFIGURATIONS {
                     return Err(self.too_large(&below(parent, name)));
                 }
+                choice_bytes += text_bytes(&choices[before..]);
+                let bytes = bytes_so_far * choices.len() + choice_bytes * so_far.len();
+                self.limit_text(bytes, &below(parent, name))?;
             }
             let products = so_far.iter().flat_map(|before| {
                 choices

@@ -4,6 +4,8 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     path::Path,
+    sync::atomic::{AtomicUsize, Ordering},
+    thread,
 };
 
 use harness_core::{exit::Exit, seed::Seed};
@@ -13,7 +15,10 @@ use harness_workloads::{options::unquoted, systems};
 
 use super::file::{CampaignFile, Combination};
 use crate::{
-    args::campaign::CampaignArgs, failure::Failure, options::file::NO_FILE, pool,
+    args::campaign::CampaignArgs,
+    failure::Failure,
+    options::file::NO_FILE,
+    pool::{self, Labs},
     progress::ProgressDisplay,
 };
 
@@ -30,22 +35,15 @@ pub fn plan(file: &CampaignFile, args: &CampaignArgs) -> Result<CampaignPlan, Fa
     let combinations = file
         .combinations(args.first_seed.map_or(1, |seed| seed.0))
         .map_err(usage)?;
-    let mut configurations: Vec<Configuration> = Vec::new();
+    let mut distinct = Vec::new();
+    let mut numbers = BTreeMap::new();
     let mut ranked = Vec::new();
     let mut places: BTreeMap<usize, usize> = BTreeMap::new();
-    let display = ProgressDisplay::new();
-    for (index, combination) in combinations.iter().enumerate() {
-        display.set_status(&format!(
-            "validating configuration {} of {}",
-            index + 1,
-            combinations.len()
-        ));
-        let options = combination.options();
-        let same = configurations.iter().position(|it| it.options == options);
-        let configuration = same.unwrap_or(configurations.len());
-        if same.is_none() {
-            configurations.push(validate(file, combination, args.lab.as_deref())?);
-        }
+    for combination in &combinations {
+        let configuration = *numbers.entry(combination.options()).or_insert_with(|| {
+            distinct.push(combination);
+            distinct.len() - 1
+        });
         // Seed by seed, and blocks in turn, so that a budget cuts all of one priority evenly.
         let place = places.entry(combination.block).or_default();
         *place += 1;
@@ -60,7 +58,7 @@ pub fn plan(file: &CampaignFile, args: &CampaignArgs) -> Result<CampaignPlan, Fa
             ));
         }
     }
-    display.clear();
+    let mut configurations = validate_all(file, &distinct, args.lab.as_deref())?;
     ranked.sort_by_key(|(rank, _)| *rank);
     let mut distinct = BTreeSet::new();
     let runs = ranked
@@ -79,6 +77,43 @@ pub fn plan(file: &CampaignFile, args: &CampaignArgs) -> Result<CampaignPlan, Fa
         known: file.known(),
         ..CampaignPlan::default()
     })
+}
+
+/// Validates on all processors. The error is that of the first bad combination in the file.
+fn validate_all(
+    file: &CampaignFile,
+    combinations: &[&Combination<'_>],
+    lab: Option<&Path>,
+) -> Result<Vec<Configuration>, Failure> {
+    let (display, next) = (ProgressDisplay::new(), AtomicUsize::new(0));
+    let count = combinations.len();
+    let work = || {
+        let mut ends = Vec::new();
+        loop {
+            let index = next.fetch_add(1, Ordering::SeqCst);
+            let Some(combination) = combinations.get(index) else {
+                return ends;
+            };
+            display.set_status(&format!(
+                "validating configuration {} of {count}",
+                index + 1
+            ));
+            let end = validate(file, combination, lab);
+            if end.is_err() {
+                next.store(count, Ordering::SeqCst);
+            }
+            ends.push((index, end));
+        }
+    };
+    let joined: thread::Result<Vec<_>> = thread::scope(|scope| {
+        let threads = (0..Labs::None.default_jobs()).map(|_| scope.spawn(work));
+        let threads: Vec<_> = threads.collect();
+        threads.into_iter().map(|thread| thread.join()).collect()
+    });
+    display.clear();
+    let joined = joined.map_err(|_| Failure::harness("a thread of the validation panicked"))?;
+    let ends: BTreeMap<_, _> = joined.into_iter().flatten().collect();
+    ends.into_values().collect()
 }
 
 /// Asks `run` itself, so that no mistake waits for the middle of the night.
@@ -119,20 +154,25 @@ fn validate(
 
 /// Adds to each label the options in which configurations with that label differ.
 fn complete_labels(all: &mut [Configuration]) {
-    let mut labels: Vec<String> = Vec::new();
+    // By label, the options of its first configuration, and the names of those in which another differs.
+    let mut groups = BTreeMap::new();
+    for own in all.iter() {
+        let group = groups.entry(&own.label);
+        let (first, differing) = group.or_insert((&own.options, BTreeSet::new()));
+        let names = own.options.keys().chain(first.keys());
+        differing.extend(names.filter(|name| own.options.get(*name) != first.get(*name)));
+    }
+    let (mut labels, mut taken) = (Vec::new(), BTreeSet::new());
     for (index, own) in all.iter().enumerate() {
         let mut label = own.label.clone();
         for (name, value) in &own.options {
-            let differs = |other: &Configuration| {
-                other.label == own.label && other.options.get(name) != Some(value)
-            };
             if !NAMED_FIRST.contains(&name.as_str())
-                && (name == "scenario" || all.iter().any(differs))
+                && (name == "scenario" || groups[&own.label].1.contains(name))
             {
                 label += &format!(" · {name} {value}");
             }
         }
-        if labels.contains(&label) {
+        if !taken.insert(label.clone()) {
             label += &format!(" ({})", index + 1);
         }
         labels.push(label);

@@ -52,7 +52,7 @@ pub(super) fn tried(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Op
     let variant = scenario
         .variant()
         .map(|one| format!("{}. {}", one.name, one.summary));
-    let file = scenario.file;
+    let file = std::sync::Arc::unwrap_or_clone(scenario.file);
     let mut facts = vec![
         ("variant", variant.unwrap_or_default()),
         ("summary", file.summary),

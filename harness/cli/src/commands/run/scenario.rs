@@ -1,7 +1,7 @@
 //! What `--scenario` adds to a run, and what `harness scenario` needs to know about a run before it starts.
 
 use harness_core::seed::Seed;
-use harness_lab::{image::Suite, provider::LabSpec};
+use harness_lab::{image::Suite, provider::LabSpec, yaml::YamlError};
 use harness_nemesis::plan::Lane;
 use harness_run::{
     scenario::{
@@ -10,6 +10,7 @@ use harness_run::{
     },
     store::RunFolder,
 };
+use harness_workloads::options::OptionOrigin;
 use serde_json::{Value, json};
 
 use super::RunCommand;
@@ -62,6 +63,15 @@ impl RunCommand {
         let Some(named) = &self.scenario else {
             return Ok(Script::default());
         };
+        // With another system or workload than the file's, a run may only want the steps.
+        let is_overridden =
+            ["system", "workload"]
+                .iter()
+                .any(|name| match self.config.values.origin(name) {
+                    Some(OptionOrigin::Flag | OptionOrigin::Variable) => true,
+                    Some(OptionOrigin::File(file, _)) => file != named.scenario.document.file(),
+                    Some(OptionOrigin::Implied(_)) | None => false,
+                });
         let workload = &*self.config.workload;
         let check_fault = |lane: &Lane| {
             let fault = RequestedFaults::of_lanes(vec![lane.clone()]);
@@ -78,7 +88,13 @@ impl RunCommand {
             workload,
             check_fault: &check_fault,
         };
-        script::compile(&named.scenario, &target).map_err(|error| Failure::usage(error.to_string()))
+        let usage = |error: YamlError| Failure::usage(error.to_string());
+        let script = script::compile(&named.scenario, &target).map_err(usage)?;
+        if !is_overridden {
+            options::conditions::check_reproducible(&named.scenario, &self.config)
+                .map_err(usage)?;
+        }
+        Ok(script)
     }
 
     /// The faults of lanes and of steps.
