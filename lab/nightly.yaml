@@ -2,4 +2,5 @@
 provider: lxd
 nodes: 5
 suite: bookworm
-with: [dqlite, lxd]
+# Each run adds its own system. The storage driver dir copies the whole image for each node.
+with: [dqlite]
