@@ -100,7 +100,7 @@ fn released_runs_are_replayed_with_their_plans() {
 fn the_plan_is_replayed_even_if_the_seed_and_lanes_give_another() {
     let folder = with_copy(&golden("killed-joiner"));
     edit(&folder, "copy/meta.json", |meta| {
-        meta["repeat"] = json!(["run", "--time-limit", "200"])
+        meta["repeat"] = json!(["run", "--system", "lxd", "--time-limit", "200"])
     });
     for file in [
         "lanes.yaml",
@@ -114,7 +114,7 @@ fn the_plan_is_replayed_even_if_the_seed_and_lanes_give_another() {
         .unwrap();
         let mut drawn = call_json(
             &folder,
-            "run --nodes 6 --seed 9 --time-limit 200 --nemesis @l.yaml --dry-run",
+            "run --system lxd --nodes 6 --seed 9 --time-limit 200 --nemesis @l.yaml --dry-run",
             0,
         );
         edit(&folder, "copy/plan.json", |plan| {

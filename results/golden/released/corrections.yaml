@@ -19,3 +19,15 @@
   released: [string]
   now: ["null"]
   reason: the path of a page that is not there
+- frozen: plans
+  case: run --dry-run --json --nemesis @lanes-triggers.yaml --workload membership --seed 198
+  place: exit
+  released: 0
+  now: 254
+  reason: the dry run passed a trigger on a source that dqlite lacks, which no run could use
+- frozen: plans
+  case: run --dry-run --json --seed 7 --system dqlite@app --workload bank --voters 5 --stand-bys 1 --snapshot-threshold 64 --snapshot-trailing 128 --roles-interval 2s --network-latency 20ms --nemesis stall-io/file=snapshot-*
+  place: exit
+  released: 0
+  now: 254
+  reason: the dry run passed stall-io without --data-layer, which no run could use

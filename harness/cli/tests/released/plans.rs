@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::frozen::{CommandLine, NewKeys, compare, lines, only_corrections};
+use crate::frozen::{CommandLine, Difference, NewKeys, compare, lines, only_corrections};
 
 #[derive(Deserialize)]
 struct ReleasedPlan {
@@ -19,7 +19,18 @@ fn a_seed_repeats_the_released_plan_and_every_value_is_merged_as_before() {
     let mut found = Vec::new();
     for planned in lines::<ReleasedPlan>("plans.jsonl") {
         let name = planned.command.name();
-        let now = planned.command.json();
+        let output = planned.command.run();
+        if !output.status.success() {
+            eprintln!("{name}: {}", String::from_utf8_lossy(&output.stderr));
+            found.push(Difference {
+                case: name,
+                place: "exit".to_owned(),
+                released: 0.into(),
+                now: output.status.code().into(),
+            });
+            continue;
+        }
+        let now: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         let mut check = |key: &str, released, new_keys| {
             compare(&name, key, released, &now[key], new_keys, &mut found);
         };
