@@ -187,7 +187,7 @@ fn unique_history() -> impl Strategy<Value = History> {
             .retain(|operation| &*operation.f != "cas");
         for (number, operation) in history.operations.iter_mut().enumerate() {
             if &*operation.f == "write" {
-                operation.input = json!(number).into();
+                set_argument(operation, json!(number));
             } else if operation.outcome == Outcome::Ok {
                 let seen = reads[number % reads.len()];
                 let value = if seen == 0 {
@@ -221,6 +221,12 @@ proptest! {
     }
 }
 
+/// A completion repeats the argument.
+fn set_argument(operation: &mut Operation, value: Value) {
+    operation.output = value.clone().into();
+    operation.input = value.into();
+}
+
 /// Small histories in which every value is set once, some by a compare-and-set from a value close by.
 fn unique_cas_history() -> impl Strategy<Value = History> {
     (small_history(false), prop::collection::vec(0_u64..5, 20)).prop_map(|(mut history, draws)| {
@@ -231,8 +237,8 @@ fn unique_cas_history() -> impl Strategy<Value = History> {
                 _ => Value::Null,
             };
             match &*operation.f {
-                "write" => operation.input = json!(number).into(),
-                "cas" => operation.input = json!([near, number]).into(),
+                "write" => set_argument(operation, json!(number)),
+                "cas" => set_argument(operation, json!([near, number])),
                 _ if operation.outcome == Outcome::Ok => operation.output = near.into(),
                 _ => {}
             }

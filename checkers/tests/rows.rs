@@ -384,3 +384,93 @@ fn corpora_are_judged_alike() {
     println!("{compared} compared, {taken} of them straight from bytes");
     assert!(compared >= 71);
 }
+
+/// Operations in sequence, each `[f, argument, result]`, with this key if there is one.
+fn in_sequence(operations: &Value, key: Option<&str>) -> Vec<u8> {
+    let mut text = String::new();
+    for operation in operations.as_array().unwrap() {
+        for (kind, value) in [("invoke", &operation[1]), ("ok", &operation[2])] {
+            let value = key.map_or(value.clone(), |key| json!([key, value]));
+            let event = json!({"process": 0, "type": kind, "f": operation[0], "value": value});
+            text += &format!("{event}\n");
+        }
+    }
+    text.into_bytes()
+}
+
+#[test]
+fn a_write_has_the_value_that_its_completion_reports() {
+    let (a, b) = (
+        json!({"value": "a", "version": 1}),
+        json!({"value": "b", "version": 2}),
+    );
+    let table = json!([
+        [
+            "valid",
+            [
+                ["write", "a", a],
+                ["read", null, a],
+                ["cas", [a, "b"], [a, b]],
+                ["read", null, b]
+            ]
+        ],
+        ["valid", [["write", "a", "a1"], ["read", null, "a1"]]],
+        ["invalid", [["write", "a", "a1"], ["read", null, "a"]]],
+        [
+            "valid",
+            [["write", 1, 1], ["cas", [1, 2], [1, 3]], ["read", null, 3]]
+        ],
+        [
+            "invalid",
+            [["write", 1, 1], ["cas", [1, 2], [1, 3]], ["read", null, 2]]
+        ],
+        [
+            "valid",
+            [["write", 1, null], ["cas", [1, 2], true], ["read", null, 2]]
+        ],
+        [
+            "valid",
+            [
+                ["write", "a", "OK"],
+                ["read", null, "a"],
+                ["write", "b", true],
+                ["read", null, "b"]
+            ]
+        ],
+    ]);
+    for row in table.as_array().unwrap() {
+        let mut variants = vec![(json!({}), None), (json!({}), Some("x"))];
+        if !row.to_string().contains("cas") {
+            let store = |partition| json!({"model": "key-value", "partition": partition});
+            variants.extend([(store(true), Some("x")), (store(false), Some("x"))]);
+        }
+        for (options, key) in variants {
+            let what = format!("{row} {options} {key:?}");
+            let bytes = in_sequence(&row[1], key);
+            let (_, verdict) = both(&what, &bytes, Format::JepsenJson, &options);
+            assert_eq!(row[0], verdict.as_str(), "{what}");
+        }
+    }
+}
+
+#[test]
+fn the_verifier_takes_the_value_of_a_write_from_its_completion() {
+    let history = |stored: u64| {
+        let operations = json!([["write", 1, stored], ["read", null, 2]]);
+        format::read(&in_sequence(&operations, None), Format::JepsenJson).unwrap()
+    };
+    let (checker, meta) = (
+        registry::checker("linearizable", &Value::Null).unwrap(),
+        Meta::default(),
+    );
+    let claim = judge(&*checker, &history(3), &meta);
+    for (stored, holds) in [(3, true), (2, false)] {
+        let history = history(stored);
+        let found = verify(
+            &Value::Null,
+            &CheckInput::of_history(&history, &meta),
+            &claim,
+        );
+        assert_eq!(found[0] == Finding::Confirmed, holds, "{found:?}");
+    }
+}

@@ -333,7 +333,8 @@ impl Linearizable {
             let initial = options.initial_text();
             if !options.partition {
                 let store = TextStore::new(&initial, 0);
-                return self.search_key(store, &initial, key, views, input, budget);
+                let views: Vec<_> = views.iter().map(|view| view.with_key()).collect();
+                return self.search_key(store, &initial, key, &views, input, budget);
             }
             return self.search_key(Text::new(&initial), &initial, key, views, input, budget);
         }

@@ -2,11 +2,16 @@
 
 use std::collections::HashMap;
 
-use harness_core::{event::Process, history::Operation, verdict::Exhausted};
+use harness_core::{
+    event::Process,
+    history::{Operation, Outcome},
+    verdict::Exhausted,
+};
 use serde_json::Value;
 
 use super::{
     configs::FastMap,
+    rows::WRITES,
     spec::{ModelCall, ModelError, Placement, SequentialSpec},
 };
 
@@ -83,11 +88,47 @@ pub(crate) struct SearchStats {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyOp<'a> {
     pub operation: &'a Operation,
+    /// For a write or compare-and-set, the value that its `ok` reports, if any.
     pub argument: &'a Value,
     pub result: &'a Value,
 }
 
+impl KeyOp<'_> {
+    /// For a model that takes `[key, value]` whole.
+    pub fn with_key(self) -> Self {
+        let operation = self.operation;
+        let is_reported =
+            keyed_reply(operation).is_some_and(|reply| reports_value(operation, reply));
+        let argument = match is_reported {
+            true => &*operation.output,
+            false => &*operation.input,
+        };
+        Self { argument, ..self }
+    }
+}
+
 const NULL: Value = Value::Null;
+
+/// The completion's value without its key, if it has the key of the invocation.
+fn keyed_reply(operation: &Operation) -> Option<&Value> {
+    match operation.output.as_array()?.as_slice() {
+        [key, reply] if *key == operation.input[0] => Some(reply),
+        _ => None,
+    }
+}
+
+/// Whether a completion says what was written, which then replaces the argument, as in Knossos: the system
+/// may add to it, a version for example. A bare acknowledgement does not.
+fn reports_value(operation: &Operation, reply: &Value) -> bool {
+    operation.outcome == Outcome::Ok
+        && match reply {
+            _ if &*operation.f == "cas" => reply.as_array().is_some_and(|pair| pair.len() == 2),
+            _ if !WRITES.contains(&&*operation.f) => false,
+            Value::Null | Value::Bool(true) => false,
+            Value::String(text) => !text.eq_ignore_ascii_case("ok"),
+            _ => true,
+        }
+}
 
 /// Guesses from their shape whether values carry keys.
 pub(crate) fn looks_keyed(operations: &[&Operation]) -> bool {
@@ -113,7 +154,10 @@ pub(crate) fn split<'a>(
             .iter()
             .map(|operation| KeyOp {
                 operation,
-                argument: &operation.input,
+                argument: match reports_value(operation, &operation.output) {
+                    true => &operation.output,
+                    false => &operation.input,
+                },
                 result: &operation.output,
             })
             .collect();
@@ -130,6 +174,8 @@ pub(crate) fn split<'a>(
             Some([other, result]) if other == key => result,
             _ => &*operation.output,
         };
+        let reported = keyed_reply(operation).filter(|reply| reports_value(operation, reply));
+        let argument = reported.unwrap_or(argument);
         let at = *keys.entry(key).or_insert_with(|| {
             split.push((Some(key), Vec::new()));
             split.len() - 1

@@ -3,8 +3,8 @@
 //! | f | argument | result |
 //! | --- | --- | --- |
 //! | `read`, `r`, `get` | null | the value |
-//! | `write`, `w`, `put`, `set` | the value | |
-//! | `cas` | `[old, new]` | |
+//! | `write`, `w`, `put`, `set` | the value | the value as stored, or an acknowledgement |
+//! | `cas` | `[old, new]` | the pair as stored, or an acknowledgement |
 //!
 //! A compare-and-set that failed *because it saw another value* (its error kind says so) is an observation as
 //! good as a read: the register was not `old`. Any other failure says nothing.

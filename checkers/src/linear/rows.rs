@@ -24,7 +24,7 @@ use crate::words;
 
 /// Kinds of operations that read.
 pub(super) const READS: [&str; 3] = ["read", "r", "get"];
-const WRITES: [&str; 4] = ["write", "w", "put", "set"];
+pub(super) const WRITES: [&str; 4] = ["write", "w", "put", "set"];
 
 /// A key with more operations than this is explained from those of the two conflicting values only.
 const EXPLAIN_WHOLE_LIMIT: usize = 20_000;
@@ -163,6 +163,7 @@ impl<'a> RowInterpreter<'a> {
             Verb::Read if self.keyed && row.has(CompactRow::OTHER_KEY) || size != 1 => return None,
             Verb::Read if self.null_matches_any && value == Atom::NULL => RowEffect::Nothing,
             Verb::Read => RowEffect::Read(self.value(value)?),
+            Verb::Write | Verb::Cas if row.has(CompactRow::OTHER_VALUE) => return None,
             Verb::Cas if size != 2 => return None,
             Verb::Cas if row.outcome == Outcome::Fail && !row.has(CompactRow::OBSERVED) => {
                 RowEffect::Nothing

@@ -222,9 +222,15 @@ fn acts<'a>(
                 let reads = |step: &Value| matches!(step[0].as_str(), Some("r" | "read"));
                 steps.retain(|step| !(reads(step) && step[2].is_null()));
             }
+            let has_key = operation.output.as_array().map(Vec::len) == Some(2)
+                && operation.output[0] == operation.input[0];
+            let argument = match (!keyed || has_key) && is_stored_value(operation, &result) {
+                true => result.clone(),
+                false => inner(&operation.input),
+            };
             ModelOp {
                 operation,
-                argument: inner(&operation.input),
+                argument,
                 result,
                 required: operation.outcome != Outcome::Info,
             }
@@ -242,6 +248,17 @@ fn acts<'a>(
             }
         })
         .collect()
+}
+
+/// Whether the result of a write or compare-and-set is what it stored, and not just an acknowledgement.
+fn is_stored_value(operation: &Operation, result: &Value) -> bool {
+    let says_ok = result.as_str().map(str::to_lowercase).as_deref() == Some("ok");
+    let acknowledges = result.is_null() || result.as_bool() == Some(true) || says_ok;
+    match (operation.outcome, &*operation.f) {
+        (Outcome::Ok, "write" | "w" | "put" | "set") => !acknowledges,
+        (Outcome::Ok, "cas") => result.as_array().map(Vec::len) == Some(2),
+        _ => false,
+    }
 }
 
 /// Whether a compare-and-set failed because it saw another value.

@@ -103,7 +103,8 @@ pub struct CompactRow {
     pub outcome: Outcome,
     /// The shape of `atoms`.
     pub shape: AtomShape,
-    /// Flags: [`CompactRow::PAIR`], [`CompactRow::NULL_VALUE`], [`CompactRow::OTHER_KEY`], [`CompactRow::OBSERVED`].
+    /// Flags: [`CompactRow::PAIR`], [`CompactRow::NULL_VALUE`], [`CompactRow::OTHER_KEY`], [`CompactRow::OBSERVED`],
+    /// [`CompactRow::OTHER_VALUE`].
     pub bits: u8,
     /// The argument, or the result if the operation is `ok` and in [`CompactOptions::observers`].
     pub atoms: [Atom; 3],
@@ -118,6 +119,8 @@ impl CompactRow {
     pub const OTHER_KEY: u8 = 4;
     /// It failed with one of [`CompactOptions::observing`].
     pub const OBSERVED: u8 = 8;
+    /// It is not an observer, and ended `ok` with a value that is neither null nor its argument.
+    pub const OTHER_VALUE: u8 = 16;
 
     #[must_use]
     pub fn has(&self, bit: u8) -> bool {

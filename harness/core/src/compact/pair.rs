@@ -123,7 +123,7 @@ impl<'a> Pairer<'a> {
         }
         let index = row as usize;
         let observes = self.observer[self.rows.get(index)?.f as usize];
-        let result = if observes && raw.kind == EventType::Ok {
+        let result = if raw.kind == EventType::Ok {
             Some(self.numbered(raw)?)
         } else {
             None
@@ -139,7 +139,10 @@ impl<'a> Pairer<'a> {
         if raw.observed {
             row.bits |= CompactRow::OBSERVED;
         }
-        if let Some(result) = result {
+        let Some(result) = result else {
+            return Some(());
+        };
+        if observes {
             let same = row.has(CompactRow::PAIR)
                 && matches!(raw.shape, AtomShape::Pair | AtomShape::Nested)
                 && row.atoms[0] == result[0];
@@ -148,6 +151,10 @@ impl<'a> Pairer<'a> {
             }
             row.shape = raw.shape;
             row.atoms = result;
+        } else if (raw.shape, result) != (row.shape, row.atoms)
+            && (raw.shape, result[0]) != (AtomShape::Single, Atom::NULL)
+        {
+            row.bits |= CompactRow::OTHER_VALUE;
         }
         Some(())
     }
