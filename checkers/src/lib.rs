@@ -28,6 +28,7 @@ mod parallel;
 mod reach;
 pub mod registry;
 pub mod replicas;
+mod reply;
 pub mod selftest;
 pub mod set_full;
 pub mod stats;

@@ -24,7 +24,7 @@ use serde_json::{Map, Value, json};
 use super::spec::{ModelCall, ModelError, Placement, SequentialSpec};
 use crate::{
     keyed::{self, ValueRole, ValueShape},
-    words,
+    reply, words,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -212,6 +212,13 @@ impl Object {
     /// Parses the micro-operations, dropping reads without a known result.
     fn transaction(&self, call: &ModelCall<'_>) -> Result<Vec<(bool, String, Value)>, ModelError> {
         let ok = call.outcome == Outcome::Ok;
+        if ok && reply::compare(call.argument, call.result).is_some() {
+            return Err(ModelError::Shape {
+                f: call.f.to_owned(),
+                expected: "a reply with the steps of the request",
+                found: words::show(call.result),
+            });
+        }
         let steps = if ok && call.result.is_array() {
             call.result
         } else {

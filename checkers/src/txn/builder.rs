@@ -10,7 +10,7 @@
 //!
 //! Finally, steps and keys are renumbered in invocation order, so that every parser gives the same columns.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use harness_core::{event::Process, history::Outcome};
 
@@ -19,12 +19,27 @@ use super::{
     graph::node,
     input::{DataType, NONE, Transactions, TxnWrite, WRITE_BIT, Writers},
 };
+use crate::reply::Mismatch;
+
+/// Odd transactions of each kind that get a line and column. Each costs a scan of the preceding input.
+const LOCATED: usize = 8;
 
 /// Chains of a key that a read is compared with.
 const CHAINS_TRIED_LIMIT: usize = 4;
 
 /// Integer keys below this are looked up in an array instead of a hash map.
 const SMALL_KEYS: usize = 1 << 16;
+
+/// Returns the line and column of a transaction, if it comes from a file.
+pub(super) type Locate<'a> = &'a dyn Fn() -> Option<(usize, usize)>;
+
+fn record(odd: &mut Vec<(u32, String)>, txn: u32, detail: String, locate: Locate<'_>) {
+    let detail = match (odd.len() < LOCATED).then(locate).flatten() {
+        Some((line, column)) => format!("line {line}, column {column}: {detail}"),
+        None => detail,
+    };
+    odd.push((txn, detail));
+}
 
 pub(super) struct TxnInvocation<'a> {
     pub index: u64,
@@ -60,6 +75,8 @@ pub(super) struct TxnBuilder {
     chains: Vec<ReadChain>,
     /// By key: its first chain.
     first_chain: Vec<u32>,
+    /// Keys whose writes are not known.
+    disputed: BTreeSet<u32>,
 }
 
 impl TxnBuilder {
@@ -74,6 +91,7 @@ impl TxnBuilder {
             small_keys: Vec::new(),
             chains: Vec::new(),
             first_chain: Vec::new(),
+            disputed: BTreeSet::new(),
         }
     }
 
@@ -140,21 +158,19 @@ impl TxnBuilder {
         self.count[at] = node(self.txns.step_key.len()) - self.txns.start[at];
     }
 
-    /// The number of malformed transactions.
-    pub fn malformed_count(&self) -> usize {
-        self.txns.malformed.len()
+    /// Records a malformed transaction. `locate` is called only for the first few.
+    pub fn malformed(&mut self, txn: u32, detail: String, locate: Locate<'_>) {
+        record(&mut self.txns.malformed, txn, detail, locate);
     }
 
-    /// Adds a file position to the last malformed transaction's error.
-    pub fn locate_malformed(&mut self, (line, column): (usize, usize)) {
-        if let Some((_, detail)) = self.txns.malformed.last_mut() {
-            *detail = format!("line {line}, column {column}: {detail}");
+    /// Records a reply that does not match its request. No step on a disputed key will be kept.
+    pub fn mismatched(&mut self, txn: u32, mismatch: Mismatch, locate: Locate<'_>) {
+        record(&mut self.txns.mismatched, txn, mismatch.detail, locate);
+        for key in &mismatch.disputed {
+            let key = self.atoms.intern(key);
+            let key = self.key(key);
+            self.disputed.insert(key);
         }
-    }
-
-    /// Records a malformed transaction.
-    pub fn malformed(&mut self, txn: u32, detail: String) {
-        self.txns.malformed.push((txn, detail));
     }
 
     fn key(&mut self, key: ValueAtom) -> u32 {
@@ -244,6 +260,7 @@ impl TxnBuilder {
 
     /// Sorts the columns. Call [`find_writes`] afterwards if the write index is needed.
     pub fn finish(mut self) -> Transactions {
+        self.drop_disputed();
         self.order_steps();
         self.number_keys();
         let mut txns = self.txns;
@@ -254,7 +271,28 @@ impl TxnBuilder {
             .collect();
         txns.atoms = self.atoms;
         txns.malformed.sort_by_key(|(txn, _)| *txn);
+        txns.mismatched.sort_by_key(|(txn, _)| *txn);
         txns
+    }
+
+    fn drop_disputed(&mut self) {
+        if self.disputed.is_empty() {
+            return;
+        }
+        let txns = &mut self.txns;
+        let (mut keys, mut whats) = (Vec::new(), Vec::new());
+        for (start, count) in txns.start.iter_mut().zip(&mut self.count) {
+            let positions = *start as usize..(*start + *count) as usize;
+            *start = node(keys.len());
+            for at in positions {
+                if !self.disputed.contains(&(txns.step_key[at] & !WRITE_BIT)) {
+                    keys.push(txns.step_key[at]);
+                    whats.push(txns.step_what[at]);
+                }
+            }
+            *count = node(keys.len()) - *start;
+        }
+        (txns.step_key, txns.step_what) = (keys, whats);
     }
 
     fn order_steps(&mut self) {

@@ -18,7 +18,7 @@ use harness_core::{
 };
 
 use super::{
-    anomaly::Anomaly,
+    anomaly::{Anomaly, Order},
     findings::{Findings, edge, equals, explain_commit_edge, name, witness},
     graph::{ALL, Graph, PROCESS, WR, WW, node},
     input::NONE,
@@ -39,8 +39,11 @@ pub(super) fn decide(
     budget: &dyn Budget,
 ) -> Result<Option<Model>, Exhausted> {
     let count = registers.took_effect.iter().filter(|took| **took).count();
+    // Consistent view does not imply causal, but forbids its cycles.
+    let forbids_cycles = model.forbids(Anomaly::CausalityViolation(Order::Plain));
     let Some(decided) = model
         .visibility_model()
+        .or_else(|| Model::named("causal").filter(|_| forbids_cycles))
         .filter(|_| count <= TRANSACTIONS_LIMIT)
     else {
         return Ok(None);

@@ -120,6 +120,8 @@ pub(super) struct Transactions {
     pub writers: Writers,
     /// Malformed transactions with their errors.
     pub malformed: Vec<(u32, String)>,
+    /// Transactions whose reply does not match their request, with the difference.
+    pub mismatched: Vec<(u32, String)>,
     pub shape: DataType,
 }
 
@@ -145,6 +147,7 @@ impl Transactions {
             writes_start: Vec::new(),
             writers: Writers::default(),
             malformed: Vec::new(),
+            mismatched: Vec::new(),
             shape,
         }
     }

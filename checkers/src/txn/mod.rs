@@ -11,6 +11,7 @@
 //! The edges of a cycle determine which consistency models forbid it. The stages:
 //!
 //! 1. `take`, `builder`, `input`: parse the history into columns. A repeated write makes the verdict unknown.
+//!    So does a reply that does not match its request ([`crate::reply`]), unless an anomaly is found.
 //! 2. `lists` or `registers`: infer version orders and dependencies. `list_anomalies` and `register_anomalies` find
 //!    the non-cycle anomalies.
 //! 3. `cycles`: find and classify cycles. `explain` and `stale` build their witnesses.
@@ -50,6 +51,7 @@ mod serial;
 mod settle;
 mod single;
 mod stale;
+mod steps;
 mod take;
 mod unread;
 mod versions;
@@ -61,7 +63,9 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Outcome,
     meta::Meta,
-    verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Verdict},
+    verdict::{
+        Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
+    },
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -173,6 +177,7 @@ impl Transactional {
         };
         let mut figures = counts(&txns);
         let looked_at = txns.len() as u64;
+        let mismatches = Mismatches::of(&txns);
         let mut result = match unusable(&txns, &initial) {
             Some((kind, notes)) => self.unknown(kind, notes),
             None => match analyze(txns, initial, self.model, threads, budget) {
@@ -187,7 +192,45 @@ impl Transactional {
         figures.insert("model".to_owned(), self.model.name().into());
         result.figures = figures;
         result.looked_at = looked_at;
+        mismatches.qualify(&mut result);
         words::finish(result)
+    }
+}
+
+/// The replies that do not match their requests.
+struct Mismatches {
+    count: usize,
+    examples: Vec<String>,
+}
+
+impl Mismatches {
+    fn of(txns: &Transactions) -> Self {
+        let describe = |(txn, detail): &(u32, String)| {
+            format!("operation {}: {detail}", txns.index[*txn as usize])
+        };
+        let examples = txns.mismatched.iter().take(EXAMPLES_SHOWN);
+        Self {
+            count: txns.mismatched.len(),
+            examples: examples.map(describe).collect(),
+        }
+    }
+
+    /// Notes them, and makes a result without a violation unknown.
+    fn qualify(self, result: &mut CheckResult) {
+        let Some(first) = self.examples.first() else {
+            return;
+        };
+        let found = format!(
+            "{} only partly known: {first}",
+            words::plural(self.count, "transaction is", "transactions are")
+        );
+        match result.verdict {
+            Verdict::Invalid => {}
+            Verdict::Unknown => result.summary = format!("{found}; {}", result.summary),
+            _ => (result.verdict, result.summary) = (Verdict::Unknown, found),
+        }
+        let note = |text| words::note("reply-differs", Severity::Error, text);
+        result.notes.extend(self.examples.into_iter().map(note));
     }
 }
 

@@ -15,7 +15,7 @@
 use harness_core::history::Outcome;
 
 use super::{
-    anomaly::Anomaly,
+    anomaly::{Anomaly, Order},
     findings::{Findings, describe_txn, edge, equals, name, shown, witness},
     graph::node,
     input::NONE,
@@ -74,6 +74,41 @@ fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
         });
         return;
     }
+}
+
+/// Finds transactions that read two versions of a key. Whichever is older, its reader missed the write of the
+/// other and yet saw it: a G-single that the graph lacks while the order is unknown. Returns whether there is
+/// one.
+pub(super) fn two_versions(registers: &Registers, findings: &mut Findings) -> bool {
+    let of_others = registers
+        .reads
+        .iter()
+        .filter(|read| registers.is_version(read.saw) && registers.writer(read.saw) != read.txn);
+    let mut reads: Vec<_> = of_others.collect();
+    reads.sort_unstable_by_key(|read| (read.txn, read.key, read.step));
+    let mut found = false;
+    for group in reads.chunk_by(|a, b| (a.txn, a.key) == (b.txn, b.key)) {
+        let [first, second, ..] = group else {
+            continue;
+        };
+        found = true;
+        let anomaly = Anomaly::NoViewOrder(Order::Plain);
+        let [a, b] = [first, second].map(|read| registers.writer(read.saw));
+        findings.add(anomaly, || {
+            let txns = &registers.txns;
+            witness(anomaly, txns, &[first.txn, a, b], |operations, clock| {
+                format!(
+                    "{} read {}, which {} wrote, and then {}, which {} wrote. Whichever write came last, it both saw and missed that write.",
+                    describe_txn(operations[0], clock),
+                    value_of(registers, first.step as usize),
+                    name(&txns.operation(a)),
+                    value_of(registers, second.step as usize),
+                    name(&txns.operation(b)),
+                )
+            })
+        });
+    }
+    found
 }
 
 /// Finds G1a, G1b and future reads.

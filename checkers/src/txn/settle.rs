@@ -7,6 +7,9 @@
 //! | read atomic, causal | as above, or a commit order exists ([`super::commits`]) | no commit order |
 //! | other | a stronger model holds, or no cycle and [`Registers::is_ordered`] | a weaker model fails |
 //!
+//! A model that forbids G-single also fails if a transaction read two versions of a key, or if there is no
+//! causal commit order: every version order then has such a cycle.
+//!
 //! Session and strong variants are treated like their base model. An order for a stronger model also counts.
 //!
 //! The search for a serial order ([`super::serial`]) handles any size. The search for a version order without
@@ -28,6 +31,7 @@ use super::{
     graph::node,
     input::NONE,
     model::Model,
+    register_anomalies,
     registers::Registers,
     serial,
     versions::{
@@ -79,10 +83,15 @@ pub(super) fn decide(
     findings: &mut Findings,
     budget: &dyn Budget,
 ) -> Result<ModelDecision, Exhausted> {
+    let reads_two_versions = |findings: &mut Findings| {
+        model.forbids(Anomaly::NoViewOrder(Order::Plain))
+            && register_anomalies::two_versions(registers, findings)
+    };
     let decided = match need(model) {
         ProofNeeded::Enough(order) if has_serial_order(registers, order, 0..1) => {
             return Ok(ModelDecision::default());
         }
+        ProofNeeded::Enough(_) if reads_two_versions(findings) => None,
         ProofNeeded::Enough(_) => commits::decide(registers, model, findings, budget)?,
         ProofNeeded::Nothing | ProofNeeded::Exactly(..) => None,
     };
@@ -103,7 +112,7 @@ pub(super) fn decide(
     let open = search_orders(registers, model, findings, budget)?;
     Ok(ModelDecision {
         decided,
-        undecided: open,
+        undecided: open.filter(|_| !reads_two_versions(findings)),
     })
 }
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 use harness_core::{
     event::{EventType, Process},
     format::{
-        Cursor, Format, FormatError,
+        Format, FormatError,
         raw::{FastPathLine, Head, Payload, ValueText, each_event_ahead},
         sessions, spend_for_events,
     },
@@ -19,12 +19,12 @@ use serde_json::Value;
 
 use super::{
     atoms::{Atoms, ValueAtom},
-    builder::{MemoryCost, TxnBuilder, TxnInvocation},
+    builder::{Locate, MemoryCost, TxnBuilder, TxnInvocation},
     input::{DataType, NONE, Transactions},
+    steps::{ParsedSteps, StepOutline},
 };
+use crate::reply;
 
-/// Malformed transactions that get a line and column. Each costs a scan of the preceding input.
-const LOCATED: usize = 8;
 /// Events between two budget checks.
 const SPEND_EVERY: usize = 1 << 12;
 
@@ -51,9 +51,8 @@ pub(super) fn history(history: &History, shape: DataType) -> Transactions {
             Outcome::Ok => Some(operation.output.read()).filter(|output| output.is_array()),
             Outcome::Fail | Outcome::Info => None,
         };
-        let answered = output.is_some();
-        let value = output.unwrap_or_else(|| operation.input.read());
-        add_txn(&mut builder, txn, &value, answered);
+        let request = operation.input.read();
+        add_txn(&mut builder, txn, &request, output.as_deref(), &|| None);
     }
     builder.finish()
 }
@@ -107,7 +106,7 @@ fn bytes(
     let remarks = each_event_ahead(bytes, format, source.threads, &prepare, &mut each, consumed)?;
     for open in std::mem::take(&mut stream.open).into_iter().flatten() {
         if open.txn != NONE {
-            stream.add_txn(open.txn, &open.input, false)?;
+            stream.add_unanswered(open.txn, &open.input)?;
         }
     }
     Ok((stream.builder.finish(), remarks))
@@ -170,11 +169,22 @@ fn by_sessions(
     Ok((builder.finish(), remarks))
 }
 
-/// Adds a transaction's steps, or records it as malformed.
-fn add_txn(builder: &mut TxnBuilder, txn: u32, value: &Value, answered: bool) {
+/// Adds what is known of a transaction's steps, and records it if it is malformed or answered wrongly.
+fn add_txn(
+    builder: &mut TxnBuilder,
+    txn: u32,
+    request: &Value,
+    reply: Option<&Value>,
+    locate: Locate<'_>,
+) {
+    let mismatch = reply.and_then(|reply| reply::compare(request, reply));
+    let known = mismatch.as_ref().map(|mismatch| &mismatch.steps);
+    let steps = known.or(reply).unwrap_or(request);
     builder.open_steps(txn);
-    if let Err(detail) = parse_steps(builder, value, answered) {
-        builder.malformed(txn, detail);
+    match (parse_steps(builder, steps, reply.is_some()), mismatch) {
+        (Err(detail), _) => builder.malformed(txn, detail, locate),
+        (Ok(()), Some(mismatch)) => builder.mismatched(txn, mismatch, locate),
+        (Ok(()), None) => {}
     }
     builder.close_steps(txn);
 }
@@ -237,6 +247,15 @@ struct PendingTxn<'a> {
     /// The transaction, or [`NONE`] for another kind of operation.
     txn: u32,
     input: Payload<'a>,
+    /// The request, if the fast path could parse it.
+    outline: Option<Vec<StepOutline>>,
+}
+
+fn position(payload: &Payload<'_>) -> Option<(usize, usize)> {
+    match payload {
+        Payload::Text(text) => Some(text.line_and_column()),
+        Payload::Value(_, event) => event.as_ref().map(ValueText::line_and_column),
+    }
 }
 
 /// Pairs up events as [`harness_core::history::pair`] does.
@@ -269,7 +288,10 @@ impl<'a> TxnStream<'a> {
         }
         if head.event_type == EventType::Invoke {
             let is_txn = &*head.f == "txn";
-            self.validate(&payload, is_txn, read)?;
+            let parsed = parse(&mut self.steps, &mut self.builder, &payload, line);
+            let parsed = parsed.filter(|_| is_txn);
+            let outline = parsed.map(|(steps, range)| steps.outline(range).collect::<Vec<_>>());
+            self.validate(&payload, false, read || outline.is_some())?;
             let txn = match is_txn {
                 true => self.builder.begin(&TxnInvocation {
                     index: head.index,
@@ -282,6 +304,7 @@ impl<'a> TxnStream<'a> {
             let open = PendingTxn {
                 txn,
                 input: payload,
+                outline,
             };
             if self.open[process].replace(open).is_some() {
                 let detail = "invokes an operation while another of its operations is open";
@@ -307,18 +330,20 @@ impl<'a> TxnStream<'a> {
             Payload::Value(value, _) => value.is_array(),
         };
         if outcome == Outcome::Ok && is_list {
-            if let Some(ParsedTxnLine {
-                steps: Some((steps, range)),
-                ..
-            }) = line
+            let parsed = parse(&mut self.steps, &mut self.builder, &payload, line);
+            if let Some(((steps, range), outline)) = parsed.zip(open.outline)
+                && steps.outline(range.clone()).eq(outline)
             {
                 steps.put(range, &mut self.builder, open.txn, true);
                 return Ok(());
             }
-            return self.add_txn(open.txn, &payload, true);
+            let (request, reply) = (open.input.value()?, payload.value()?);
+            let locate = || position(&payload);
+            add_txn(&mut self.builder, open.txn, &request, Some(&reply), &locate);
+            return Ok(());
         }
         self.validate(&payload, true, read)?;
-        self.add_txn(open.txn, &open.input, false)
+        self.add_unanswered(open.txn, &open.input)
     }
 
     /// Checks the syntax of an unused value, unless a worker has already parsed it.
@@ -331,7 +356,8 @@ impl<'a> TxnStream<'a> {
         if let Payload::Text(text) = payload
             && !read
         {
-            let quick = is_txn && self.read(text).is_some();
+            let quick =
+                is_txn && parse(&mut self.steps, &mut self.builder, payload, None).is_some();
             if !quick {
                 text.value()?;
             }
@@ -339,38 +365,32 @@ impl<'a> TxnStream<'a> {
         Ok(())
     }
 
-    fn read(&mut self, text: &ValueText<'_>) -> Option<Range<usize>> {
-        self.steps.clear();
+    fn add_unanswered(&mut self, txn: u32, request: &Payload<'a>) -> Result<(), FormatError> {
         let builder = &mut self.builder;
-        self.steps.read(text, builder.shape, &mut builder.atoms)
-    }
-
-    fn add_txn(
-        &mut self,
-        txn: u32,
-        payload: &Payload<'a>,
-        answered: bool,
-    ) -> Result<(), FormatError> {
-        let before = self.builder.malformed_count();
-        let position = match payload {
-            Payload::Value(value, of) => {
-                add_txn(&mut self.builder, txn, value, answered);
-                of.as_ref()
-            }
-            Payload::Text(text) => {
-                match self.read(text) {
-                    None => add_txn(&mut self.builder, txn, &text.value()?, answered),
-                    Some(range) => self.steps.put(range, &mut self.builder, txn, answered),
-                }
-                Some(text)
-            }
-        };
-        let is_odd = self.builder.malformed_count() > before;
-        if let Some(position) = position.filter(|_| is_odd && before < LOCATED) {
-            self.builder.locate_malformed(position.line_and_column());
+        match parse(&mut self.steps, builder, request, None) {
+            Some((steps, range)) => steps.put(range, builder, txn, false),
+            None => add_txn(builder, txn, &request.value()?, None, &|| position(request)),
         }
         Ok(())
     }
+}
+
+/// The steps of a value by the fast path: from a worker, or parsed now into `scratch`.
+fn parse<'s>(
+    scratch: &'s mut ParsedSteps,
+    builder: &mut TxnBuilder,
+    payload: &Payload<'_>,
+    line: Option<ParsedTxnLine<'s>>,
+) -> Option<(&'s ParsedSteps, Range<usize>)> {
+    if let Some(parsed) = line.and_then(|line| line.steps) {
+        return Some(parsed);
+    }
+    let Payload::Text(text) = payload else {
+        return None;
+    };
+    scratch.clear();
+    let range = scratch.read(text, builder.shape, &mut builder.atoms)?;
+    Some((scratch, range))
 }
 
 /// A chunk of lines parsed ahead by a worker thread.
@@ -379,7 +399,7 @@ struct ParsedTxnChunk {
     steps: ParsedSteps,
     /// The chunk's own intern table; its atoms must be translated.
     atoms: Atoms,
-    /// By line: whether its value is well-formed, and the steps of an `ok` completion from the fast path.
+    /// By line: whether its value is well-formed, and the steps of an invocation or an `ok` from the fast path.
     lines: Vec<(bool, Option<Range<usize>>)>,
     /// Lines already consumed.
     past: usize,
@@ -399,14 +419,14 @@ impl ParsedTxnChunk {
             .then(|| self.steps.read(text, shape, &mut self.atoms))
             .flatten();
         let valid = steps.is_some() || text.value().is_ok();
-        let answer = steps.filter(|range| {
-            let kept = usual.event_type() == EventType::Ok;
+        let steps = steps.filter(|range| {
+            let kept = matches!(usual.event_type(), EventType::Invoke | EventType::Ok);
             if !kept {
                 self.steps.cut(range.start);
             }
             kept
         });
-        self.lines.push((valid, answer));
+        self.lines.push((valid, steps));
     }
 
     /// The next line, translated to `atoms`.
@@ -428,158 +448,5 @@ impl ParsedTxnChunk {
             valid,
             steps: steps.map(|range| (&self.steps, range)),
         }
-    }
-}
-
-/// A step parsed by the fast path.
-#[derive(Clone, Copy)]
-enum ParsedStep {
-    Write {
-        key: ValueAtom,
-        element: ValueAtom,
-    },
-    Read {
-        key: ValueAtom,
-        value: ValueAtom,
-    },
-    ReadNull {
-        key: ValueAtom,
-    },
-    ReadList {
-        key: ValueAtom,
-        start: usize,
-        end: usize,
-    },
-}
-
-#[derive(Default)]
-struct ParsedSteps {
-    steps: Vec<ParsedStep>,
-    /// The results of all list reads, concatenated.
-    elements: Vec<ValueAtom>,
-}
-
-impl ParsedSteps {
-    fn clear(&mut self) {
-        self.steps.clear();
-        self.elements.clear();
-    }
-
-    /// Drops the steps from `from` on, with their elements.
-    fn cut(&mut self, from: usize) {
-        let mut forgotten = self.steps.drain(from..);
-        let lists = forgotten.find_map(|step| match step {
-            ParsedStep::ReadList { start, .. } => Some(start),
-            _ => None,
-        });
-        drop(forgotten);
-        self.elements.truncate(lists.unwrap_or(usize::MAX));
-    }
-
-    /// Translates all atoms to another intern table.
-    fn rename(&mut self, known: &[ValueAtom]) {
-        for element in &mut self.elements {
-            *element = element.renamed(known);
-        }
-        for step in &mut self.steps {
-            match step {
-                ParsedStep::Write {
-                    key,
-                    element: value,
-                }
-                | ParsedStep::Read { key, value } => {
-                    *key = key.renamed(known);
-                    *value = value.renamed(known);
-                }
-                ParsedStep::ReadNull { key } | ParsedStep::ReadList { key, .. } => {
-                    *key = key.renamed(known)
-                }
-            }
-        }
-    }
-
-    /// Adds steps to the builder. Reads are dropped unless `answered`.
-    fn put(&self, range: Range<usize>, builder: &mut TxnBuilder, txn: u32, answered: bool) {
-        builder.open_steps(txn);
-        for step in &self.steps[range] {
-            match *step {
-                ParsedStep::Write { key, element } => builder.write(key, element),
-                _ if !answered => {}
-                ParsedStep::Read { key, value } => builder.read(key, value),
-                ParsedStep::ReadNull { key } => builder.read_list(key, None),
-                ParsedStep::ReadList { key, start, end } => {
-                    builder.read_list(key, Some(&self.elements[start..end]));
-                }
-            }
-        }
-        builder.close_steps(txn);
-    }
-
-    /// The fast path: appends the steps and returns their range. `None` if the text needs the general parser.
-    fn read(
-        &mut self,
-        text: &ValueText<'_>,
-        shape: DataType,
-        atoms: &mut Atoms,
-    ) -> Option<Range<usize>> {
-        let (steps, elements) = (self.steps.len(), self.elements.len());
-        let read = self.add(text, shape, atoms);
-        if read.is_none() {
-            self.steps.truncate(steps);
-            self.elements.truncate(elements);
-        }
-        read.map(|()| steps..self.steps.len())
-    }
-
-    fn add(&mut self, text: &ValueText<'_>, shape: DataType, atoms: &mut Atoms) -> Option<()> {
-        let mut cursor = text.cursor();
-        cursor.eat(b'[')?;
-        let mut first = true;
-        while cursor.next_item(first, b']')? {
-            first = false;
-            cursor.eat(b'[')?;
-            cursor.next_item(true, b']')?.then_some(())?;
-            let name = cursor.name()?;
-            cursor.next_item(false, b']')?.then_some(())?;
-            let key = atoms.read(&mut cursor)?;
-            cursor.next_item(false, b']')?.then_some(())?;
-            let step = match (name, shape) {
-                (b"append", DataType::Lists) | (b"w", DataType::Registers) => {
-                    let element = atoms.read(&mut cursor)?;
-                    (element != ValueAtom::NULL).then_some(ParsedStep::Write { key, element })?
-                }
-                (b"r", DataType::Registers) => ParsedStep::Read {
-                    key,
-                    value: atoms.read(&mut cursor)?,
-                },
-                (b"r", DataType::Lists) if cursor.peek() == Some(b'[') => {
-                    let start = self.elements.len();
-                    self.list(&mut cursor, atoms)?;
-                    ParsedStep::ReadList {
-                        key,
-                        start,
-                        end: self.elements.len(),
-                    }
-                }
-                (b"r", DataType::Lists) => {
-                    cursor.null()?;
-                    ParsedStep::ReadNull { key }
-                }
-                _ => return None,
-            };
-            self.steps.push(step);
-            (!cursor.next_item(false, b']')?).then_some(())?;
-        }
-        text.is_over(&cursor).then_some(())
-    }
-
-    fn list(&mut self, cursor: &mut Cursor<'_>, atoms: &mut Atoms) -> Option<()> {
-        cursor.eat(b'[')?;
-        let mut first = true;
-        while cursor.next_item(first, b']')? {
-            first = false;
-            self.elements.push(atoms.read(cursor)?);
-        }
-        Some(())
     }
 }

@@ -4,6 +4,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod replies;
 mod witnesses;
 
 use std::time::{Duration, Instant};
@@ -88,6 +89,16 @@ fn invocation(value: &Value) -> Value {
 fn check(name: &str, options: &Value, lines: &[Line]) -> CheckResult {
     let checker = registry::checker(name, options).unwrap();
     judge(&*checker, &history(lines), &Meta::default())
+}
+
+/// As [`check`], and asserts that the verifier confirms each witness.
+fn verified(name: &str, options: &Value, lines: &[Line]) -> CheckResult {
+    let result = check(name, options, lines);
+    let (history, meta) = (history(lines), Meta::default());
+    for finding in verify(options, &CheckInput::of_history(&history, &meta), &result) {
+        assert_eq!(finding, Finding::Confirmed, "{:?}", result.witnesses);
+    }
+    result
 }
 
 fn anomalies(result: &CheckResult) -> Vec<String> {
@@ -517,12 +528,14 @@ fn a_register_that_changes_under_its_reader() {
     ]);
     for (model, expected) in [
         ("read-committed", Verdict::Valid),
-        ("consistent-view", Verdict::Unknown),
+        ("consistent-view", Verdict::Invalid),
+        ("forward-consistent-view", Verdict::Invalid),
+        ("update-serializable", Verdict::Invalid),
         ("repeatable-read", Verdict::Invalid),
         ("read-atomic", Verdict::Invalid),
         ("serializable", Verdict::Invalid),
     ] {
-        let result = check("rw-register", &json!({ "model": model }), &twice);
+        let result = verified("rw-register", &json!({ "model": model }), &twice);
         assert_eq!(result.verdict, expected, "{model}: {}", result.summary);
         let stories: Vec<&str> = result.witnesses.iter().map(|one| &*one.story).collect();
         let stories = stories.join("\n");
@@ -533,4 +546,35 @@ fn a_register_that_changes_under_its_reader() {
             "{stories}"
         );
     }
+}
+
+#[test]
+fn consistent_view_is_refuted_if_every_version_order_has_a_g_single() {
+    let options = json!({"model": "consistent-view"});
+    let fuzzy = together(&[
+        ("ok", json!([["w", "x", 40]])),
+        ("ok", json!([["w", "x", 41]])),
+        ("ok", json!([["r", "x", 40], ["r", "x", 41]])),
+    ]);
+    let fractured = together(&[
+        ("ok", json!([["w", "x", 1], ["w", "y", 1]])),
+        ("ok", json!([["w", "x", 2], ["w", "y", 2]])),
+        ("ok", json!([["r", "x", 1], ["r", "y", 2]])),
+    ]);
+    for (lines, kind) in [(&fuzzy, "no-view-order"), (&fractured, "fractured-read")] {
+        let result = verified("rw-register", &options, lines);
+        assert_eq!(result.verdict, Verdict::Invalid, "{}", result.summary);
+        assert_eq!(result.witnesses[0].kind, kind);
+    }
+
+    // Write skew has no serial order, but a consistent view.
+    let skew = together(&[
+        ("ok", json!([["r", "x", null], ["w", "y", 1]])),
+        ("ok", json!([["r", "y", null], ["w", "x", 1]])),
+    ]);
+    let mut claim = check("rw-register", &Value::Null, &skew);
+    claim.witnesses[0].kind = "no-view-order".to_owned();
+    let (history, meta) = (history(&skew), Meta::default());
+    let found = verify(&options, &CheckInput::of_history(&history, &meta), &claim);
+    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
 }

@@ -265,7 +265,7 @@ pub const ANOMALIES: &[Term] = &[
     term(
         "no-view-order",
         "term-no-view-order",
-        "Two transactions wrote the same key, and in either order one of them missed a write that it must have seen.",
+        "Two transactions wrote the same key, and in either order some transaction missed a write that it must have seen.",
     ),
     term(
         "no-snapshot-order",

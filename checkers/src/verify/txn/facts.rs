@@ -9,6 +9,8 @@ use harness_core::{
 };
 use serde_json::Value;
 
+use super::answers;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FactShape {
     Lists,
@@ -21,6 +23,17 @@ pub(super) struct FactStep {
     pub write: bool,
     pub key: Value,
     pub value: Value,
+}
+
+impl FactStep {
+    fn all(value: &Value) -> Vec<Self> {
+        let step = |step: &Value| Self {
+            write: step[0] != "r" && step[0] != "read",
+            key: step[1].clone(),
+            value: step[2].clone(),
+        };
+        elements(value).iter().map(step).collect()
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -72,20 +85,17 @@ pub(super) struct TxnFacts {
 
 impl TxnFacts {
     pub fn new(history: &History, shape: FactShape) -> Self {
-        let mut txns = Vec::new();
+        let (mut txns, mut disputed) = (Vec::new(), HashSet::new());
         for operation in history.operations.iter().filter(|known| &*known.f == "txn") {
             let answered = operation.outcome == Outcome::Ok && operation.output.is_array();
-            let value = if answered {
-                &operation.output
-            } else {
-                &operation.input
+            let request = FactStep::all(&operation.input);
+            let is_step = |step: &Value| elements(step).len() == 3 && step[0].is_string();
+            let is_listed = !request.is_empty() && elements(&operation.input).iter().all(is_step);
+            let steps = match answered {
+                true if !is_listed => FactStep::all(&operation.output),
+                true => answers::known(&request, FactStep::all(&operation.output), &mut disputed),
+                false => request.into_iter().filter(|step| step.write).collect(),
             };
-            let steps = value.as_array().into_iter().flatten();
-            let steps = steps.map(|step| FactStep {
-                write: step[0] != "r",
-                key: step[1].clone(),
-                value: step[2].clone(),
-            });
             txns.push(Txn {
                 index: operation.index,
                 process: operation.process,
@@ -93,8 +103,11 @@ impl TxnFacts {
                 ended: operation
                     .completed_index
                     .filter(|_| operation.outcome == Outcome::Ok),
-                steps: steps.filter(|step| step.write || answered).collect(),
+                steps,
             });
+        }
+        for txn in &mut txns {
+            txn.steps.retain(|step| !disputed.contains(&step.key));
         }
         Self {
             shape,

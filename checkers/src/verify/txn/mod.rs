@@ -7,6 +7,7 @@
 //! An edge may be in the transitive closure: if T2 wrote any later version than T1, a path of ww edges leads
 //! from T1 to T2, and inserting it does not change the class of the cycle.
 
+mod answers;
 mod appends;
 mod cycle;
 mod facts;

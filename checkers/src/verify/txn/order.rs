@@ -33,6 +33,12 @@ pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String
         }
         txns.push(txn);
     }
+    if witness.kind.starts_with("no-view-order") {
+        return match reads_two_versions(&txns) {
+            true => Ok(true),
+            false => Err("its first transaction did not read one key from two others".to_owned()),
+        };
+    }
     if txns.len() > TRANSACTIONS_LIMIT {
         return Ok(false);
     }
@@ -51,6 +57,23 @@ pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String
         Some(true) => Err("there is an order that explains all of them".to_owned()),
         Some(false) => Ok(true),
     }
+}
+
+/// Whether the first transaction read the final writes of two others to one key. It then has an rw edge
+/// towards the later writer and a wr edge back, in either order of the two.
+fn reads_two_versions(txns: &[&Txn]) -> bool {
+    let Some((reader, others)) = txns.split_first() else {
+        return false;
+    };
+    reader.keys().into_iter().any(|key| {
+        let was_read = |writer: &&&Txn| {
+            let version = writer.writes(key).next_back();
+            writer.index != reader.index
+                && reader.reads_first(key).any(|read| Some(read) == version)
+        };
+        let writers = others.iter().filter(was_read).map(|writer| writer.index);
+        writers.collect::<HashSet<_>>().len() > 1
+    })
 }
 
 fn distinct_keys<'f>(txns: &[&'f Txn]) -> Vec<&'f Value> {
