@@ -31,7 +31,7 @@ const countedRuns = (number) => `${count(number)} ${number === 1 ? "run" : "runs
 const time = (seconds) => (seconds ? new Date(seconds * 1000).toISOString().slice(0, 16).replace("T", " ") : "");
 const state = (row) => row.verdict ?? (row.running ? "running" : "not-judged");
 const spaced = (name) => name.replace("-", " ");
-const verdictCell = (row) => cell("v " + state(row), `${GLYPHS[state(row)]} ${spaced(state(row))}`);
+const verdictCell = (row) => cell("v " + state(row), `${GLYPHS[state(row)]} ${spaced(state(row))}`, ...(row.interrupted ? [" ", element("span", "stamp", "interrupted")] : []));
 
 function matches(filter, row, systems, signatures, texts) {
   if (filter.verdict && filter.verdict !== state(row)) return false;
@@ -87,7 +87,7 @@ function draw() {
   const filter = Object.fromEntries(new FormData(form));
   const runs = index.runs.filter((run) => {
     const failures = run.signatures.map((one) => [one.words, one.symptoms]);
-    const texts = [run.folder, run.workload, run.nemesis, run.suite, run.seed, run.finding, failures];
+    const texts = [run.folder, run.workload, run.nemesis, run.suite, run.seed, run.finding, failures, run.interrupted ? "interrupted" : ""];
     return matches(filter, run, [run.system], run.signatures.map((one) => one.id), texts);
   });
   const campaigns = index.campaigns.filter((one) => matches(filter, one, one.systems, one.signatures, [one.name, one.page]));

@@ -3,7 +3,7 @@
 //! Shape (`format_version` 1):
 //!
 //! ```json
-//! {"format_version":1,"verdict":"invalid","simulated":false,"run":"20261122T041411Z-7f3a","system":"dqlite 1.16.0",
+//! {"format_version":1,"verdict":"invalid","simulated":false,"interrupted":false,"run":"20261122T041411Z-7f3a","system":"dqlite 1.16.0",
 //!  "workload":"register","nemesis":"partition","nodes":5,"seed":"0x5eed42","folder":"results/runs/latest",
 //!  "report":"results/runs/latest/report.html","operations":{"ok":8412,"fail":31,"info":7},
 //!  "faults":{"total":3,"observed":3,"healed":3},"checkers":[{"name":"linearizable","verdict":"invalid","summary":"…","witnesses":["#witness-1-stale-read"]}],
@@ -28,6 +28,9 @@ pub struct RunSummary {
     pub verdict: Verdict,
     /// No real node ran.
     pub simulated: bool,
+    /// The verdict covers only a part of the plan.
+    #[serde(default)]
+    pub interrupted: bool,
     pub run: String,
     /// System and version.
     pub system: String,
@@ -93,6 +96,7 @@ impl RunSummary {
             format_version: FORMAT_VERSION,
             verdict: model.verdict,
             simulated: model.simulated,
+            interrupted: headline.interrupted,
             run: headline.id.clone(),
             system: headline.system.clone(),
             workload: headline.workload.clone(),

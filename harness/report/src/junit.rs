@@ -44,6 +44,9 @@ fn properties(model: &Model) -> Vec<(&'static str, String)> {
         ("simulated", model.simulated.to_string()),
         ("faults", model.faults.line()),
     ];
+    if model.headline.interrupted {
+        properties.push(("interrupted", true.to_string()));
+    }
     properties.extend(
         model
             .commands

@@ -171,6 +171,7 @@ fn print_runs(runs: &[IndexedRun], now_s: u64) {
             run.name,
             age.unwrap_or_default()
         );
+        let head = head + if run.interrupted { "  INTERRUPTED" } else { "" };
         let mut parts = Vec::from_iter(run.signatures.first().map(|first| first.id.clone()));
         parts
             .extend((run.signatures.len() > 1).then(|| format!("(+{})", run.signatures.len() - 1)));

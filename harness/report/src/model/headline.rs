@@ -50,6 +50,8 @@ pub struct Headline {
     pub of_a_run: bool,
     /// Missing data that makes the verdict unknown: `n2 has not answered since 106 s`.
     pub gap: Option<String>,
+    /// The verdict covers only a part of the plan.
+    pub interrupted: bool,
     /// The generation of the system's version, if it has generations.
     pub generation: Option<String>,
     /// Wall-clock start time.
@@ -83,6 +85,7 @@ impl Headline {
             id: text::clip(&meta.id, 80),
             of_a_run: is_run(meta),
             gap: gap(input).filter(|_| verdict == Verdict::Unknown),
+            interrupted: meta.interrupted,
             started: wall::utc(meta.started_wall_ns),
             folder: text::one_line(input.folder),
         }
@@ -94,8 +97,11 @@ impl Headline {
         if !self.of_a_run {
             return format!("{} · {}", self.system, self.workload);
         }
-        let gap = self.gap.iter().map(|gap| format!("{gap} · "));
-        gap.collect::<String>()
+        let caveats = self.interrupted.then_some("interrupted").into_iter();
+        let caveats = caveats.chain(self.gap.as_deref());
+        caveats
+            .map(|caveat| format!("{caveat} · "))
+            .collect::<String>()
             + &[
                 self.system.as_str(),
                 &self.workload,

@@ -22,6 +22,7 @@ pub struct ComparedRun {
     pub folder: String,
     pub verdict: Verdict,
     pub simulated: bool,
+    pub interrupted: bool,
     pub headline: String,
     #[serde(skip)]
     values: RunValues,
@@ -54,7 +55,7 @@ pub struct RunComparison {
     pub b: ComparedRun,
     pub new: Vec<Signature>,
     pub gone: Vec<Signature>,
-    /// Only in A, but their checker gave no verdict in B.
+    /// Only in A, but their checker gave no verdict in B, or B was interrupted.
     pub undecided: Vec<Signature>,
     pub common: Vec<Signature>,
     pub verdicts: Vec<ValuePair>,
@@ -82,6 +83,7 @@ impl ComparedRun {
             folder: model.headline.folder.clone(),
             verdict: model.verdict,
             simulated: model.simulated,
+            interrupted: model.headline.interrupted,
             headline: model.headline.line(),
             values,
         }
@@ -249,7 +251,7 @@ impl RunComparison {
         let only_before = before.signatures.iter().filter(|one| !has(after, one));
         let (gone, undecided) = only_before.cloned().partition(|one| {
             let verdict = after.verdicts.get(&one.checker);
-            verdict.is_some_and(|verdict| verdict != Verdict::Unknown.as_str())
+            !b.interrupted && verdict.is_some_and(|verdict| verdict != Verdict::Unknown.as_str())
         });
         let counted = |pair: &ValuePair| pair.a.as_u64().max(pair.b.as_u64()) > Some(0);
         Self {
@@ -277,7 +279,14 @@ impl RunComparison {
     }
 
     fn conclusion(&self) -> String {
-        let (before, after) = (self.a.verdict.as_str(), self.b.verdict.as_str());
+        let [before, after] = [&self.a, &self.b].map(|run| {
+            let mark = if run.interrupted {
+                " (interrupted)"
+            } else {
+                ""
+            };
+            format!("{}{mark}", run.verdict.as_str())
+        });
         let verdicts = match before == after {
             true => format!("both {after}"),
             false => format!("{before} → {after}"),

@@ -36,13 +36,16 @@ pub struct IndexedRun {
     pub folder: String,
     pub verdict: Option<Verdict>,
     pub running: bool,
+    /// The verdict covers only a part of the plan.
+    #[serde(default)]
+    pub interrupted: bool,
     /// The current phase of a running run.
     pub phase: Option<String>,
     pub has_report: bool,
     pub remarks: Vec<String>,
-    /// Seconds since 1970. This and the following are `None` without a readable `meta.json`.
+    /// Seconds since 1970.
     pub started_s: Option<u64>,
-    /// Of all phases that ended.
+    /// Of all phases that ended. This and the following are `None` without a readable `meta.json`.
     pub duration_s: Option<u64>,
     pub system: Option<String>,
     pub workload: Option<String>,
@@ -74,6 +77,7 @@ impl IndexedRun {
         self.nemesis = Some(meta.nemesis.join(", "));
         self.suite = Some(meta.suite.clone());
         self.seed = Some(number::seed(meta.seed));
+        self.interrupted = meta.interrupted;
         self.simulated = Some(meta.simulated);
         self.signatures =
             verdict.map_or_else(Vec::new, |verdict| signatures(meta, verdict, faults));

@@ -233,7 +233,10 @@ fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> Campa
     // A witness stands even if the harness failed afterwards; no other verdict does.
     if !end.is_judged() || run.verdict.is_none() {
         run.verdict = run.verdict.filter(|verdict| *verdict == Verdict::Invalid);
-        run.reason = Some(end.error());
+        run.reason = Some(match end.exit {
+            Exit::Interrupted => "the run was interrupted".to_owned(),
+            _ => end.error(),
+        });
     }
     run
 }

@@ -393,6 +393,11 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
         ),
         None => "no checker applied".to_owned(),
     });
+    if stored.meta.interrupted {
+        // A part of a run can show a failure, but not that there is none.
+        run.verdict = run.verdict.filter(|verdict| *verdict == Verdict::Invalid);
+        run.reason = Some("the run was interrupted".to_owned());
+    }
     run.signatures = signatures::of_run(stored);
     run.scenario = scenario_of(stored);
     let packages = stored
