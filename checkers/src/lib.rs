@@ -18,6 +18,7 @@ pub mod crashes;
 pub mod descriptor;
 pub mod faults;
 pub mod generate;
+pub mod inputs;
 mod keyed;
 pub mod linear;
 pub mod lock;

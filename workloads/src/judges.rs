@@ -6,7 +6,7 @@ use harness_checkers::{
     replicas,
 };
 use harness_core::{
-    meta::Meta,
+    meta::{Meta, RecordedChecker},
     verdict::{COMPLETENESS, Checker},
 };
 use serde_json::{Value, json};
@@ -32,6 +32,28 @@ pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
         .iter()
         .map(|(name, options)| checker(name, options))
         .collect()
+}
+
+/// What a run stores in [`Meta::checkers`].
+#[must_use]
+pub fn recorded(meta: &Meta) -> Vec<RecordedChecker> {
+    let record = |(name, options): (&str, Value)| RecordedChecker {
+        name: name.to_owned(),
+        options,
+    };
+    checker_options(meta).into_iter().map(record).collect()
+}
+
+/// The checkers of a stored run: those that it recorded, with their options, and any that were added since.
+#[must_use]
+pub fn of_stored_run(meta: &Meta) -> Vec<RecordedChecker> {
+    let mut all = meta.checkers.clone();
+    for (position, today) in recorded(meta).into_iter().enumerate() {
+        if all.iter().all(|known| known.name != today.name) {
+            all.insert(position.min(all.len()), today);
+        }
+    }
+    all
 }
 
 /// The names of a run's checkers with the options that each gets, in the same order.

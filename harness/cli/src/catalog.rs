@@ -145,6 +145,7 @@ fn read_run(folder: RunFolder) -> IndexedRun {
         running: entry.running,
         has_report: entry.folder.path("report.html").is_file(),
         remarks: entry.remarks,
+        started_s: entry.folder.started_s(),
         ..IndexedRun::default()
     };
     match LoadedRun::load_without_history(entry.folder) {

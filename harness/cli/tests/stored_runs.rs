@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+#[path = "stored_runs/damage.rs"]
+mod damage;
 #[path = "stored_runs/sharing.rs"]
 mod sharing;
 #[path = "stored_runs/signatures.rs"]

@@ -205,6 +205,22 @@ pub struct Meta {
     /// Kernel, CPUs and memory of the controller.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
+    /// The length in bytes of each file that checkers read, by its path in the run's folder. Empty if the run
+    /// did not reach its end, and in older runs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, u64>,
+    /// The checkers that the run called for; empty in older runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checkers: Vec<RecordedChecker>,
+}
+
+/// A checker of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RecordedChecker {
+    pub name: String,
+    /// As `--options` takes them; null for the defaults.
+    #[serde(default)]
+    pub options: Value,
 }
 
 impl Meta {

@@ -2,7 +2,8 @@
 //!
 //! Checkers that can read the history's bytes run before it is loaded, so that memory holds their structures
 //! or the loaded history, never both. A history that does not fit the memory limit makes the other checkers
-//! unknown; it is not an error.
+//! unknown; it is not an error. Neither is [damage](crate::integrity): it makes `completeness` and the checkers
+//! of the damaged file unknown.
 
 use std::{
     fs,
@@ -12,6 +13,7 @@ use std::{
 };
 
 use harness_checkers::{
+    inputs::RunPart,
     registry::{self, RegistryError},
     verify::Finding,
 };
@@ -19,8 +21,11 @@ use harness_core::{
     format::{self, Format, FormatError},
     history::History,
     lazy::{Bytes, HistoryText},
-    meta::Meta,
-    verdict::{CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Verdict, VerdictFile},
+    meta::{Meta, RecordedChecker},
+    verdict::{
+        COMPLETENESS, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, NOTE_LIMIT, Note,
+        Severity, Verdict, VerdictFile,
+    },
 };
 use harness_workloads::judges;
 use serde_json::Value;
@@ -28,6 +33,7 @@ use thiserror::Error;
 
 use crate::{
     check::{LimitedBudget, Limits, judge_bytes, judge_one, merge},
+    integrity::{self, Damage},
     load::{LoadError, LoadedRun, load_faults, load_meta, readers, refused},
     map::Mapped,
     store::RunFolder,
@@ -69,6 +75,26 @@ pub struct JudgedRun {
     pub verdict: VerdictFile,
     /// The verifier's finding for each witness, if requested.
     pub findings: Vec<Finding>,
+    pub damage: Vec<Damage>,
+}
+
+impl JudgedRun {
+    /// The stored verdict, if it says more than the new one and so must not be replaced.
+    #[must_use]
+    pub fn verdict_to_keep(&self) -> Option<&VerdictFile> {
+        let (stored, new) = (self.run.verdict.as_ref()?, &self.verdict);
+        let loses_witness = |old: &CheckResult| {
+            let mut unknown = new
+                .results
+                .iter()
+                .filter(|one| one.verdict == Verdict::Unknown);
+            old.verdict == Verdict::Invalid && unknown.any(|one| one.checker == old.checker)
+        };
+        let says_less = !self.damage.is_empty()
+            || new.verdict == Verdict::Unknown && stored.verdict != Verdict::Unknown
+            || stored.results.iter().any(loses_witness);
+        says_less.then_some(stored)
+    }
 }
 
 pub struct JudgedFile {
@@ -88,6 +114,9 @@ struct Selected {
     result: Option<CheckResult>,
 }
 
+/// The checkers to run, and what `meta.json` records of others that cannot be made.
+type Selection = (Vec<Selected>, Vec<Damage>);
+
 impl Judging<'_> {
     /// All checkers of a run, without the verifier.
     #[must_use]
@@ -103,66 +132,89 @@ impl Judging<'_> {
     /// Judges a stored run. Writes nothing.
     pub fn folder(&self, folder: RunFolder) -> Result<JudgedRun, JudgeError> {
         let meta = load_meta(&folder)?;
-        let mut selected = self.select(&meta)?;
+        let (mut selected, unusable) = self.select(&meta)?;
         self.try_bytes(&folder, &meta, &mut selected)?;
 
-        let (mut results, mut findings) = (Vec::new(), Vec::new());
         let loading = LimitedBudget::start(self.limits.memory_only());
-        let run = match LoadedRun::load_within(folder.clone(), &loading) {
-            Ok(mut run) => {
-                for one in selected {
-                    let logs = run.log_texts();
-                    let input = run.input(&logs);
-                    let judge = || judge_one(&*one.checker, &input, self.limits);
-                    let result = one.result.unwrap_or_else(judge);
-                    findings.extend(self.findings(&one.options, &input, &result));
-                    results.push(result);
-                    run.history.forget_values();
-                }
-                run
-            }
+        let (mut run, exhausted) = match LoadedRun::load_within(folder.clone(), &loading) {
+            Ok(run) => (run, None),
             Err(LoadError::History {
                 source: FormatError::Exhausted(limit),
                 ..
-            }) => {
-                for one in selected {
-                    let unknown = || too_large(one.checker.name(), limit, &loading);
-                    results.push(one.result.unwrap_or_else(unknown));
-                }
-                LoadedRun::load_without_history(folder)?
-            }
+            }) => (LoadedRun::load_without_history(folder)?, Some(limit)),
             Err(error) => return Err(error.into()),
         };
+        let mut damage = integrity::damage(&run);
+        damage.extend(unusable);
+        if self.checker.is_none() && meta.checkers.is_empty() {
+            damage.extend(dropped_checkers(&run, &selected));
+        }
+        let (mut results, mut findings) = (Vec::new(), Vec::new());
+        for one in selected {
+            let logs = run.log_texts();
+            let input = run.input(&logs);
+            let judge = || match exhausted {
+                None => judge_one(&*one.checker, &input, self.limits),
+                Some(limit) => too_large(one.checker.name(), limit, &loading),
+            };
+            let result = despite(&damage, one.checker.name(), || {
+                one.result.unwrap_or_else(judge)
+            });
+            if exhausted.is_none() {
+                findings.extend(self.findings(&one.options, &input, &result));
+            }
+            results.push(result);
+            run.history.forget_values();
+        }
         Ok(JudgedRun {
             run,
             verdict: merge(results),
             findings,
+            damage,
         })
     }
 
-    fn select(&self, meta: &Meta) -> Result<Vec<Selected>, JudgeError> {
-        let mut named: Vec<(&str, Value)> = judges::checker_options(meta);
+    fn select(&self, meta: &Meta) -> Result<Selection, JudgeError> {
+        let mut named = judges::of_stored_run(meta);
         if let Some(only) = self.checker {
-            named.retain(|(name, _)| *name == only);
+            named.retain(|one| one.name == only);
             if named.is_empty() {
-                named.push((only, Value::Null));
+                named.push(RecordedChecker {
+                    name: only.to_owned(),
+                    options: Value::Null,
+                });
             }
         } else if !self.options.is_null() {
             return Err(JudgeError::OptionsWithoutChecker);
         }
-        let make = |(name, mut options): (&str, Value)| {
+        let (mut selected, mut unusable) = (Vec::new(), Vec::new());
+        for RecordedChecker { name, mut options } in named {
             match (&mut options, &self.options) {
                 (_, Value::Null) => {}
                 (Value::Object(stored), Value::Object(given)) => stored.extend(given.clone()),
                 (stored, given) => *stored = given.clone(),
             }
-            Ok(Selected {
-                checker: registry::checker(name, &options)?,
-                options,
-                result: None,
-            })
-        };
-        named.into_iter().map(make).collect()
+            match registry::checker(&name, &options) {
+                Ok(checker) => selected.push(Selected {
+                    checker,
+                    options,
+                    result: None,
+                }),
+                Err(error) if self.checker.is_some() || meta.checkers.is_empty() => {
+                    return Err(error.into());
+                }
+                Err(error) => unusable.push(Damage {
+                    part: None,
+                    text: match error {
+                        RegistryError::Options { .. } => format!("meta.json has bad {error}"),
+                        _ => format!(
+                            "meta.json names the checker {name:?}, which this harness does not know"
+                        ),
+                    },
+                }),
+            }
+        }
+        Ok((selected, unusable))
     }
 
     fn try_bytes(
@@ -274,6 +326,52 @@ impl JudgedFile {
             findings: Vec::new(),
         }
     }
+}
+
+/// The checkers of the stored verdict that an older `meta.json` no longer calls for.
+fn dropped_checkers(run: &LoadedRun, selected: &[Selected]) -> Option<Damage> {
+    let stored = run.verdict.iter().flat_map(|file| &file.results);
+    let mut names: Vec<&str> = stored.map(|result| result.checker.as_str()).collect();
+    names.retain(|name| selected.iter().all(|one| one.checker.name() != *name));
+    let (first, others) = names.split_first()?;
+    let more = match others.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(Damage {
+        part: None,
+        text: format!("meta.json no longer calls for the checker {first:?}{more} of verdict.json"),
+    })
+}
+
+/// A checker's result, or unknown if it rests on a damaged file. `completeness` reports all damage.
+fn despite(damage: &[Damage], checker: &str, judge: impl FnOnce() -> CheckResult) -> CheckResult {
+    let matters = |one: &&Damage| {
+        checker == COMPLETENESS || one.part.is_some_and(|part| part.decides(checker))
+    };
+    let relevant: Vec<&Damage> = damage.iter().filter(matters).collect();
+    let Some((first, others)) = relevant.split_first() else {
+        return judge();
+    };
+    let can_prove = |one: &&Damage| one.part.is_some_and(RunPart::proves_in_part);
+    if relevant.iter().all(can_prove) {
+        let result = judge();
+        if result.verdict == Verdict::Invalid {
+            return result;
+        }
+    }
+    let summary = match others.len() {
+        0 => first.text.clone(),
+        more => format!("{}, and {more} more", first.text),
+    };
+    let mut result = CheckResult::new(checker, Verdict::Unknown, summary);
+    let note = |one: &&Damage| Note {
+        kind: "damaged".to_owned(),
+        severity: Severity::Error,
+        text: one.text.clone(),
+    };
+    result.notes = relevant.iter().take(NOTE_LIMIT).map(note).collect();
+    result
 }
 
 /// Maps a regular file; reads stdin or a pipe to its end.

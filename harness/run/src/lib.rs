@@ -14,6 +14,7 @@ pub mod conduct;
 pub mod deadlines;
 pub mod files;
 pub mod heartbeat;
+pub mod integrity;
 pub mod interpreter;
 pub mod judge;
 pub mod ledger;

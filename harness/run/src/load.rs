@@ -1,7 +1,7 @@
 //! Loads a stored run for checkers and reports.
 //!
 //! Missing and torn files are reported in `remarks`, so a killed run can be loaded. Malformed files are
-//! errors.
+//! errors, except `verdict.json`, which can be made again, and a file whose length shows that it is damaged.
 
 use std::{
     fs, io,
@@ -11,6 +11,7 @@ use std::{
     thread::available_parallelism,
 };
 
+use harness_checkers::inputs::RunPart;
 use harness_core::{
     fault::{self, FaultRecord, LedgerError},
     format::{self, Format, FormatError},
@@ -23,6 +24,7 @@ use harness_core::{
 use thiserror::Error;
 
 use crate::{
+    integrity,
     map::Mapped,
     memory::space_limit_bytes,
     store::{RunFolder, StoreError, failed},
@@ -80,6 +82,8 @@ pub struct LoadedRun {
     pub views: Vec<View>,
     /// The stored verdict, if any.
     pub verdict: Option<VerdictFile>,
+    /// Whether `verdict.json` exists, but does not hold a verdict.
+    pub verdict_is_malformed: bool,
     /// Logs of the nodes, by node and path.
     pub logs: Vec<LoadedLog>,
     /// Warnings about missing or torn files.
@@ -109,10 +113,15 @@ impl LoadedRun {
                 Plan::default()
             }
         };
-        let verdict = folder.read_json("verdict.json")?;
-        let history = load_history(&folder.path("history.jsonl"), budget, &mut remarks)?;
+        let (verdict, verdict_is_malformed) = load_verdict(&folder, &mut remarks)?;
+        let changed = integrity::changed_files(&folder, &meta);
+        let is_changed = |part| changed.iter().any(|damage| damage.part == Some(part));
+        let history = load_history(&folder.path("history.jsonl"), budget, &mut remarks);
+        let history = or_empty(history, is_changed(RunPart::History))?;
+        // The faults of a malformed ledger may need healing, so that is never passed over.
         let faults = load_faults(&folder.path("ledger.jsonl"), &mut remarks)?;
-        let views = load_views(&folder.path("views.jsonl"), &mut remarks)?;
+        let views = load_views(&folder.path("views.jsonl"), &mut remarks);
+        let views = or_empty(views, is_changed(RunPart::Views))?;
         let logs = load_logs(&folder.path("logs"), &mut remarks);
         Ok(Self {
             folder,
@@ -123,6 +132,7 @@ impl LoadedRun {
             history_fits: true,
             views,
             verdict,
+            verdict_is_malformed,
             logs,
             remarks,
         })
@@ -134,11 +144,13 @@ impl LoadedRun {
     /// If there is no `meta.json`, or a file is malformed.
     pub fn load_without_history(folder: RunFolder) -> Result<Self, LoadError> {
         let mut remarks = Vec::new();
+        let (verdict, verdict_is_malformed) = load_verdict(&folder, &mut remarks)?;
         Ok(Self {
             meta: load_meta(&folder)?,
             plan: folder.read_json("plan.json")?.unwrap_or_default(),
             faults: load_faults(&folder.path("ledger.jsonl"), &mut remarks)?,
-            verdict: folder.read_json("verdict.json")?,
+            verdict,
+            verdict_is_malformed,
             history: History::default(),
             history_fits: false,
             views: Vec::new(),
@@ -210,6 +222,32 @@ pub fn readers() -> usize {
 pub fn refused(budget: &dyn Budget, memory_bytes: u64) -> Exhausted {
     let _ = budget.spend(memory_bytes);
     Exhausted::Memory
+}
+
+/// The stored verdict, and whether its file is malformed.
+fn load_verdict(
+    folder: &RunFolder,
+    remarks: &mut Vec<String>,
+) -> Result<(Option<VerdictFile>, bool), StoreError> {
+    Ok(match folder.read_verdict()? {
+        Ok(verdict) => (verdict, false),
+        Err(remark) => {
+            remarks.push(remark);
+            (None, true)
+        }
+    })
+}
+
+/// Loads a damaged file as empty if it cannot be parsed: no checker will read it.
+fn or_empty<T: Default>(loaded: Result<T, LoadError>, is_damaged: bool) -> Result<T, LoadError> {
+    match loaded {
+        Err(LoadError::History {
+            source: FormatError::Exhausted(_),
+            ..
+        }) => loaded,
+        Err(_) if is_damaged => Ok(T::default()),
+        _ => loaded,
+    }
 }
 
 fn load_history(

@@ -300,8 +300,14 @@ pub fn entry(folder: RunFolder) -> RunEntry {
     };
     let (meta, meta_error) = split(folder.read_json::<Meta>("meta.json"));
     note(meta_error);
-    let (verdict, verdict_error) = split(folder.read_json::<VerdictFile>("verdict.json"));
-    note(verdict_error);
+    let read = folder.read_verdict().unwrap_or_else(|error| {
+        note(Some(error));
+        Ok(None)
+    });
+    let verdict = read.unwrap_or_else(|malformed| {
+        remarks.push(format!("{malformed}; `harness check` judges the run again"));
+        None
+    });
     if !folder.path("history.jsonl").is_file() {
         remarks.push("history.jsonl is missing".to_owned());
     }
@@ -387,6 +393,15 @@ impl RunFolder {
         &self.path
     }
 
+    /// The start in seconds since 1970, if the folder is named like a run.
+    #[must_use]
+    pub fn started_s(&self) -> Option<u64> {
+        let (time, suffix) = self.id.split_once('-')?;
+        let is_suffix =
+            suffix.len() == SUFFIX_DIGITS && suffix.bytes().all(|digit| digit.is_ascii_hexdigit());
+        utc::parse_compact_s(time).filter(|_| is_suffix)
+    }
+
     /// The pid of another process that is still executing this run, if any.
     #[must_use]
     pub fn process(&self) -> Option<String> {
@@ -461,7 +476,11 @@ impl RunFolder {
         files::write_atomic(&path, bytes, self.owner).map_err(failed("write", &path))
     }
 
-    fn write_json(&self, name: &str, value: &impl serde::Serialize) -> Result<(), StoreError> {
+    pub(crate) fn write_json(
+        &self,
+        name: &str,
+        value: &impl serde::Serialize,
+    ) -> Result<(), StoreError> {
         let path = self.path(name);
         files::write_json(&path, value, self.owner).map_err(failed("write", &path))
     }
@@ -492,6 +511,21 @@ impl RunFolder {
         owner
             .unwrap_or(Ok(()))
             .map_err(failed("hand over", &self.path))
+    }
+
+    /// Reads `verdict.json`. It can be made again, so malformed content is returned as a remark.
+    pub(crate) fn read_verdict(&self) -> Result<Result<Option<VerdictFile>, String>, StoreError> {
+        match self.read_json("verdict.json") {
+            Err(StoreError::Io { source, .. })
+                if matches!(
+                    source.kind(),
+                    io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
+                ) =>
+            {
+                Ok(Err(format!("verdict.json is malformed: {source}")))
+            }
+            read => read.map(Ok),
+        }
     }
 
     /// Reads a JSON file; `None` if it does not exist.

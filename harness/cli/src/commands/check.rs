@@ -28,6 +28,7 @@ struct CheckedTarget {
     verdict: VerdictFile,
     exit: Exit,
     findings: Vec<Finding>,
+    interrupted: bool,
     /// Set if the verdict or a report could not be written.
     write_error: Option<Failure>,
 }
@@ -75,9 +76,10 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
                 verdict,
                 exit,
                 findings,
+                interrupted,
                 write_error,
             }) => {
-                let mut entry = json!({ "target": target, "verdict": verdict.verdict, "results": verdict.results });
+                let mut entry = json!({ "target": target, "verdict": verdict.verdict, "interrupted": interrupted, "results": verdict.results });
                 if args.verify {
                     entry["verified"] = report_findings(target, &findings, args.json, &mut refuted);
                 }
@@ -161,6 +163,7 @@ impl CheckCommand<'_> {
             exit: Exit::from(verdict.verdict),
             verdict,
             findings,
+            interrupted: false,
             write_error: None,
         })
     }
@@ -176,19 +179,38 @@ impl CheckCommand<'_> {
             )),
             error => Failure::usage(chain(&error)),
         })?;
+        let judged = results::judge_run(results::require_finished(folder)?, &self.judging)?;
+        let mut should_store = self.judging.checker.is_none() && !self.args.dry_run;
+        if should_store && let Some(stored) = judged.verdict_to_keep() {
+            should_store = false;
+            let remedy = match judged.damage.is_empty() {
+                true => "to replace it, remove verdict.json and check again",
+                false => "restore the run's files and check again",
+            };
+            terminal::eprint(&format!(
+                "{}: the stored verdict, {}, is kept, as this check could decide less; {remedy}",
+                judged.run.folder.id(),
+                stored.verdict.as_str()
+            ));
+        }
         let JudgedRun {
             run,
             verdict,
             findings,
-        } = results::judge_run(results::require_finished(folder)?, &self.judging)?;
-        let should_store = self.judging.checker.is_none() && !self.args.dry_run;
+            ..
+        } = judged;
         let write_error = results::with_model(&run, &verdict, |model| {
             let kept = match should_store {
                 true => results::write_results(&run, Some(&verdict), model),
                 false => Ok(()),
             };
             if self.many && !self.args.json {
-                print_file(target, &verdict, self.many);
+                let mark = if run.meta.interrupted {
+                    "  INTERRUPTED"
+                } else {
+                    ""
+                };
+                print_file(&format!("{target}{mark}"), &verdict, self.many);
             } else if !self.args.json {
                 results::print_results(model, false);
             }
@@ -198,6 +220,7 @@ impl CheckCommand<'_> {
             exit: results::exit(&run.meta, &verdict),
             verdict,
             findings,
+            interrupted: run.meta.interrupted,
             write_error,
         })
     }

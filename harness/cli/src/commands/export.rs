@@ -22,9 +22,11 @@ use harness_report::{
 };
 use harness_run::{
     files::{self, FileOwner},
+    integrity,
     load::LoadedRun,
     map::Mapped,
     running,
+    store::RunFolder,
 };
 use serde_json::json;
 use tempfile::TempDir;
@@ -142,6 +144,8 @@ impl SharedCopy {
         let parent = tempfile::tempdir().map_err(temporary_failure)?;
         let folder = parent.path().join(&name);
         let changes = copy_redacted(original.folder.folder(), &folder, further_secrets)?;
+        integrity::record_copy(&original, &RunFolder::at(&folder))
+            .map_err(|error| Failure::because("the copy cannot be completed", &error))?;
         drop(original);
 
         let run = load(&folder.to_string_lossy()).map_err(|failure| {

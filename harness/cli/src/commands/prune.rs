@@ -1,8 +1,8 @@
 //! `harness prune`: removes the runs that no rule keeps.
 //!
 //! Whatever the rules say, it leaves a run in progress, a run whose ledger has faults to heal, and every
-//! folder whose `meta.json` does not carry the folder's name. Links are never followed, and a run
-//! with a mount point in it stays.
+//! folder that is not a run's. It always removes the folder of a run that could not begin. Links are never
+//! followed, and a run with a mount point in it stays.
 
 mod mounts;
 
@@ -13,11 +13,12 @@ use harness_report::{number, runs::index::IndexedRun, text::shell_word};
 use harness_run::{
     clock, files,
     load::{load_faults, load_meta},
+    running,
     store::RunFolder,
 };
 use serde_json::json;
 
-use super::results;
+use super::{consent::origin, results, stored_files};
 use crate::{
     args::prune::PruneArgs,
     catalog::{self, Catalog},
@@ -72,6 +73,36 @@ fn unwanted<'a>(runs: &'a [IndexedRun], rules: &[KeepRule], now_s: u64) -> Vec<&
     unwanted
 }
 
+/// Whether `meta.json` carries the folder's name, or was left empty in a folder that is named like a run.
+fn is_run(folder: &RunFolder) -> bool {
+    match load_meta(folder) {
+        Ok(meta) => meta.id == folder.id(),
+        Err(_) => {
+            let meta = fs::symlink_metadata(folder.path("meta.json"));
+            folder.started_s().is_some() && meta.is_ok_and(|file| file.is_file() && file.len() == 0)
+        }
+    }
+}
+
+/// Whether a run made the folder and then could not write `meta.json`, as on a full disk. Such a folder holds
+/// at most its markers, the copies of the run's inputs, and unfinished files.
+fn never_began(folder: &RunFolder) -> bool {
+    let precedes_meta = |entry: io::Result<fs::DirEntry>| {
+        entry.is_ok_and(|entry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_input =
+                name.ends_with(".yaml") && stored_files::is_recorded_by_a_run(Path::new(&name));
+            let is_marker = name == running::FILE || name == origin::FILE;
+            let is_unfinished = name.starts_with('.') && name.ends_with(".tmp");
+            entry.metadata().is_ok_and(|file| {
+                file.is_file() && (is_input || is_unfinished || is_marker || file.len() == 0)
+            })
+        })
+    };
+    folder.started_s().is_some()
+        && fs::read_dir(folder.folder()).is_ok_and(|mut entries| entries.all(precedes_meta))
+}
+
 /// Why a run must stay although no rule keeps it.
 fn protection(runs: &Path, folder: &RunFolder) -> Option<String> {
     if folder.process().is_some() {
@@ -116,12 +147,13 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
         .map(|text| KeepRule::parse(text))
         .collect::<Result<_, _>>()?;
     let folder_of = |run: &IndexedRun| RunFolder::at(&args.results.join(&run.folder));
-    let (runs, others): (Vec<_>, Vec<_>) = Catalog::open(&args.results)
+    let (stubs, stored): (Vec<_>, Vec<_>) = Catalog::open(&args.results)
         .runs()?
         .into_iter()
-        .partition(|run| {
-            run.running || load_meta(&folder_of(run)).is_ok_and(|meta| meta.id == run.id)
-        });
+        .partition(|run| !run.running && never_began(&folder_of(run)));
+    let (runs, others): (Vec<_>, Vec<_>) = stored
+        .into_iter()
+        .partition(|run| run.running || is_run(&folder_of(run)));
     let not_a_run = "it has no meta.json with the folder's name as id";
     let mut protected: Vec<_> = others
         .iter()
@@ -130,6 +162,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
     let (mut removed, mut freed_bytes, mut exit) = (Vec::new(), 0, Exit::Valid);
     for folder in unwanted(&runs, &rules, clock::wall_ns() / number::NS_PER_S)
         .into_iter()
+        .chain(&stubs)
         .map(folder_of)
     {
         if let Some(why) = protection(results::store(&args.results).root(), &folder) {
@@ -156,7 +189,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
         &args,
         &removed,
         &protected,
-        runs.len() - removed.len(),
+        runs.len() + stubs.len() - removed.len(),
         freed_bytes,
     );
     if !args.dry_run && !removed.is_empty() {

@@ -18,6 +18,7 @@ use harness_report::{
 use harness_run::{
     check::{LimitedBudget, Limits},
     files::FileOwner,
+    integrity::{self, Damage},
     judge::{JudgeError, JudgedRun, Judging},
     load::LoadedRun,
     memory::MIB,
@@ -28,7 +29,7 @@ use harness_run::{
 use super::{convert, run::relocated};
 use crate::{
     failure::{Failure, chain, write_remedy},
-    options::parse_time,
+    options::{common_default, parse_time},
     terminal,
 };
 
@@ -45,7 +46,7 @@ pub fn store(results: &Path) -> RunStore {
 }
 
 /// Loads a run and reports missing or torn files. A missing run exits with 254, one over the memory limit
-/// with 2.
+/// with 2. A run whose `verdict.json` is malformed is judged again.
 pub fn load(
     store: &RunStore,
     which: &str,
@@ -62,7 +63,7 @@ pub fn load(
         memory_set_by,
     };
     let loading = LimitedBudget::start(limits);
-    let run =
+    let mut run =
         LoadedRun::load_within(folder, &loading).map_err(|error| match loading.refusal() {
             Some(refusal) => Failure {
                 exit: Exit::Unknown,
@@ -70,7 +71,20 @@ pub fn load(
             },
             None => Failure::usage(chain(&error)),
         })?;
-    print_remarks(&run);
+    print_remarks(&run, &integrity::damage(&run));
+    if run.verdict_is_malformed {
+        terminal::eprint(&format!("{}: judging the run again", run.folder.id()));
+        let time = parse_time(
+            "timeout",
+            common_default("check-timeout").unwrap_or_default(),
+        )?;
+        let folder = run.folder.clone();
+        // Memory must not hold the history twice.
+        drop(run);
+        let judged = Judging::new(Limits { time, ..limits }).folder(folder)?;
+        run = judged.run;
+        run.verdict = Some(judged.verdict);
+    }
     Ok(run)
 }
 
@@ -85,8 +99,10 @@ pub fn require_finished(folder: RunFolder) -> Result<RunFolder, Failure> {
     }
 }
 
-fn print_remarks(run: &LoadedRun) {
-    for remark in run.remarks.iter().chain(&run.history.remarks) {
+fn print_remarks(run: &LoadedRun, damage: &[Damage]) {
+    let damage = damage.iter().map(|damage| &damage.text);
+    let damage = damage.filter(|text| !run.remarks.contains(text));
+    for remark in run.remarks.iter().chain(&run.history.remarks).chain(damage) {
         terminal::eprint(&format!("{}: {remark}", run.folder.id()));
     }
 }
@@ -120,7 +136,7 @@ impl From<JudgeError> for Failure {
 /// Judges a stored run, and reports what was missing or torn.
 pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, Failure> {
     let judged = judging.folder(folder)?;
-    print_remarks(&judged.run);
+    print_remarks(&judged.run, &judged.damage);
     Ok(judged)
 }
 
@@ -245,7 +261,7 @@ pub fn with_model_as<T>(
     use_it(&mut model)
 }
 
-/// Writes the verdict (if given), the summary, the JUnit file and, if the history was loaded, the HTML
+/// Writes the verdict (if given or made again), the summary, the JUnit file and, if the history was loaded, the HTML
 /// report. Every file is attempted. `model.page` is cleared if the HTML report was not written.
 ///
 /// # Errors
@@ -256,6 +272,7 @@ pub fn write_results(
     model: &mut Model,
 ) -> Result<(), Failure> {
     let folder = &run.folder;
+    let verdict = verdict.or(run.verdict.as_ref().filter(|_| run.verdict_is_malformed));
     let mut lacking: Vec<&str> = Vec::new();
     let mut first: Option<(String, &str)> = None;
     let mut note = |name: &'static str, error: &(dyn std::error::Error + 'static)| {

@@ -33,6 +33,7 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     client::Clients,
+    judges,
     systems::{System, SystemError},
     workload::Workload,
 };
@@ -44,6 +45,7 @@ use crate::{
     clock::{self, RunClock},
     deadlines::Deadlines,
     heartbeat::{Heartbeat, HeartbeatTiming},
+    integrity,
     interpreter::{Interpreter, InterpreterError, RunSpec},
     ledger::LedgerOpenError,
     live::LiveProgress,
@@ -178,8 +180,11 @@ async fn conduct_run(
         () = cancel.reached(CancelLevel::Leave) => Err(ConductError::Abandoned),
     };
     run.meta.interrupted = cancel.is_raised();
+    run.meta.checkers = judges::recorded(&run.meta);
     let failure = match ended {
         Ok(heal) => {
+            // After a failure, the files may still be growing.
+            run.meta.files = integrity::lengths(&run.setting.folder)?;
             run.save()?;
             return Ok(CompletedRun {
                 meta: run.meta,

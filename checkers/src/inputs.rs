@@ -1,0 +1,46 @@
+//! Which parts of a run each checker's verdict rests on.
+
+use harness_core::verdict::COMPLETENESS;
+
+use crate::{availability, crashes, faults, logs, membership, registry, replicas};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunPart {
+    History,
+    Ledger,
+    Views,
+    Logs,
+    /// The phases in `meta.json`.
+    Phases,
+}
+
+impl RunPart {
+    /// Whether a violation that was found in what is left of this part is still one. Elsewhere, a gap can
+    /// look like a violation.
+    #[must_use]
+    pub fn proves_in_part(self) -> bool {
+        self == Self::Logs
+    }
+
+    /// Whether the checker of this name can reach another verdict if this part is incomplete.
+    #[must_use]
+    pub fn decides(self, checker: &str) -> bool {
+        let name = registry::info(checker).map_or(checker, |info| info.name);
+        let is_one_of = |names: &[&str]| names.contains(&name);
+        match self {
+            Self::History => !is_one_of(&[
+                COMPLETENESS,
+                crashes::CHECKER.name,
+                faults::CHECKER.name,
+                logs::CHECKER.name,
+                replicas::NAME,
+            ]),
+            Self::Ledger => is_one_of(&[membership::NAME, faults::CHECKER.name]),
+            Self::Views => name == membership::NAME,
+            Self::Logs => name == logs::CHECKER.name,
+            Self::Phases => {
+                is_one_of(&[membership::NAME, availability::CHECKER.name, replicas::NAME])
+            }
+        }
+    }
+}
