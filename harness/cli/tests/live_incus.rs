@@ -2,7 +2,6 @@
 #![cfg(feature = "live")]
 
 mod lab;
-#[expect(dead_code, reason = "each test program uses what it needs")]
 mod support;
 
 use lab::Lab;
