@@ -2,7 +2,8 @@
 //!
 //! `no-resurrection`: after an ok remove, a source that has dropped the member does not list it again unless
 //! a join may have taken effect. Only nodes that were members throughout count, because a joining node
-//! replays old configurations.
+//! replays old configurations. A copy that had not yet learned of the member has not dropped it: it lags, and
+//! may list the member late.
 //!
 //! `quorum-safety`: after an accepted change, a majority of the voters is running. The voters come from the
 //! first raft reading between this change and the next. A voter is down if a fault with `keeps_node_down` was
@@ -83,7 +84,7 @@ fn resurrection(
         .min()
         .unwrap_or(u64::MAX);
     let mut gone: Option<&MatchedView<'_>> = None;
-    for number in copy {
+    for number in &copy[first_listing(analysis, remove, copy)?..] {
         let reading = &analysis.readings[*number];
         if reading.view.end_ns >= joined_ns {
             return None;
@@ -107,6 +108,33 @@ fn resurrection(
         }
     }
     None
+}
+
+/// The position of the first reading in which a copy shows the membership that `remove` ended. A cache that
+/// listed the member before its last join may still show an earlier membership, until it drops it.
+fn first_listing(
+    analysis: &MembershipAnalysis<'_>,
+    remove: &Change<'_>,
+    copy: &[usize],
+) -> Option<usize> {
+    let join = analysis.changes.of(remove.member).rfind(|join| {
+        join.kind == ChangeKind::Join
+            && join.operation.outcome != Outcome::Fail
+            && join.operation.index < remove.operation.index
+    });
+    let joined_ns = join.map_or(0, |join| join.operation.invoked_ns);
+    let mut is_earlier = false;
+    copy.iter().position(|number| {
+        let reading = &analysis.readings[*number];
+        let (lists, is_before) = (
+            reading.lists(remove.member),
+            reading.view.end_ns < joined_ns,
+        );
+        if reading.members.is_some() && reading.view.source == Source::Cache {
+            is_earlier = lists && (is_before || is_earlier);
+        }
+        lists && !is_before && !is_earlier
+    })
 }
 
 fn came_back(

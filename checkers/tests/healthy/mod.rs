@@ -1,7 +1,7 @@
 //! Healthy or documented behaviour that looks like a violation, beside the violation that it looks like.
 
 use harness_checkers::selftest::membership::{
-    ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, SETTLE, killed_joiner, run,
+    ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, SETTLE, TABLE, killed_joiner, run,
 };
 use harness_core::{
     event::{Event, EventType, OpError, Process},
@@ -99,6 +99,36 @@ fn a_retry_that_got_no_answer_was_not_refused() {
             .any(|one| one.title.contains("without a wipe"));
         assert_eq!(blamed, is_refusal, "{kind}");
     }
+}
+
+/// The first node's `cluster.yaml` lists only itself until its first refresh, which can fall into a remove.
+#[test]
+fn a_copy_that_learns_of_a_member_late_has_not_brought_it_back() {
+    let row = TABLE
+        .iter()
+        .find(|row| row.fails == ["no-resurrection"])
+        .unwrap();
+    let broken = (1..).find_map(|seed| {
+        let mut run = run(seed, row.layout, row.profile);
+        (row.breaks)(&mut run).then_some(run)
+    });
+    let mut late = broken.unwrap();
+    let back = result(&late, "no-resurrection");
+    assert_eq!(confirms(&late, &back), [true]);
+    let dropped_ns = back.witnesses[0].start_ns;
+    for view in late
+        .views
+        .iter_mut()
+        .filter(|view| view.start_ns <= dropped_ns)
+    {
+        if let Reading::Members(members) = &mut view.reading {
+            members.retain(|one| {
+                one.name.as_deref() != Some("n7") && one.address.as_deref() != Some("10.0.0.7:8443")
+            });
+        }
+    }
+    assert_eq!(result(&late, "no-resurrection").verdict, Verdict::Valid);
+    assert_eq!(confirms(&late, &back), [false]);
 }
 
 /// One operation after the other on a cluster of n1 to n3 that lists uncommitted changes. No source is read.

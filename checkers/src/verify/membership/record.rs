@@ -41,6 +41,18 @@ pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
         return Finding::Refuted("a shell step may have added it".to_owned());
     }
     let lists = |view: &View| Some(world.lists(view.members()?, remove.member));
+    let joins = world.changes.iter().filter(|join| {
+        (join.member, join.kind) == (remove.member, ChangeKind::Join)
+            && join.operation.outcome != Outcome::Fail
+            && join.began() < remove.began()
+    });
+    let joined_ns = joins.map(VerifiedChange::began).max().unwrap_or(0);
+    // A source that never had the member did not drop it.
+    let had_it = |views: &[&View], until_ns: u64| {
+        views.iter().any(|view| {
+            joined_ns <= view.end_ns && view.start_ns < until_ns && lists(view) == Some(true)
+        })
+    };
     let rose = world.node_sources().into_iter().any(|of| {
         let readings = world.readings(of);
         let mut back = readings.iter().filter(|view| {
@@ -54,6 +66,7 @@ pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
                 lists(gone) == Some(false)
                     && gone.start_ns >= remove.began()
                     && gone.end_ns < back.start_ns
+                    && had_it(readings, gone.start_ns)
             })
         })
     });
