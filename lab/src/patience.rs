@@ -77,7 +77,8 @@ pub(crate) async fn measure_controller() {
 /// Measures all nodes at once, each by its own clock, so that the network does not count.
 pub(crate) async fn measure_nodes(nodes: &[Node]) {
     let mut measuring = JoinSet::new();
-    for node in nodes.iter().cloned() {
+    for node in nodes {
+        let node = node.clone();
         measuring.spawn(measure(move || {
             let node = node.clone();
             async move {

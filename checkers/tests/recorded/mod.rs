@@ -2,6 +2,7 @@
 //!
 //! The folders here are runs on real systems without their data operations and most of their samples.
 //! `false-result.json` is a wrong result that an earlier version gave and its verifier confirmed.
+#![expect(clippy::unwrap_used, reason = "test helpers")]
 
 use std::{
     fs,

@@ -1,6 +1,7 @@
 //! A wait that ends when the cluster is at rest gives the verdicts of a wait for the whole settle time.
 //!
 //! `MEMBERSHIP_STORED` names a folder of further runs to cut, such as the `runs` of a campaign.
+#![expect(clippy::unwrap_used, reason = "test helpers")]
 
 use std::{
     collections::BTreeSet,

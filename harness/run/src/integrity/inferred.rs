@@ -15,6 +15,9 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// Replaces a secret in an export, where it can stand for several lines.
 const REDACTED: &[u8] = b"REDACTED";
 
+/// Says what a file lacks, if the rest of the run shows that it was longer.
+type Shortfall = fn(&LoadedRun) -> Option<String>;
+
 pub(super) fn damage(run: &LoadedRun) -> Vec<Damage> {
     // The files are created just before the load.
     if run.meta.phase("load").is_none() {
@@ -22,7 +25,7 @@ pub(super) fn damage(run: &LoadedRun) -> Vec<Damage> {
     }
     let mut found = Vec::new();
     let is_sampled = run.meta.workload_options["sources"].is_array();
-    let checks: [(_, _, _, fn(&LoadedRun) -> Option<String>); 3] = [
+    let checks: [(_, _, _, Shortfall); 3] = [
         (RunPart::History, HISTORY, true, short_history),
         (RunPart::Ledger, LEDGER, true, short_ledger),
         (RunPart::Views, VIEWS, is_sampled, short_views),
