@@ -1,7 +1,8 @@
 //! `members-online`: in quiescence the product's own list shows every running member as online.
 //!
-//! The list is read less often than other sources, so its last two readings in each quiet window are judged.
-//! A single one can catch a member that was slow to answer once.
+//! LXD shows healthy members as offline for a few seconds when a round of heartbeats ends late. A member must
+//! therefore be offline in every reading of one copy for half the settle time, up to the end of a quiet window.
+//! A run that sees an offline member reads the list that long.
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
@@ -11,7 +12,7 @@ use super::{
 };
 
 /// Successive readings of one copy that must show a member as offline.
-const OFFLINE_READINGS: usize = 2;
+const OFFLINE_READINGS: usize = 4;
 
 fn has_status(reading: &MatchedView<'_>) -> bool {
     let mut members = reading.members.iter().flatten();
@@ -68,18 +69,24 @@ fn offline<'a>(
         |reading: &MatchedView<'_>| reading.entries(id).any(|one| one.online == Some(false));
     let (mut wrong, mut since_ns, mut until_ns) = (Vec::new(), u64::MAX, 0);
     for copy in &analysis.by_copy {
-        let offline: Vec<(usize, &MatchedView<'_>)> = latest(analysis, settled, copy)
-            .take_while(|(_, reading)| is_offline(reading))
+        let Some((number, last)) = latest(analysis, settled, copy).next() else {
+            continue;
+        };
+        let earlier = copy[..copy.partition_point(|other| *other <= number)].iter();
+        let starts_ns: Vec<u64> = earlier
+            .rev()
+            .map(|number| &analysis.readings[*number])
+            .take_while(|reading| is_offline(reading))
+            .map(|reading| reading.view.start_ns)
             .collect();
-        if let Some((number, last)) = offline.first()
-            && offline.len() >= OFFLINE_READINGS
+        // Before that, a fault or a join may have been the reason.
+        let calm = starts_ns.partition_point(|start_ns| *start_ns >= settled.window.calm_ns);
+        if calm >= OFFLINE_READINGS
+            && last.view.start_ns - starts_ns[calm - 1] >= analysis.rules.settle_ns / 2
         {
-            let earlier = copy[..copy.partition_point(|other| other <= number)].iter();
-            let earlier = earlier.rev().map(|number| &analysis.readings[*number]);
-            let first = earlier.take_while(|reading| is_offline(reading)).last()?;
-            since_ns = since_ns.min(first.view.start_ns);
+            since_ns = since_ns.min(*starts_ns.last()?);
             until_ns = until_ns.max(last.view.end_ns);
-            wrong.push(*number);
+            wrong.push(number);
         }
     }
     if wrong.is_empty() {

@@ -131,6 +131,40 @@ fn a_copy_that_learns_of_a_member_late_has_not_brought_it_back() {
     assert_eq!(confirms(&late, &back), [false]);
 }
 
+/// A seed whose run has enough samples after its last change to show that a member stays offline.
+fn long_sampled_seed() -> u64 {
+    let row = TABLE.iter().find(|row| row.fails == ["members-online"]);
+    let applies =
+        |seed: &u64| row.is_some_and(|row| (row.breaks)(&mut run(*seed, row.layout, row.profile)));
+    (1..100).find(applies).expect("about half of the seeds")
+}
+
+#[test]
+fn a_member_that_is_shown_offline_for_a_moment_is_healthy() {
+    let row = TABLE
+        .iter()
+        .find(|row| row.fails == ["members-online"])
+        .unwrap();
+    let mut flapping = run(long_sampled_seed(), row.layout, row.profile);
+    assert!((row.breaks)(&mut flapping));
+    let lasting = result(&flapping, "members-online");
+    assert_eq!(confirms(&flapping, &lasting), [true]);
+    let last = flapping.views.iter().map(|view| view.sample).max().unwrap();
+    for view in flapping
+        .views
+        .iter_mut()
+        .filter(|view| view.sample == last - 2)
+    {
+        if let Reading::Members(members) = &mut view.reading {
+            for member in members {
+                member.online = member.online.map(|_| true);
+            }
+        }
+    }
+    assert_eq!(result(&flapping, "members-online").verdict, Verdict::Valid);
+    assert_eq!(confirms(&flapping, &lasting), [false]);
+}
+
 /// One operation after the other on a cluster of n1 to n3 that lists uncommitted changes. No source is read.
 fn sequence(operations: &[(&str, Value, EventType)]) -> ModelRun {
     let mut run = run(1, RAFT_ONLY, Profile::Rich);
@@ -210,7 +244,7 @@ fn a_list_may_show_an_uncommitted_change_that_is_undone() {
 /// A run in which `change` is applied to n4's entries and to lists in the last quiet window, and the same run
 /// with a `shell` step before that.
 fn changed(which: fn(&View) -> bool, change: fn(&mut Vec<Member>)) -> (ModelRun, ModelRun) {
-    let mut plain = run(1, REPLICATED_TRUST, Profile::Rich);
+    let mut plain = run(long_sampled_seed(), REPLICATED_TRUST, Profile::Rich);
     let step_ns = plain.final_ns - SETTLE;
     for view in plain
         .views
@@ -234,7 +268,7 @@ fn replace(value: &mut Option<String>, old: &str, new: &str) {
 }
 
 /// As in Incus 6.0.4, the certificate keeps its name.
-fn rename(members: &mut Vec<Member>) {
+fn rename(members: &mut [Member]) {
     for member in members.iter_mut().filter(|member| member.address.is_some()) {
         replace(&mut member.name, "n4", "fourth");
     }
@@ -258,7 +292,7 @@ fn a_member_that_changed_everywhere_after_a_shell_step_is_unknown() {
     type Change = fn(&mut Vec<Member>);
     let table: [(Change, &str, &str); 3] = [
         (
-            rename,
+            |members| rename(members),
             "identity-agreement",
             "n4 has the member name fourth in all sources",
         ),

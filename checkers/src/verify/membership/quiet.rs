@@ -70,31 +70,30 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     )
 }
 
-/// The last two views of a source on a member, both in quiescence, show a running member as offline.
+/// The last views of a source on a member, at least four in half the settle time, show a running member as offline.
 fn offline(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     let Some(name) = world.subject(&claim.witness.title) else {
         return Finding::Refuted("its title names no member".to_owned());
     };
     let is_offline = |one: &Member| one.online == Some(false) && world.identify(one) == name;
-    let shows = |view: &View| {
-        world.is_quiescent(view.start_ns)
-            && view
-                .members()
-                .is_some_and(|members| members.iter().any(is_offline))
+    let shows = |view: &&&View| {
+        view.members()
+            .is_some_and(|members| members.iter().any(is_offline))
     };
     let is_member = |node: &str| world.membership(node, at_ns) != ImpliedMembership::Out;
     let shown = world.node_sources().into_iter().any(|of| {
-        let mut views = world
-            .readings(of)
-            .iter()
-            .rev()
-            .filter(|view| view.end_ns <= at_ns);
-        is_member(of.2) && (0..2).all(|_| views.next().is_some_and(|view| shows(view)))
+        let views = world.readings(of).iter().rev();
+        let views = views.filter(|view| view.end_ns <= at_ns).take_while(shows);
+        let starts: Vec<u64> = views.map(|view| view.start_ns).collect();
+        is_member(of.2)
+            && starts.len() >= 4
+            && world.is_quiescent(starts[0])
+            && starts[0] - starts[starts.len() - 1] >= world.settle_ns() / 2
     });
     Finding::of(
         shown && is_member(&name) && world.runs(&name, at_ns),
-        "no source showed that running member as offline twice",
+        "no source showed that running member as offline for that long",
     )
 }
 

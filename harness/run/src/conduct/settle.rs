@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use harness_checkers::membership::{self, Rest, RestRule};
-use harness_core::{history, verdict::CheckInput};
+use harness_core::{history, verdict::CheckInput, view::View};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{ActiveRun, ConductError};
@@ -18,6 +18,8 @@ use crate::{
 const COMPLETE_ROUNDS: usize = 2;
 /// How often to check whether the cluster is at rest.
 const REST_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause between two reads of a list that shows a member as offline.
+const OFFLINE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Views are kept for the time that the state must last, and for this many slow rounds before it.
 const KEPT_ROUNDS: u32 = 2;
 
@@ -36,8 +38,28 @@ impl ActiveRun<'_> {
             return Ok(());
         }
         sleep_until(until).await;
+        self.follow_offline_members(limit / 2 + OFFLINE_POLL_INTERVAL)
+            .await;
         self.sample_completely().await;
         Ok(())
+    }
+
+    /// Reads all sources while one shows a member as offline, so that the checker sees whether that lasts.
+    async fn follow_offline_members(&mut self, limit: Duration) {
+        let Some(watched) = self.sampler.as_ref().map(Sampler::watch) else {
+            return;
+        };
+        let mut until = None;
+        loop {
+            self.sample_all_sources().await;
+            let views = std::mem::take(&mut *watched.lock());
+            let mut members = views.iter().filter_map(View::members).flatten();
+            let until = *until.get_or_insert_with(|| Instant::now() + limit);
+            if !members.any(|member| member.online == Some(false)) || Instant::now() >= until {
+                return;
+            }
+            sleep(OFFLINE_POLL_INTERVAL).await;
+        }
     }
 
     /// Whether the cluster came to rest in time.

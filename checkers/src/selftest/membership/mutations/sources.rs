@@ -374,12 +374,15 @@ pub(super) fn most_down(run: &mut ModelRun) -> bool {
 }
 
 pub(super) fn shown_offline(run: &mut ModelRun) -> bool {
-    let from = run.final_ns;
+    let from = run.final_ns - super::super::SETTLE;
     let list = |view: &View| view.label.as_deref() == Some("list");
-    edit(run, from, list, |members| {
-        let own = members.iter_mut().filter(|member| is(member, 4));
-        own.for_each(|member| member.online = Some(false));
-    })
+    let reads = |view: &&View| list(view) && &*view.node == "n1" && view.start_ns >= from;
+    // A member that is offline in fewer reads may only be late.
+    run.views.iter().filter(reads).count() >= 4
+        && edit(run, from, list, |members| {
+            let own = members.iter_mut().filter(|member| is(member, 4));
+            own.for_each(|member| member.online = Some(false));
+        })
 }
 
 /// Only in the sample after the writes, which is in no quiet window.
