@@ -1,6 +1,6 @@
-# Failures that do not fail a campaign under --fail-on new. results/golden/campaign.md has a command for each.
+# Failures that do not fail a campaign under --fail-on new. results/golden/campaign.md and quiet/README.md beside it describe each.
 # A link leads to an upstream description of the same state; its cause there may be another.
-# A bare SIGSEGV and a node that does not recover are not listed: too many defects share those signatures.
+# A signature that many defects share is listed only with the log line of its defect.
 known:
   - id: 5ae53999
     title: A joiner that dies in cluster.Join stays pending
@@ -8,11 +8,44 @@ known:
   # The same state, from a fault that was timed and not aimed at a function.
   - words: member left pending in database+truststore
     system: lxd
-    title: An interrupted join leaves the member pending
+    version: lxd 5.0
+    title: &pending An interrupted join leaves the member pending
     link: https://github.com/canonical/lxd/issues/6313
-  - id: 2b5d4163
-    title: A failed join leaves its server certificate trusted
-    link: https://github.com/canonical/lxd/issues/18617
+  - { id: d7d0cad6, version: [incus 6.0, incus 7.0], title: *pending }
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
+
+  - id: 2b5d4163
+    version: lxd 5.0
+    title: &trusted A failed join leaves its server certificate trusted
+    link: https://github.com/canonical/lxd/issues/18617
+  - { id: 75172de6, version: [incus 6.0, incus 7.0], title: *trusted }
+
+  - { id: 139c1a50, version: lxd 5.0, title: A member keeps trusting one that joined and left between two heartbeats }
+
+  - id: d3f41e7b
+    log: &unaccounted "Unaccounted raft node\\(s\\) not found in 'nodes' table"
+    title: &again A leader that is removed is added to raft again
+  - { id: d8d8bc78, log: *unaccounted, title: *again }
+  - { id: 17f1b9fe, log: *unaccounted, title: *again }
+  - { id: 4f1387d8, log: *unaccounted, title: *again }
+  - { id: 7083cb9d, log: *unaccounted, title: *again }
+  - { id: 6bb4e503, log: *unaccounted, title: *again }
+
+  - id: c1a9ea58
+    log: &minutes 'Heartbeat round duration greater than heartbeat interval" duration=\d+m\d'
+    title: &hangs A removed leader that joins again at once stops all heartbeats
+  - { id: 214dde9f, log: *minutes, title: *hangs }
+  - { id: 44f6bb74, log: *minutes, title: *hangs }
+  - { id: 81de84f3, log: *minutes, title: *hangs }
+  - { id: ae37947e, log: *minutes, title: *hangs }
+  - { id: b6863ca4, log: *minutes, title: *hangs }
+  - { id: bc26007d, log: *minutes, title: *hangs }
+
+  - id: d9c50589
+    version: [microcluster v2.2, microcluster v3.1]
+    title: A removal that fails in raft has deleted the member's row
+
+  - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
+  - { id: "65720693", log: "panic: failed to write connection header", title: *hangup }
