@@ -9,6 +9,7 @@
     reason = "clippy does not treat test helpers as tests"
 )]
 
+mod same_lab;
 mod software;
 
 use std::{
@@ -25,6 +26,7 @@ use harness_lab::{
     provider::{LabError, LabSpec, LxcSpec, NodeState, ProgressFn, lxc},
     state::StateFolder,
 };
+use same_lab::assert_same_lab;
 use tempfile::TempDir;
 
 /// Which state folder and subnet the child of the kill test uses.
@@ -200,7 +202,7 @@ async fn containers_come_up_conform_and_leave_nothing() {
 
     // `up` is idempotent, and refuses a different lab.
     let again = fixture.up().await.unwrap();
-    assert_eq!(again.record, lab.record);
+    assert_same_lab(&again, &lab);
     let other = LabSpec::Lxc(LxcSpec {
         nodes: 2,
         ..fixture.spec.clone()
@@ -266,7 +268,7 @@ async fn a_lab_whose_machine_was_restarted_is_noticed_and_repaired() {
     );
 
     let repaired = fixture.up().await.unwrap();
-    assert_eq!(repaired.record, lab.record);
+    assert_same_lab(&repaired, &lab);
     assert_eq!(shell(&repaired, "n1", "cat /root/kept").await, "kept");
     assert!(lab::status(&fixture.state).await.unwrap().unwrap().healthy);
 

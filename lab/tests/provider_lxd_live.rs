@@ -8,6 +8,7 @@
     reason = "clippy does not treat test helpers as tests"
 )]
 
+mod same_lab;
 mod software;
 
 use std::{
@@ -27,6 +28,7 @@ use harness_lab::{
     },
     state::StateFolder,
 };
+use same_lab::assert_same_lab;
 use tempfile::TempDir;
 
 /// State folder, socket and subnet of the child of the kill test.
@@ -263,7 +265,7 @@ async fn instances_come_up_conform_and_leave_nothing(server: Server) {
 
     // `up` is idempotent, and refuses a different lab.
     let again = fixture.up(&fixture.spec).await.unwrap();
-    assert_eq!(again.record, lab.record);
+    assert_same_lab(&again, &lab);
     let other = LxdSpec {
         nodes: 2,
         ..fixture.spec.clone()
