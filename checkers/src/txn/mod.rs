@@ -11,7 +11,7 @@
 //! The edges of a cycle determine which consistency models forbid it. The stages:
 //!
 //! 1. `take`, `builder`, `input`: parse the history into columns. A repeated write makes the verdict unknown.
-//!    So does a reply that does not match its request ([`crate::reply`]), unless an anomaly is found.
+//!    So does a reply that does not match its request (`crate::reply`), unless an anomaly is found.
 //! 2. `lists` or `registers`: infer version orders and dependencies. `list_anomalies` and `register_anomalies` find
 //!    the non-cycle anomalies.
 //! 3. `cycles`: find and classify cycles. `explain` and `stale` build their witnesses.

@@ -1,7 +1,7 @@
 //! Finds where a run's folder differs from what the run recorded.
 //!
 //! A checker cannot tell a short history from a truncated one, so it must not judge a damaged file. A run
-//! that reaches its end records the length of each file in `meta.json`. For other runs, [`inferred`] compares
+//! that reaches its end records the length of each file in `meta.json`. For other runs, `inferred` compares
 //! the files with each other.
 
 mod inferred;
