@@ -105,6 +105,9 @@ pub enum ImageCommand {
         /// Systems to install: a comma list of NAME or NAME@VERSION
         #[arg(long, value_delimiter = ',', default_value = default_system())]
         with: Vec<String>,
+        /// Further Debian packages, as `packages` of a lab.yaml names them: a comma list
+        #[arg(long, value_delimiter = ',')]
+        packages: Vec<String>,
         /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
         #[arg(
             long,

@@ -132,6 +132,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
         ImageCommand::Build {
             suite,
             with,
+            packages,
             with_file,
             mirror,
         } => {
@@ -142,7 +143,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     names.join(", ")
                 )));
             }
-            let recipe = recipe(&suite, &with)?.with_own_builds(own_builds(&with_file)?);
+            let recipe = recipe(&suite, &with, &packages)?.with_own_builds(own_builds(&with_file)?);
             let recipe = choice::complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;

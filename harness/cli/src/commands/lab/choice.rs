@@ -218,10 +218,10 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
     Ok(spec)
 }
 
-pub fn recipe(suite: &str, with: &[String]) -> Result<Recipe, Failure> {
+pub fn recipe(suite: &str, with: &[String], packages: &[String]) -> Result<Recipe, Failure> {
     let usage = |error: &dyn std::error::Error| Failure::usage(chain(error));
     let suite = suite.parse().map_err(|error| usage(&error))?;
-    resolved(&Recipe::new(suite, systems(with), []).map_err(|error| usage(&error))?)
+    resolved(&Recipe::new(suite, systems(with), packages.to_vec()).map_err(|error| usage(&error))?)
 }
 
 fn systems(names: &[String]) -> impl Iterator<Item = String> {
@@ -238,7 +238,7 @@ mod tests {
         let systems: Vec<String> = systems.iter().map(ToString::to_string).collect();
         LabSpec::Lxc(LxcSpec {
             nodes: 3,
-            image: recipe("trixie", &systems).unwrap(),
+            image: recipe("trixie", &systems, &[]).unwrap(),
             bridge: "other0".to_owned(),
             ..LxcSpec::default()
         })
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_system_that_only_an_own_build_provides_leaves_with_it() {
-        let bare = recipe("forky", &["dqlite".to_owned(), "lxd".to_owned()]).unwrap();
+        let bare = recipe("forky", &["dqlite".to_owned(), "lxd".to_owned()], &[]).unwrap();
         let refused = complete(&bare).unwrap_err().to_string();
         assert!(
             refused.contains("or give your own build with --with-file"),
