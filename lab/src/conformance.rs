@@ -24,8 +24,8 @@ use std::{
 use crate::transport::{Exec, Transport};
 use support::TestNode;
 
-/// Time that one case may take.
-const CASE_LIMIT: Duration = Duration::from_secs(60);
+/// Only ends a case that hangs. A case that is about time has a limit of its own.
+const CASE_LIMIT: Duration = Duration::from_secs(300);
 
 pub type CaseError = Box<dyn std::error::Error + Send + Sync>;
 

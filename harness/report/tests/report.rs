@@ -450,6 +450,7 @@ fn an_empty_run_is_unknown_and_still_a_report() -> Result<(), RenderError> {
 }
 
 #[test]
+#[ignore = "needs --full"]
 fn a_million_operations_are_under_five_megabytes_and_witnesses_stay_exact() {
     let run = synthetic::large();
     let operations = run.history.operations.len();

@@ -38,8 +38,8 @@ fn each_shift_affects_only_its_process() {
 
 /// Busy readers are almost always inside the vDSO while it is rewritten.
 #[test]
-fn threads_that_read_the_clock_all_the_time_survive_two_hundred_rounds() {
-    rounds(&mut ClockPrinter::new("clock-rounds", 8), 200);
+fn threads_that_read_the_clock_all_the_time_survive_many_rounds() {
+    rounds(&mut ClockPrinter::new("clock-rounds", 8));
 }
 
 #[test]

@@ -158,7 +158,7 @@ fn packets_are_impaired_as_requested() {
 }
 
 #[test]
-#[ignore = "called by the test above in a network of its own"]
+#[ignore = "helper: the test above calls it in a network of its own"]
 fn in_a_network_of_its_own() {
     let links = fs::read_dir("/sys/class/net").unwrap().count();
     assert!(Path::new("/proc/self/net").exists() && links > 0);

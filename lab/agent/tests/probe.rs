@@ -1,5 +1,5 @@
 //! Probe tests that need no privilege: invalid requests are refused with a remedy.
-//! That they fire, and in one node only, is tested on real containers (`nemesis/tests/crashpoint_live.rs`).
+//! That they fire, and in one node only, is tested on real containers (`nemesis/tests/suite/live/crashpoint.rs`).
 
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail the test")]
 

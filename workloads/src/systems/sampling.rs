@@ -1,7 +1,7 @@
 //! How often the sources of membership are sampled during a run, and the CPU budget for it.
 //!
 //! At the default interval, sampling must use less than [`CORE_SHARE_LIMIT`] of one CPU, summed over all
-//! nodes. The tests `lxd_live` and `dqlite_live` measure it.
+//! nodes. `lab/test --full reading_the_sources` measures it.
 
 use std::time::Duration;
 

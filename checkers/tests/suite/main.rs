@@ -1,0 +1,29 @@
+//! The tests of the checkers, as one program.
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails its test")]
+
+mod common;
+mod corpora;
+mod initial;
+mod keyed;
+mod membership;
+mod nothing;
+mod objects;
+mod properties;
+mod rest;
+mod rows;
+mod selftest;
+mod tables;
+mod txn_bytes;
+mod txn_corpora;
+mod txn_ordered;
+mod txn_properties;
+mod txn_sight;
+mod txn_tables;
+mod txn_versions;
+mod verify;
+mod verify_classics;
+mod verify_membership;
+mod verify_models;
+mod verify_nodes;
+mod verify_txn;
+mod weak;

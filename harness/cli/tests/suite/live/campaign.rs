@@ -1,0 +1,97 @@
+//! A campaign on two real labs at once: killed, cleaned up and resumed.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use serde_json::Value;
+
+use super::process::{signal, worker};
+use crate::support::{Folder, expect_code, harness, stderr};
+
+const CAMPAIGN: &str = "seeds: 2
+matrix: {workload: bank, nodes: 3, rate: 20, time-limit: 6s, interval: 2s, nemesis: 'partition:n3'}";
+
+/// The bridges of pools in this network namespace.
+fn bridges() -> usize {
+    let interfaces = fs::read_to_string("/proc/self/net/dev").expect("interfaces");
+    let names = interfaces
+        .lines()
+        .filter_map(|line| line.trim().split(':').next());
+    names
+        .filter(|name| name.starts_with("hp") && !name.contains('-'))
+        .count()
+}
+
+#[test]
+fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
+    let folder = Folder::new();
+    fs::write(folder.path().join("c.yaml"), CAMPAIGN).unwrap();
+    fs::write(folder.path().join("lab.yaml"), "provider: lxc").unwrap();
+    let campaign = |which: &str| {
+        let mut command = harness();
+        command
+            .args(["campaign", which, "--jobs=2", "--json"])
+            .current_dir(folder.path());
+        command
+    };
+    let nightly = |script: &str| {
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.github/nightly");
+        let output = Command::new(scripts.join(script))
+            .env("NIGHTLY_HARNESS", env!("CARGO_BIN_EXE_harness"))
+            .env("NIGHTLY_LAB", folder.path().join("lab.yaml"))
+            .output();
+        expect_code(&output.unwrap(), 0);
+    };
+    let runs = folder.path().join("results/runs/dqlite-bank-partition");
+    let kill_at_run = |which: &str, number: usize| {
+        let mut child = campaign(which).stdout(Stdio::null()).spawn().unwrap();
+        while fs::read_dir(&runs).map_or(0, Iterator::count) < number {
+            assert!(child.try_wait().unwrap().is_none());
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        signal(worker(&child), "KILL");
+        child.wait().unwrap();
+    };
+
+    nightly("doctor");
+    let before = bridges();
+    kill_at_run("c.yaml", 2);
+    assert_eq!(bridges(), before + 2);
+    nightly("down");
+    assert_eq!(bridges(), before);
+
+    kill_at_run("--resume=latest", 3);
+    let output = campaign("--resume=latest").output().unwrap();
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+    assert!(stderr(&output).contains("removed the lab that a killed command left"));
+    assert_eq!(bridges(), before);
+
+    let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(summary["state"], "complete");
+    let (mut addresses, mut commands) = (BTreeSet::new(), BTreeSet::new());
+    for run in summary["runs"].as_array().unwrap() {
+        let stored = folder
+            .path()
+            .join("results")
+            .join(run["folder"].as_str().unwrap());
+        let meta: Value =
+            serde_json::from_slice(&fs::read(stored.join("meta.json")).unwrap()).unwrap();
+        assert_eq!(run["verdict"], "valid", "{run}");
+        addresses.insert(meta["nodes"][0]["address"].to_string());
+        commands.insert(
+            meta["repeat"]
+                .to_string()
+                .replace(run["seed"].as_str().unwrap(), ""),
+        );
+    }
+    assert_eq!(
+        (addresses.len(), commands.len()),
+        (2, 1),
+        "{addresses:?} {commands:?}"
+    );
+}

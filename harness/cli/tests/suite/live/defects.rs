@@ -1,0 +1,57 @@
+//! What the products under test do wrong, now and then or always. A test names the defects that its run can
+//! meet, and any other finding fails it.
+
+use serde_json::Value;
+
+use crate::support::{Folder, expect_code, harness, stdout};
+
+/// How the words of each of its signatures begin.
+pub type Defect = &'static [&'static str];
+
+/// dqlite: a first member that restarts within 30 s of forming knows only itself.
+pub const LONELY_RESTART: Defect = &["availability: "];
+/// dqlite: of two changes at once, one can time out.
+pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
+/// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
+pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
+
+/// LXD, Incus and microcluster: a join that is interrupted leaves the member pending.
+pub const HALF_JOINED: Defect = &["three-source-agreement: member left pending in "];
+/// LXD and Incus: nothing takes back the certificate of a join that failed.
+pub const FAILED_JOIN_TRUSTED: Defect =
+    &["three-source-agreement: member left in truststore after a join"];
+/// LXD: a member keeps trusting one that joined and left between two heartbeats.
+pub const STALE_TRUSTSTORE: Defect =
+    &["three-source-agreement: member left in truststore after a remove"];
+
+/// microcluster: while its sources disagree, it refuses every join.
+pub const JOINS_REFUSED: Defect = &["membership-progress: change-refused"];
+
+/// Asserts that the latest run was judged, that its exit code says so, and that it found nothing but `accepted`.
+#[track_caller]
+pub fn assert_only(folder: &Folder, code: Option<i32>, accepted: &[Defect]) {
+    let show = |more: &[&str]| {
+        let mut command = harness();
+        command.arg("show").arg(folder.latest()).args(more);
+        command.output().unwrap()
+    };
+    let (shown, text) = (show(&["--json"]), stdout(&show(&[])));
+    expect_code(&shown, 0);
+    let shown: Value = serde_json::from_slice(&shown.stdout).unwrap();
+    let signatures = shown["signatures"].as_array().unwrap();
+    let found: Vec<_> = signatures
+        .iter()
+        .map(|it| it["words"].as_str().unwrap())
+        .collect();
+    println!("exit {code:?}, found {found:?}");
+    let is_named = |words: &str| accepted.concat().iter().any(|it| words.starts_with(it));
+    let others: Vec<_> = found.iter().filter(|words| !is_named(words)).collect();
+    assert!(others.is_empty(), "not accepted: {others:#?}\n{text}");
+    let expected = match folder.json("verdict.json")["verdict"].as_str() {
+        Some("valid") => 0,
+        Some("invalid") => 1,
+        _ => 2,
+    };
+    assert_eq!(code, Some(expected), "{text}");
+    assert_eq!(expected == 1, !found.is_empty(), "{text}");
+}

@@ -1,0 +1,65 @@
+//! Runs on real Incus in the built-in lab.
+
+use super::{
+    defects::{FAILED_JOIN_TRUSTED, assert_only},
+    lab::run,
+};
+use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
+
+fn runs_dqlite() -> bool {
+    let search = ["lab", "exec", "n1", "--", "pgrep", "-x", "dqlite-demo"];
+    let output = harness().args(search).output();
+    output.expect("the binary starts").status.success()
+}
+
+/// dqlite is first left running on the same nodes, with a file system of its own, which trixie's base cannot make.
+#[test]
+fn joins_and_removes_without_faults_are_judged() {
+    let up = harness()
+        .args(["lab", "up", "--with", "dqlite,incus"])
+        .output();
+    expect_code(&up.expect("the binary starts"), 0);
+    let earlier = "--workload set --time-limit 1 --data-size 64MiB --leave-running";
+    expect_code(&run(&Folder::new(), &Vec::from_iter(earlier.split(' '))), 0);
+    assert!(runs_dqlite());
+
+    let folder = Folder::new();
+    let arguments = [
+        "--system",
+        "incus",
+        "--changes",
+        "rejoin",
+        "--time-limit",
+        "15",
+        "--seed",
+        "1",
+    ];
+    let output = run(&folder, &arguments);
+    let printed = stdout(&output) + &stderr(&output);
+    assert!(printed.contains("generation 0.1 to 6.x"), "{printed}");
+    assert!(!runs_dqlite());
+    assert_only(&folder, output.status.code(), &[FAILED_JOIN_TRUSTED]);
+    let verdict = folder.json("verdict.json");
+    for result in verdict["results"].as_array().expect("results") {
+        assert_ne!(result["verdict"], "unknown", "{result}\n{printed}");
+    }
+    let agreement = checker(&verdict, "three-source-agreement");
+    let expected = if output.status.success() {
+        "valid"
+    } else {
+        "invalid"
+    };
+    assert_eq!(agreement["verdict"], expected, "{agreement}");
+    for name in ["membership-progress", "set-full", "logs"] {
+        assert_eq!(checker(&verdict, name)["verdict"], "valid", "{name}");
+    }
+    let versions = &folder.json("meta.json")["system_versions"];
+    assert!(versions["libcowsql0"].is_string(), "{versions}");
+
+    // Only root can read the key of the built-in lab.
+    if rustix::process::geteuid().is_root() {
+        let doctor = harness().args(["doctor", "--system", "incus"]).output();
+        let lines = stdout(&doctor.expect("the binary starts"));
+        assert!(lines.contains("generation 0.1 to 6.x"), "{lines}");
+    }
+}

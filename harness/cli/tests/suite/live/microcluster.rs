@@ -1,0 +1,78 @@
+//! The reproducer of `workloads/microcluster.md` on real daemons.
+
+use std::collections::BTreeMap;
+
+use super::{
+    defects::{HALF_JOINED, JOINS_REFUSED, assert_only},
+    lab::{lines, run},
+};
+use crate::support::{Folder, checker, expect_code, harness, stdout};
+
+const REVERTER: &str =
+    "github.com/canonical/microcluster/v2/internal/rest/resources.controlPost.func1";
+
+/// The most members that each source listed on any of the three members, before `end_ns`.
+fn largest_views(folder: &Folder, end_ns: Option<u64>) -> BTreeMap<String, usize> {
+    let mut largest = BTreeMap::new();
+    for view in lines(folder, "views.jsonl") {
+        if let (Some(source), Some(members)) = (view["source"].as_str(), view["members"].as_array())
+            && view["node"] != "n4"
+            && view["end_ns"].as_u64() < end_ns
+        {
+            let count = largest.entry(source.to_owned()).or_default();
+            *count = members.len().max(*count);
+        }
+    }
+    largest
+}
+
+#[test]
+fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
+    let folder = Folder::new();
+    let output = run(
+        &folder,
+        &[
+            "--system=microcluster@v2.2.4",
+            "--heartbeat=1s",
+            "--fail-by=port-taken",
+            &format!("--nemesis=kill:subject@join/fn={REVERTER}"),
+            "--changes=none",
+            "--time-limit=15",
+            "--seed=1",
+        ],
+    );
+    expect_code(&output, 1);
+    assert_only(&folder, Some(1), &[HALF_JOINED, JOINS_REFUSED]);
+    let verdict = folder.json("verdict.json");
+    for (name, expected) in [
+        ("faults", "valid"),
+        ("availability", "valid"),
+        ("three-source-agreement", "invalid"),
+        ("no-pending", "invalid"),
+    ] {
+        assert_eq!(checker(&verdict, name)["verdict"], expected, "{name}");
+    }
+    assert_eq!(
+        folder.json("meta.json")["system_versions"]["microcluster"],
+        "v2.2.4"
+    );
+
+    // The library's own check sees the same, and refuses an untouched node.
+    let history = lines(&folder, "history.jsonl");
+    let refused = history.iter().find(|event| {
+        event["f"] == "canary-join" && event.to_string().contains("consistency check")
+    });
+    let sizes = largest_views(&folder, refused.expect("a refusal")["time_ns"].as_u64());
+    assert_eq!(
+        ["database", "truststore", "raft"].map(|source| sizes[source]),
+        [4, 4, 3]
+    );
+
+    let verified = harness()
+        .args(["check", "--verify"])
+        .arg(folder.latest())
+        .output();
+    let verified = verified.expect("the binary starts");
+    expect_code(&verified, 1);
+    assert!(stdout(&verified).contains("witnesses prove what they claim"));
+}

@@ -1,0 +1,24 @@
+//! The binary on real systems. `lab/test` gives each test a lab of its own.
+
+mod campaign;
+mod defects;
+mod faults;
+mod function;
+mod incus;
+mod joiner;
+mod lab;
+mod labs;
+mod lxd;
+mod machines;
+mod matrix;
+mod microcluster;
+mod nodes;
+mod own_build;
+mod package;
+mod process;
+mod refusals;
+mod released;
+mod runs;
+mod scenario;
+mod sweep;
+mod triggers;

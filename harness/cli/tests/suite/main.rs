@@ -1,0 +1,21 @@
+//! The tests of the command line, as one program.
+#![expect(clippy::unwrap_used, reason = "a panic in a helper fails its test")]
+
+mod campaign;
+mod configuration;
+mod dry_labs;
+mod layout;
+#[cfg(feature = "live")]
+mod live;
+mod membership;
+mod nightly;
+mod offline;
+mod released;
+mod replay;
+mod scenario;
+mod speed;
+mod stored_runs;
+mod support;
+mod systems;
+mod terminal;
+mod trace;

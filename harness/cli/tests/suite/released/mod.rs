@@ -1,0 +1,17 @@
+//! Compares this binary with the output of the releases 8534c11 and ae00627, frozen in
+//! `results/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
+
+mod answers;
+mod commands;
+mod exits;
+pub mod frozen;
+pub mod keys;
+mod libraries;
+mod plans;
+mod routes;
+mod stored;
+
+#[test]
+fn no_key_is_gone_and_none_has_another_type() {
+    keys::assert_unchanged("keys", &std::collections::BTreeMap::new());
+}

@@ -1,0 +1,5 @@
+//! The drivers of the systems, on real nodes.
+
+mod dqlite;
+mod lxd;
+mod reading_cost;
