@@ -1,4 +1,4 @@
-//! Checks the dependency table in `harness/README.md` against `cargo metadata`. Dev-dependencies are exempt.
+//! Checks the dependency table in `harness/development.md` against `cargo metadata`. Dev-dependencies are exempt.
 //! Also checks that no test file is left out of its program.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
