@@ -43,6 +43,10 @@ known:
   - { id: b6863ca4, log: *minutes, title: *hangs }
   - { id: bc26007d, log: *minutes, title: *hangs }
 
+  - id: ff02a9c8
+    title: A joiner that dies in the revert of its failed join stays pending
+    link: https://github.com/canonical/microcluster/pull/515
+
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
     title: A removal that fails in raft has deleted the member's row

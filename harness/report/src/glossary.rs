@@ -134,6 +134,36 @@ pub const TERMS: &[Term] = &[
         "A store in which a system keeps its membership: database, truststore, raft or cache.",
     ),
     term(
+        "database",
+        "term-database",
+        "The product's own table of members, which all members share.",
+    ),
+    term(
+        "truststore",
+        "term-truststore",
+        "The certificates of the servers that a node trusts.",
+    ),
+    term(
+        "raft",
+        "term-raft",
+        "The servers in the configuration of raft, with their roles.",
+    ),
+    term(
+        "cache",
+        "term-cache",
+        "A copy of the members that a node derives from the other sources and refreshes now and then.",
+    ),
+    term(
+        "canary-join",
+        "term-canary-join",
+        "A join of a node that the load never touched, to see whether the cluster still accepts changes after the faults.",
+    ),
+    term(
+        "retry-unwiped",
+        "term-retry-unwiped",
+        "Another join of a member whose change had an unknown outcome, with its data left as they are: what a user would try first.",
+    ),
+    term(
         "in doubt",
         "term-in-doubt",
         "The node's last join or remove has an unknown outcome, so it may or may not be a member.",

@@ -19,6 +19,7 @@ pub mod glossary;
 pub mod html;
 pub mod json;
 pub mod junit;
+mod markdown;
 pub mod model;
 pub mod number;
 pub mod plot;

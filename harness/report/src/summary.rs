@@ -5,10 +5,7 @@
 use harness_core::verdict::Verdict;
 
 use crate::{
-    model::{
-        Model,
-        block::{self, CheckLine},
-    },
+    model::{Model, block},
     number,
     text::{self, markdown},
 };
@@ -17,8 +14,8 @@ use crate::{
 pub const LINE_LIMIT: usize = 39;
 /// Checkers that are named, at most.
 const CHECKS: usize = 8;
-/// Signatures that are named, at most.
-const SIGNATURES: usize = 5;
+/// Findings that are named, at most.
+const FINDINGS: usize = 5;
 /// Faults that are named, at most.
 const FAULTS: usize = 6;
 
@@ -49,27 +46,18 @@ pub fn render(model: &Model) -> String {
     if let Some(scenario) = &model.scenario {
         lines.push(format!("- **Scenario.** {}", markdown(&scenario.line())));
     }
-    for sentence in &model.sentences {
+    lines.extend(findings(model));
+    for sentence in model.other_sentences() {
         let around = sentence.around.as_deref().unwrap_or_default();
-        let known = sentence
-            .explanation
-            .as_ref()
-            .map_or_else(String::new, |known| {
-                format!(
-                    " **Known behaviour.** {}",
-                    markdown(&text::clip(known, 300))
-                )
-            });
         let entry = format!("{} {around}", sentence.text);
         lines.push(format!(
-            "- {} **{}** {}{known}",
+            "- {} **{}** {}",
             sentence.verdict.glyph(),
             markdown(&text::clip(&sentence.lead, 200)),
             markdown(&text::clip(&entry, 500)),
         ));
     }
     lines.push(String::new());
-    lines.extend(signatures(model));
     lines.extend(checkers(model));
     let counts = model.tally.counts;
     let operations = match model.history_read {
@@ -94,34 +82,51 @@ pub fn render(model: &Model) -> String {
     lines.join("\n") + "\n"
 }
 
-fn signatures(model: &Model) -> Vec<String> {
-    let shown = model.signatures.iter().take(SIGNATURES);
-    let mut named: Vec<String> = shown
-        .map(|one| format!("`{}` {}", one.id, markdown(&text::clip(&one.words, 160))))
-        .collect();
-    if let more @ 1.. = model.signatures.len() - named.len() {
-        named.push(format!("and {more} more"));
+/// Only the first finding has its steps.
+fn findings(model: &Model) -> Vec<String> {
+    let mut lines = Vec::new();
+    for finding in model.findings.iter().take(FINDINGS) {
+        let mut parts = vec![format!("✗ **{}**", markdown(&finding.title))];
+        parts.extend(finding.more.as_deref().map(markdown));
+        let checkers = Vec::from_iter(finding.violated.iter().map(|it| &*it.checker));
+        parts.push(format!("Violated: {}.", markdown(&checkers.join(", "))));
+        for one in &finding.signatures {
+            let novelty = one.novelty.iter().map(|it| format!(" ({})", it.words()));
+            let words = text::clip(&one.signature.words, 160) + &novelty.collect::<String>();
+            parts.push(format!("`{}` {}.", one.signature.id, markdown(&words)));
+        }
+        let known = finding
+            .explanation
+            .as_ref()
+            .map(|it| markdown(&text::clip(it, 300)));
+        parts.extend(known.map(|known| format!("**Known behaviour.** {known}")));
+        let is_first = lines.is_empty();
+        lines.extend([parts.join(" "), String::new()]);
+        if is_first {
+            lines.extend(crate::markdown::steps(finding, false));
+            lines.push(String::new());
+        }
     }
-    match named.as_slice() {
-        [] => Vec::new(),
-        named => vec![format!("Signatures: {}", named.join(" · ")), String::new()],
+    if let more @ 1.. = model.findings.len().saturating_sub(FINDINGS) {
+        lines.extend([
+            format!("{more} more findings are in the report."),
+            String::new(),
+        ]);
     }
+    lines
 }
 
-/// Lists invalid and unknown checkers by name, and counts the others.
+/// Lists unknown checkers by name, and counts the valid ones.
 fn checkers(model: &Model) -> Vec<String> {
-    let named: Vec<(Verdict, CheckLine)> = [Verdict::Invalid, Verdict::Unknown]
-        .into_iter()
-        .flat_map(|verdict| {
-            let entry = block::lines(&model.checks, verdict).into_iter();
-            entry.map(move |entry| (verdict, entry))
-        })
-        .collect();
+    let (verdict, named) = (
+        Verdict::Unknown,
+        block::lines(&model.checks, Verdict::Unknown),
+    );
     let mut lines = Vec::new();
     if !named.is_empty() {
         lines.push("| checker | verdict | found |".to_owned());
         lines.push("| --- | --- | --- |".to_owned());
-        for (verdict, entry) in named.iter().take(CHECKS) {
+        for entry in named.iter().take(CHECKS) {
             lines.push(format!(
                 "| {} | {} {} | {} |",
                 markdown(&entry.name),
@@ -134,7 +139,7 @@ fn checkers(model: &Model) -> Vec<String> {
     }
     let valid = block::counted(&model.checks, Verdict::Valid);
     let idle = model.with_verdict(Verdict::NotApplicable).count();
-    let left_out = named.iter().skip(CHECKS).map(|(_, entry)| entry.count);
+    let left_out = named.iter().skip(CHECKS).map(|entry| entry.count);
     let more = match left_out.sum::<usize>() {
         0 => String::new(),
         more => format!("; {more} more are not valid"),

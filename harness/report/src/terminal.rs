@@ -2,14 +2,18 @@
 //!
 //! ```text
 //! invalid  dqlite 1.16.0 · register · partition · 5 nodes · 60 s · seed 0x5eed42
-//!   ✗ linearizable   2 of 12 keys: a read went back in time
+//!   ✗ A read went back in time.
+//!       10.180 s  Fault: partition leader: n2 | n1 n3 n4 n5, until 20.20 s.
+//!       12.400 s  Process 107 read key 9 = 3; process 102 had read 5.
+//!     violated  linearizable: 2 of 12 keys: a read went back in time
+//!     signature 874419b3  linearizable: stale-read
 //!   ✓ 3 checkers · ? 1 unknown (logs: no log was collected)
 //!   operations 8,412 ok · 31 fail · 7 info      faults 3 of 3 observed, 3 healed
 //!   report   results/runs/latest/report.html
 //!   repeat   harness run --seed 0x5eed42
 //! ```
 //!
-//! Each fact has one line, cut to the given width. Paths and commands are never cut, so that they can be
+//! Steps are wrapped, and each other fact has one line, cut to the given width. Paths and commands are never cut, so that they can be
 //! copied. The caller decides on width and colour (`NO_COLOR`, no terminal). The text is the same without
 //! colour.
 
@@ -19,13 +23,13 @@ use crate::{
     model::{
         Model,
         block::{self, CheckLine},
+        finding::{Finding, TOLD_LIMIT},
     },
     number, text,
 };
 
 /// Lines about single checkers, at most.
 const CHECK_LINES: usize = 12;
-const SIGNATURE_LINES: usize = 5;
 /// The reason of an unknown in the line of numbers, in characters.
 const REASON_CHARS: usize = 64;
 /// Smaller widths are treated as this one.
@@ -93,17 +97,25 @@ pub fn render(model: &Model, style: Style) -> String {
         &mut out,
         &format!("{}  {headline}", style.paint(model.verdict, word)),
     );
+    for finding in model.findings.iter().take(TOLD_LIMIT) {
+        finding_lines(&mut out, finding, style);
+    }
+    if let more @ 1.. = model.findings.len().saturating_sub(TOLD_LIMIT) {
+        line(&mut out, &format!("  … {more} more; --json has all"));
+    }
     // List unknown checkers individually only if none is invalid.
     let listed = match model.verdict {
         Verdict::Unknown => Verdict::Unknown,
         _ => Verdict::Invalid,
     };
-    check_lines(
-        &mut out,
-        listed,
-        &block::lines(&model.checks, listed),
-        style,
-    );
+    if listed == Verdict::Unknown {
+        check_lines(
+            &mut out,
+            listed,
+            &block::lines(&model.checks, listed),
+            style,
+        );
+    }
     line(&mut out, &format!("  {}", counts(model, listed, style)));
     line(
         &mut out,
@@ -112,13 +124,6 @@ pub fn render(model: &Model, style: Style) -> String {
     if let Some(generation) = &model.headline.generation {
         let words = format!("generation {generation}");
         line(&mut out, &format!("  {}", text::clip(&words, width - 2)));
-    }
-    for signature in model.signatures.iter().take(SIGNATURE_LINES) {
-        let words = format!("signature {}  {}", signature.id, signature.words);
-        line(&mut out, &format!("  {}", text::clip(&words, width - 2)));
-    }
-    if let more @ 1.. = model.signatures.len().saturating_sub(SIGNATURE_LINES) {
-        line(&mut out, &format!("  … {more} more; --json has all"));
     }
     if let Some(page) = &model.page {
         line(&mut out, &format!("  report   {page}"));
@@ -132,6 +137,55 @@ pub fn render(model: &Model, style: Style) -> String {
 fn line(out: &mut String, words: &str) {
     out.push_str(words.trim_end());
     out.push('\n');
+}
+
+fn finding_lines(out: &mut String, finding: &Finding, style: Style) {
+    let width = style.width();
+    let glyph = style.paint(Verdict::Invalid, Verdict::Invalid.glyph());
+    let more = finding.more.as_deref().unwrap_or_default();
+    let title = text::clip(&format!("{} {more}", finding.title), width - 4);
+    line(out, &format!("  {glyph} {title}"));
+    let times = finding.steps.iter().map(|step| step.at.len()).max();
+    let times = times.unwrap_or_default();
+    let room = width.saturating_sub(times + 8);
+    for step in &finding.steps {
+        let table = step.table.iter().flat_map(|table| table.lines());
+        let table = table.map(|row| format!("  {}", text::clip(&row, room.saturating_sub(2))));
+        let mut at = step.at.as_str();
+        for words in wrapped(&step.text, room).into_iter().chain(table) {
+            line(out, &format!("      {at:>times$}  {words}"));
+            at = "";
+        }
+    }
+    let violated = match finding.violated.as_slice() {
+        [one] => format!("{}: {}", one.checker, one.summary),
+        all => Vec::from_iter(all.iter().map(|it| &*it.checker)).join(", "),
+    };
+    let mut facts = vec![format!("violated  {violated}")];
+    for one in &finding.signatures {
+        facts.push(format!(
+            "signature {}  {}",
+            one.signature.id, one.signature.words
+        ));
+        facts.extend(one.novelty.iter().map(|novelty| novelty.words()));
+    }
+    for fact in facts {
+        line(out, &format!("    {}", text::clip(&fact, width - 4)));
+    }
+}
+
+/// Breaks at spaces. A word that is longer than a line is cut.
+fn wrapped(words: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in words.split(' ') {
+        match lines.last_mut() {
+            Some(last) if last.chars().count() + 1 + word.chars().count() <= width => {
+                last.extend([" ", word]);
+            }
+            _ => lines.push(text::clip(word, width)),
+        }
+    }
+    lines
 }
 
 fn check_lines(out: &mut String, verdict: Verdict, listed: &[CheckLine], style: Style) {

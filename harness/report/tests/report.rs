@@ -403,19 +403,17 @@ fn the_worst_comes_first_and_at_most_five() {
     let model = model(&synthetic::rich());
     assert_eq!(model.sentences[0].lead, "A read went back in time.");
     assert!(model.sentences[0].explanation.is_some());
-    assert!(
-        model.sentences[0]
-            .around
-            .as_deref()
-            .is_some_and(|around| around.starts_with("During fault 1"))
-    );
+    assert_eq!(model.findings[0].steps[0].anchor, "fault-1");
     assert!(model.sentences.len() <= story::LIMIT);
     let verdicts: Vec<_> = model
         .sentences
         .iter()
         .map(|sentence| sentence.verdict)
         .collect();
-    assert_eq!(verdicts[..3], [Verdict::Invalid; 3]);
+    assert_eq!(
+        verdicts[..3],
+        [Verdict::Invalid, Verdict::Invalid, Verdict::Unknown]
+    );
     assert_eq!(model.checks[0].verdict, Verdict::Invalid);
 }
 

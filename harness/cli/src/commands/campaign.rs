@@ -2,7 +2,7 @@
 
 mod execute;
 mod file;
-mod known;
+pub mod known;
 mod merge;
 mod plan;
 mod stored;

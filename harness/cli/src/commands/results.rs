@@ -33,6 +33,7 @@ use crate::{
     terminal,
 };
 
+mod novelty;
 mod scenario;
 
 /// File name of the HTML report.
@@ -250,6 +251,7 @@ pub fn with_model_as<T>(
         files: &files,
     });
     model.scenario = scenario::tried(run, verdict, &model);
+    novelty::add(run, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);
     if !run.history_fits {

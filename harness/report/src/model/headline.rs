@@ -15,6 +15,8 @@ pub const SIMULATION: &str = "SIMULATION: no real node ran. This says something 
 /// The `system` of a standalone history file. Its `workload` and options are then those of the checker.
 pub const HISTORY_FILE: &str = "history file";
 
+const NEMESIS_CHARS: usize = 80;
+
 /// A warning shown above the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
@@ -141,15 +143,15 @@ fn is_run(meta: &Meta) -> bool {
     meta.system != HISTORY_FILE
 }
 
-/// The system's name with its version, or with that of the first package whose name contains it.
+/// The system's name with its version, or with that of its library, or of the first package whose name contains it.
 fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
     let versions = &meta.system_versions;
+    let containing = |part: &str| versions.iter().find(|(package, _)| package.contains(part));
     let own = versions.get(&meta.system).or_else(|| {
-        versions
-            .iter()
-            .find(|(package, _)| package.contains(&meta.system))
-            .map(|(_, version)| version)
+        let library = containing(&format!("lib{}", meta.system));
+        let package = library.or_else(|| containing(&meta.system));
+        package.map(|(_, version)| version)
     });
     match own {
         Some(version) => format!("{name} {}", text::clip(version, 80)),
@@ -167,8 +169,20 @@ fn nemesis_line(meta: &Meta) -> String {
             .as_str()
             .filter(|_| meta.config["scenario"].is_null());
         let asked = asked.map_or_else(|| meta.nemesis.join(","), str::to_owned);
-        text::clip(&asked, 80)
+        match asked.chars().count() > NEMESIS_CHARS {
+            true => text::clip(&without_module_paths(&asked), NEMESIS_CHARS),
+            false => text::one_line(asked.trim()),
+        }
     }
+}
+
+/// `fn=github.com/lxc/lxd/lxd/cluster.Join` becomes `fn=cluster.Join`.
+fn without_module_paths(nemesis: &str) -> String {
+    let shortened = nemesis.split(',').map(|lane| match lane.split_once("fn=") {
+        Some((before, name)) => format!("{before}fn={}", name.rsplit('/').next().unwrap_or(name)),
+        None => lane.to_owned(),
+    });
+    shortened.collect::<Vec<_>>().join(",")
 }
 
 /// The warnings, most important first.

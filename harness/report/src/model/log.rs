@@ -7,7 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::verdict::LogText;
+use harness_core::{
+    meta::{Meta, NodeMeta},
+    verdict::LogText,
+};
 
 use crate::{number, text, wall};
 
@@ -24,7 +27,7 @@ const AFTER_ALARM_LINES: usize = 6;
 /// Lines of one file, at most.
 const FILE_LINES: usize = 120;
 /// Characters of one line.
-const LINE_CHARS: usize = 320;
+pub(super) const LINE_CHARS: usize = 320;
 /// Bytes of one file that are searched, from its end.
 const SCAN_BYTES: usize = 64 * 1024 * 1024;
 /// Lower-case substrings that indicate a crash.
@@ -89,6 +92,13 @@ pub struct LogClock {
 }
 
 impl LogClock {
+    pub(super) fn of(meta: &Meta, node: &NodeMeta) -> Self {
+        Self {
+            started_wall_ns: meta.started_wall_ns,
+            offset_ns: node.clock_offset_ns.unwrap_or_default(),
+        }
+    }
+
     /// Nanoseconds since the run started; negative before it.
     #[must_use]
     pub fn of_run(self, node_wall_ns: u64) -> i64 {
@@ -99,19 +109,31 @@ impl LogClock {
     }
 }
 
-struct ScannedLine<'a> {
-    bytes: &'a [u8],
-    at_ns: Option<i64>,
+pub(super) struct ScannedLine<'a> {
+    pub bytes: &'a [u8],
+    pub at_ns: Option<i64>,
     stamped: bool,
 }
 
-/// Selects the relevant lines of one log.
-#[must_use]
-pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Excerpt {
-    let (bytes, cut) = tail(log.bytes);
+impl ScannedLine<'_> {
+    /// Whether its beginning has one of these lower-case parts, in any case.
+    pub(super) fn has_any(&self, parts: &[&str]) -> bool {
+        let head = &self.bytes[..self.bytes.len().min(LINE_CHARS)];
+        parts
+            .iter()
+            .any(|part| contains_ignoring_case(head, part.as_bytes()))
+    }
+
+    pub(super) fn is_alarming(&self) -> bool {
+        self.has_any(&ALARMS)
+    }
+}
+
+/// The lines of a log's end, with their times.
+pub(super) fn scan(bytes: &[u8], clock: LogClock) -> Vec<ScannedLine<'_>> {
     let mut at_ns = None;
-    let lines: Vec<ScannedLine<'_>> = bytes
-        .split(|byte| *byte == b'\n')
+    let lines = tail(bytes).0.split(|byte| *byte == b'\n');
+    lines
         .map(|line| {
             let stamp = wall::stamp_in(line).map(|stamp| clock.of_run(stamp));
             at_ns = stamp.or(at_ns);
@@ -121,7 +143,13 @@ pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Exc
                 stamped: stamp.is_some(),
             }
         })
-        .collect();
+        .collect()
+}
+
+/// Selects the relevant lines of one log.
+#[must_use]
+pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Excerpt {
+    let (lines, (_, cut)) = (scan(log.bytes, clock), tail(log.bytes));
     let mut chosen: BTreeMap<usize, bool> = BTreeMap::new();
     choose_alarms(&lines, &mut chosen);
     let marks = choose_around(&lines, moments, &mut chosen);
@@ -160,13 +188,7 @@ fn tail(bytes: &[u8]) -> (&[u8], bool) {
 }
 
 fn choose_alarms(lines: &[ScannedLine<'_>], chosen: &mut BTreeMap<usize, bool>) {
-    let alarming = |line: &ScannedLine<'_>| {
-        let head = &line.bytes[..line.bytes.len().min(LINE_CHARS)];
-        ALARMS
-            .iter()
-            .any(|alarm| contains_ignoring_case(head, alarm.as_bytes()))
-    };
-    let indices = (0..lines.len()).filter(|index| alarming(&lines[*index]));
+    let indices = (0..lines.len()).filter(|index| lines[*index].is_alarming());
     for index in indices.take(ALARM_LINES) {
         chosen.insert(index, true);
         for next in index + 1..(index + 1 + AFTER_ALARM_LINES).min(lines.len()) {

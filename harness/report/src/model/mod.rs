@@ -10,6 +10,7 @@ pub mod block;
 pub mod check;
 mod exercise;
 pub mod fault;
+pub mod finding;
 pub mod headline;
 pub mod log;
 pub mod membership;
@@ -78,7 +79,9 @@ pub struct Model {
     /// Warnings shown first: simulation, interruption, dirty lab, harness failures.
     pub alarms: Vec<headline::Alarm>,
     pub headline: headline::Headline,
-    /// The main statements, worst first.
+    /// One for each cause; empty unless the verdict is invalid.
+    pub findings: Vec<finding::Finding>,
+    /// The main statements, worst first. The invalid ones are the first findings as running text.
     pub sentences: Vec<sentence::Sentence>,
     pub sentences_left_out: usize,
     /// The path of the page, for the short outputs. The caller clears it if the page was not written.
@@ -126,17 +129,21 @@ impl Model {
         let changes = membership
             .as_ref()
             .map_or(&[][..], |membership| &membership.changes);
-        let operations = near::listed(input, &checks, changes);
+        let findings = finding::findings(input, &faults, &checks, membership.as_ref());
+        let operations = near::listed(input, &checks, changes, &findings);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
-        let statements = story::top_statements(&exercise::StoryInput {
-            input,
-            tally: &tally,
-            faults: &faults,
-            checks: &checks,
-            membership: membership.as_ref(),
-            series: &series,
-            nodes: &nodes,
-        });
+        let statements = story::top_statements(
+            &findings,
+            &exercise::StoryInput {
+                input,
+                tally: &tally,
+                faults: &faults,
+                checks: &checks,
+                membership: membership.as_ref(),
+                series: &series,
+                nodes: &nodes,
+            },
+        );
         let headline = headline::Headline::new(input);
         Self {
             verdict: input.verdict.verdict,
@@ -147,6 +154,7 @@ impl Model {
                 headline.folder.trim_end_matches('/')
             )),
             headline,
+            findings,
             sentences: statements.sentences,
             sentences_left_out: statements.left_out,
             commands: headline::commands(input),
@@ -174,6 +182,12 @@ impl Model {
         self.sentences
             .retain(|sentence| sentence.anchor != exercise::OPERATIONS);
         self
+    }
+
+    /// The statements that are not findings.
+    pub fn other_sentences(&self) -> impl Iterator<Item = &sentence::Sentence> {
+        let sentences = self.sentences.iter();
+        sentences.filter(|sentence| sentence.verdict != Verdict::Invalid)
     }
 
     /// All witnesses, in the order of their numbers.

@@ -12,8 +12,8 @@ use harness_core::{
 };
 
 use super::{
-    ReportInput, check::CheckView, membership::standing::ChangeView, operation::position_of,
-    tally::latency_ns,
+    ReportInput, check::CheckView, finding::Finding, membership::standing::ChangeView,
+    operation::position_of, tally::latency_ns,
 };
 use crate::{number, text};
 
@@ -102,6 +102,7 @@ pub(super) fn listed(
     input: &ReportInput<'_>,
     checks: &[CheckView],
     changes: &[ChangeView],
+    findings: &[Finding],
 ) -> Vec<OperationRow> {
     let operations = &input.history.operations;
     let mut positions: BTreeMap<usize, &'static str> = BTreeMap::new();
@@ -116,6 +117,10 @@ pub(super) fn listed(
         for shown in witness.operations.iter().filter(|shown| !shown.neighbour) {
             add(position_of(input.history, shown.index), "in a witness");
         }
+    }
+    let steps = findings.iter().flat_map(|finding| &finding.steps);
+    for index in steps.filter_map(|step| step.operation) {
+        add(position_of(input.history, index), "a step of a finding");
     }
     for witness in checks.iter().flat_map(|check| &check.witnesses) {
         for shown in witness.operations.iter().filter(|shown| shown.neighbour) {

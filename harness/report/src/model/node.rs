@@ -80,10 +80,7 @@ pub(super) fn nodes(
                     logs.len() - LOG_LIMIT
                 ));
             }
-            let clock = LogClock {
-                started_wall_ns: input.meta.started_wall_ns,
-                offset_ns: node.clock_offset_ns.unwrap_or_default(),
-            };
+            let clock = LogClock::of(input.meta, node);
             let excerpts = logs
                 .into_iter()
                 .take(LOG_LIMIT)

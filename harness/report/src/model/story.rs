@@ -2,10 +2,8 @@
 //!
 //! Rules:
 //! - There are at most [`LIMIT`] statements, each with a link to its evidence.
-//! - Invalid quotes witnesses, unknown gives the reason and a remedy, valid lists what the run exercised.
+//! - Invalid repeats the findings, unknown gives the reason and a remedy, valid lists what the run exercised.
 //! - Every statement is backed by a table further down.
-
-use std::collections::BTreeSet;
 
 use harness_core::verdict::{COMPLETENESS, Severity, Verdict};
 
@@ -13,6 +11,7 @@ use super::{
     check::CheckView,
     exercise::{self, StoryInput},
     fault::{FaultRowState, FaultTable},
+    finding::Finding,
     membership::statements,
     sentence::Sentence,
 };
@@ -30,8 +29,9 @@ pub(super) struct TopStatements {
     pub left_out: usize,
 }
 
-pub(super) fn top_statements(scene: &StoryInput<'_>) -> TopStatements {
-    let mut sentences = invalid(scene);
+pub(super) fn top_statements(findings: &[Finding], scene: &StoryInput<'_>) -> TopStatements {
+    let told = findings.iter().take(LIMIT);
+    let mut sentences: Vec<_> = told.map(Finding::sentence).collect();
     sentences.extend(unknown(scene));
     if scene.input.verdict.verdict == Verdict::Valid {
         sentences.extend(exercise::valid(scene));
@@ -44,74 +44,6 @@ pub(super) fn top_statements(scene: &StoryInput<'_>) -> TopStatements {
         sentences,
         left_out,
     }
-}
-
-/// Takes the first witness of each checker before any second one. Membership findings about one member are
-/// combined at the position of the first.
-fn invalid(scene: &StoryInput<'_>) -> Vec<Sentence> {
-    let checks: Vec<_> = scene
-        .checks
-        .iter()
-        .filter(|check| check.verdict == Verdict::Invalid)
-        .collect();
-    let rounds = checks.iter().map(|check| check.witnesses.len()).max();
-    let mut sentences: Vec<Sentence> = Vec::new();
-    let mut reported = BTreeSet::new();
-    for round in 0..rounds.unwrap_or_default().max(1) {
-        for check in &checks {
-            if let Some(witness) = check.witnesses.get(round) {
-                if let (Some(membership), Some(_)) = (scene.membership, check.invariant)
-                    && let Some(member) = membership.subject(witness)
-                {
-                    if reported.insert(member) {
-                        sentences.extend(statements::about(
-                            membership,
-                            scene.checks,
-                            scene.faults,
-                            member,
-                        ));
-                    }
-                    continue;
-                }
-                let link = format!("witness {}, {}", witness.number, check.name);
-                let mut sentence = Sentence::new(
-                    Verdict::Invalid,
-                    witness.title.clone(),
-                    witness.brief.clone(),
-                )
-                .proof(&witness.anchor, link);
-                // Do not repeat a fault that the story already names.
-                let story = witness.story.to_lowercase();
-                let names_fault = scene
-                    .faults
-                    .rows
-                    .iter()
-                    .any(|row| story.contains(&format!("fault {} ", row.id)));
-                sentence.around = witness
-                    .around
-                    .as_deref()
-                    .filter(|_| !names_fault)
-                    .map(capital)
-                    .map(full_stop);
-                sentence.explanation = witness.explanation.clone();
-                sentences.push(sentence);
-            } else if round == 0 {
-                let lead = format!("{} found a violation", check.name);
-                sentences.push(
-                    Sentence::new(Verdict::Invalid, lead, check.reason().to_owned())
-                        .proof(&check.anchor, format!("checker {}", check.name)),
-                );
-            }
-        }
-    }
-    // Give each explanation once here; every witness repeats it in its own section.
-    let mut given = BTreeSet::new();
-    for sentence in &mut sentences {
-        sentence
-            .explanation
-            .take_if(|known| !given.insert(known.clone()));
-    }
-    sentences
 }
 
 fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {

@@ -77,6 +77,11 @@ impl IssueText {
     }
 }
 
+fn labelled(label: &str, words: &str) -> String {
+    let words = markdown(&text::clip(words, STORY_CHARS));
+    format!("**{label}:** {words}").trim_end().to_owned()
+}
+
 fn bullets(items: impl IntoIterator<Item = String>) -> String {
     let lines: Vec<_> = items
         .into_iter()
@@ -108,11 +113,6 @@ impl IssueInput<'_> {
 
     fn actions(&self) -> Vec<String> {
         let headline = &self.model.headline;
-        let operations = self.model.tally.kinds.iter().map(|kind| {
-            let [ok, fail, info] =
-                [kind.counts.ok, kind.counts.fail, kind.counts.info].map(number::count);
-            format!("{}: {ok} ok, {fail} fail, {info} info", kind.name)
-        });
         let observed = self.faults.iter().filter_map(|fault| {
             let healed = fault.healed_ns.map_or_else(
                 || "not healed".to_owned(),
@@ -136,66 +136,76 @@ impl IssueInput<'_> {
             faults.truncate(FAULTS_LISTED);
             faults.push(format!("and {more} more, in report.html"));
         }
-        vec![
-            markdown(&format!(
-                "The workload {} ran for {} on {}, starting {}. An operation is ok if it took effect, fail if it did not, and info if that is unknown.",
-                headline.workload, headline.duration, headline.nodes, headline.started
-            )),
-            bullets(operations),
-            introduction,
-            bullets(faults),
-        ]
+        let mut paragraphs = vec![markdown(&format!(
+            "The workload {} ran for {} on {}, starting {}. Times count from there.",
+            headline.workload, headline.duration, headline.nodes, headline.started
+        ))];
+        if let Some(scenario) = &self.model.scenario {
+            paragraphs.push(labelled("Scenario", &scenario.line()));
+            let facts = scenario
+                .facts
+                .iter()
+                .map(|(name, text)| format!("{name}: {text}"));
+            paragraphs.push(bullets(facts));
+            paragraphs.push("Its steps:".to_owned());
+            paragraphs.push(bullets(scenario.shown_steps().iter().map(|step| {
+                let outcome = step.outcome.map_or("not tried", |outcome| outcome.as_str());
+                format!(
+                    "{}: {} ({outcome})",
+                    number::instant(step.start_ns),
+                    step.step
+                )
+            })));
+        }
+        paragraphs.extend([introduction, bullets(faults)]);
+        paragraphs
     }
 
     fn findings(&self) -> Vec<String> {
-        let labelled = |label: &str, words: &str| {
-            format!("**{label}:** {}", markdown(&text::clip(words, STORY_CHARS)))
-        };
-        let summary = |name: &str| {
-            let result = self
-                .verdict
-                .results
-                .iter()
-                .find(|result| result.checker == name);
-            result.map_or("", |result| &result.summary)
-        };
+        let witnesses = with_witnesses(self.meta, self.verdict, self.faults);
         let mut paragraphs = Vec::new();
-        for (signature, witness) in with_witnesses(self.meta, self.verdict, self.faults) {
-            paragraphs.push(format!(
-                "### {} (signature {})",
-                markdown(&signature.words),
-                signature.id
-            ));
-            let rule = (self.rule)(&signature.checker);
-            paragraphs.extend(
-                rule.map(|rule| labelled("Expected", &text::full_stop(text::capital(rule)))),
-            );
+        for finding in &self.model.findings {
+            paragraphs.push(format!("### {}", markdown(&finding.title)));
+            let cause = &finding.signatures[0].signature;
+            let rule = (self.rule)(&cause.checker).map(|rule| text::full_stop(text::capital(rule)));
+            paragraphs.extend(rule.map(|rule| labelled("Expected", &rule)));
             paragraphs.push(labelled(
                 "Seen",
-                witness.map_or(summary(&signature.checker), |witness| &witness.title),
+                finding.more.as_deref().unwrap_or_default(),
             ));
-            if let Some(witness) = witness {
-                paragraphs.push(labelled("Witness", &witness.story));
-                let edges = witness.edges.iter();
-                paragraphs.push(bullets(edges.map(|edge| {
-                    format!("operation {} before {}: {}", edge.from, edge.to, edge.words)
-                })));
-                paragraphs.extend(
-                    witness
-                        .explanation
-                        .iter()
-                        .map(|known| labelled("Known behaviour", known)),
-                );
+            paragraphs.push(crate::markdown::steps(finding, true).join("\n"));
+            let own = witnesses.iter().find(|(it, _)| it.id == cause.id);
+            let edges = own
+                .and_then(|(_, witness)| *witness)
+                .into_iter()
+                .flat_map(|it| &it.edges);
+            paragraphs.push(bullets(edges.map(|edge| {
+                format!("operation {} before {}: {}", edge.from, edge.to, edge.words)
+            })));
+            if !finding.log.is_empty() {
+                paragraphs.push("Warnings and errors that the nodes logged meanwhile:".to_owned());
+                let lines = finding
+                    .log
+                    .iter()
+                    .map(|it| format!("    {:>9}  {}  {}", it.at, it.node, it.text));
+                paragraphs.push(lines.collect::<Vec<_>>().join("\n"));
             }
-            if !signature.symptoms.is_empty() {
-                paragraphs.push("**Also violated:**".to_owned());
-                paragraphs.push(bullets(
-                    signature
-                        .symptoms
-                        .iter()
-                        .map(|name| format!("{name}: {}", summary(name))),
-                ));
-            }
+            let known = finding.explanation.iter();
+            paragraphs.extend(known.map(|known| labelled("Known behaviour", known)));
+            let violated = finding.violated.iter();
+            let violated = violated.map(|it| format!("violated {}: {}", it.checker, it.summary));
+            let signatures = finding.signatures.iter().map(|one| {
+                let listed = one
+                    .novelty
+                    .iter()
+                    .flat_map(|it| it.known.iter().chain(&it.link));
+                let listed: String = listed.map(|words| format!("; {words}")).collect();
+                format!(
+                    "signature {}: {}{listed}",
+                    one.signature.id, one.signature.words
+                )
+            });
+            paragraphs.push(bullets(violated.chain(signatures)));
         }
         if paragraphs.is_empty() {
             paragraphs.push("No checker found a violation.".to_owned());

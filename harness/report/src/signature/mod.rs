@@ -77,20 +77,43 @@ pub fn with_witnesses<'a>(
     verdict: &'a VerdictFile,
     faults: &[FaultRecord],
 ) -> Vec<(Signature, Option<&'a Witness>)> {
+    let groups = grouped(meta, verdict, faults).into_iter();
+    groups.map(|group| (group.signature, group.root)).collect()
+}
+
+/// A signature with its witnesses.
+pub(crate) struct Group<'a> {
+    pub signature: Signature,
+    /// The first witness that has this signature itself.
+    pub root: Option<&'a Witness>,
+    /// Those of its symptoms too.
+    pub all: Vec<&'a Witness>,
+}
+
+pub(crate) fn grouped<'a>(
+    meta: &'a Meta,
+    verdict: &'a VerdictFile,
+    faults: &[FaultRecord],
+) -> Vec<Group<'a>> {
     let findings = findings(meta, verdict);
-    let mut all: Vec<(Signature, Option<&Witness>)> = Vec::new();
+    let mut all: Vec<Group<'a>> = Vec::new();
     for finding in &findings {
         let causes = std::iter::successors(Some(finding), |effect| {
             findings.iter().find(|cause| explains(cause, effect))
         });
         let root = causes.take(findings.len()).last().unwrap_or(finding);
         let new = root.signature(meta, &findings, faults);
-        let at = all.iter().position(|(known, _)| known.id == new.id);
+        let at = all.iter().position(|known| known.signature.id == new.id);
         let at = at.unwrap_or_else(|| {
-            all.push((new, root.witness));
+            all.push(Group {
+                signature: new,
+                root: root.witness,
+                all: Vec::new(),
+            });
             all.len() - 1
         });
-        let symptoms = &mut all[at].0.symptoms;
+        all[at].all.extend(finding.witness);
+        let symptoms = &mut all[at].signature.symptoms;
         if finding.checker != root.checker && !symptoms.iter().any(|name| name == finding.checker) {
             symptoms.push(finding.checker.to_owned());
         }

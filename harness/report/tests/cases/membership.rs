@@ -7,13 +7,14 @@ use harness_checkers::{membership as checker, selftest::membership as selftest};
 use harness_core::{
     membership::invariants::INVARIANTS,
     meta::Plan,
-    verdict::Verdict,
+    verdict::{CheckInput, Unlimited, Verdict},
     view::{Member, Reading, UnreadKind, View},
 };
 use harness_report::{
     Model, RenderError, html, junit,
     model::{
         block,
+        finding::Step,
         membership::{
             MembershipView,
             cell::{CellKind, MatrixCell},
@@ -81,45 +82,22 @@ fn every_invariant_has_a_checker_and_a_sentence() {
 }
 
 #[test]
-fn a_half_joined_member_gets_one_statement_linking_each_witness() {
+fn a_half_joined_member_is_one_finding_linking_each_checker() {
     let run = runs::killed_joiner();
     let model = model(&run);
-    let invalid: Vec<_> = model
-        .sentences
-        .iter()
-        .filter(|sentence| sentence.verdict == Verdict::Invalid)
-        .collect();
-    assert_eq!(invalid.len(), 1, "{invalid:#?}");
-    let actual = invalid[0];
-    assert_eq!(actual.lead, "n4 is stuck half joined.");
-    for words in [
-        "Since 41.20 s every live node has it in its database (as pending) and truststore, but not in raft or the cache.",
-        "into its join (operation ",
-        "at 40.90 s, outcome unknown).",
-        "Fault 1 (kill n4 at cluster.Join) took effect 384 ms into its join",
-        "Joining it again was refused: A cluster member already exists with this name: n4 (operation ",
-        "Removing it was refused: Cluster member not found (operation ",
-    ] {
-        assert!(actual.text.contains(words), "{words} in {}", actual.text);
-    }
+    let [finding] = model.findings.as_slice() else {
+        panic!("{:#?}", model.findings);
+    };
+    assert_eq!(finding.title, "n4 is stuck half joined.");
     assert!(
-        actual
+        finding
             .explanation
             .as_ref()
             .is_some_and(|known| known.contains("inside cluster.Join"))
     );
-    let mut anchors: Vec<&str> = actual
-        .more
-        .iter()
-        .map(|(anchor, _)| anchor.as_str())
-        .collect();
-    anchors.push(&actual.anchor);
-    let witnesses: Vec<&str> = model
-        .witnesses()
-        .map(|witness| witness.anchor.as_str())
-        .collect();
-    assert_eq!(anchors.len(), witnesses.len());
-    assert!(witnesses.iter().all(|anchor| anchors.contains(anchor)));
+    let violated = Vec::from_iter(finding.violated.iter().map(|it| &it.checker));
+    let invalid = Vec::from_iter(model.with_verdict(Verdict::Invalid).map(|it| &it.name));
+    assert_eq!(violated, invalid);
     // A note that repeats a witness is not shown.
     let page = html::render(&model).expect("a page");
     assert_eq!(
@@ -205,6 +183,71 @@ fn says_since(text: &str, since_ns: u64) -> bool {
     })
 }
 
+/// Each signature is in one finding, each invalid checker in some, and the steps are in order and have evidence.
+fn assert_findings_are_complete(model: &Model) {
+    let findings = || model.findings.iter();
+    let mut told = Vec::from_iter(
+        findings()
+            .flat_map(|it| &it.signatures)
+            .map(|it| &it.signature),
+    );
+    let mut all = Vec::from_iter(&model.signatures);
+    told.sort();
+    all.sort();
+    assert_eq!(told, all);
+    for check in model.with_verdict(Verdict::Invalid) {
+        let mut violated = findings().flat_map(|finding| &finding.violated);
+        assert!(
+            violated.any(|it| it.checker == check.name),
+            "{}",
+            check.name
+        );
+    }
+    for finding in findings() {
+        let seconds = |step: &Step| step.at.strip_suffix(" s")?.parse::<f64>().ok();
+        assert!(
+            finding.steps.iter().filter_map(seconds).is_sorted(),
+            "{finding:#?}"
+        );
+        for index in finding
+            .steps
+            .iter()
+            .filter_map(|it| it.anchor.strip_prefix("op-"))
+        {
+            let mut rows = model.operations.iter();
+            assert!(
+                rows.any(|row| row.index.to_string() == index),
+                "{finding:#?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_node_that_alone_is_wrong_is_named() {
+    let mut run = runs::joins_and_removes();
+    for view in run.views.iter_mut().filter(|view| &*view.node == "n3") {
+        if let Reading::Members(members) = &mut view.reading {
+            members.retain(|member| number_of(member) != 1);
+        }
+    }
+    let input = CheckInput {
+        views: &run.views,
+        faults: &run.faults,
+        ..CheckInput::of_history(&run.history, &run.meta)
+    };
+    let checkers = checker::checkers();
+    let results = checkers.iter().map(|it| it.check(&input, &Unlimited));
+    run.verdict = synthetic::file(results.collect());
+    let model = model(&run);
+    assert_eq!(
+        model.findings[0].title, "n3 alone is wrong about n1.",
+        "{:#?}",
+        model.findings
+    );
+    assert_findings_are_complete(&model);
+}
+
 /// Page, table, witnesses and lanes give the same start time for a state, never one before its cause.
 #[test]
 fn one_fact_has_one_time() {
@@ -267,11 +310,12 @@ fn one_fact_has_one_time() {
                 );
             }
         }
-        for sentence in &model.sentences {
+        assert_findings_are_complete(&model);
+        for step in model.findings.iter().flat_map(|finding| &finding.steps) {
             let mut witnesses = model.witnesses();
-            let proof = witnesses.find(|witness| witness.anchor == sentence.anchor);
+            let proof = witnesses.find(|witness| witness.anchor == step.anchor);
             if let Some(proof) = proof.filter(|proof| PRESENCE_KINDS.contains(&&*proof.kind)) {
-                let actual = &sentence.text;
+                let actual = &step.text;
                 assert!(
                     says_since(actual, proof.start_ns),
                     "{} in {actual}",

@@ -34,7 +34,7 @@ fn a_long_error_is_quoted_in_the_witness_only() {
         operation.error = Some(error("refused", message).into());
         let model = model(&run);
         assert_eq!(
-            model.sentences[0].text,
+            model.findings[0].steps.last().unwrap().text,
             "It failed: no available dqlite leader server found; no fault was active."
         );
         assert!(model.witnesses().next().unwrap().story.contains(&quoted));
@@ -48,7 +48,7 @@ fn a_stack_trace_stays_out_of_the_headline() {
     let witness = results.flat_map(|result| &mut result.witnesses).next();
     witness.unwrap().story = "n1:lxd.log line 39 says: panic: nil map ⏎ goroutine 199 [running]:. It is an error because a panic is an unhandled failure.".to_owned();
     assert_eq!(
-        model(&run).sentences[0].text,
+        model(&run).findings[0].steps.last().unwrap().text,
         "n1:lxd.log line 39 says: panic: nil map."
     );
 }

@@ -24,6 +24,7 @@ use serde::{
 
 use crate::{failure::Failure, options::scenario::BUILT_IN, signatures::Signature};
 
+const BUILT_IN_FILE: &str = include_str!("../../../../../workloads/campaigns/known.yaml");
 const MAX_LOG_PATTERNS: usize = 1_000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -66,6 +67,14 @@ impl KnownSignatures {
             .map_err(|error| Failure::usage(error.to_string()))
     }
 
+    /// The defects that the project lists. A test fails if the file is not valid.
+    pub fn built_in() -> Self {
+        let document = Document::from_text("known.yaml", BUILT_IN_FILE);
+        document
+            .and_then(|document| Self::parse(&document))
+            .unwrap_or_default()
+    }
+
     fn parse(document: &Document) -> Result<Self, YamlError> {
         let mut file: Self = document.parse()?;
         let logs = file.known.iter().filter(|entry| entry.log.is_some());
@@ -96,6 +105,17 @@ impl KnownSignatures {
         })
     }
 
+    /// As [`Self::find`], for a run that was loaded with its logs.
+    pub fn find_in(&self, stored: &LoadedRun, signature: &Signature) -> Option<&KnownSignature> {
+        let mut run = CampaignRun {
+            versions: versions_of(stored),
+            ..CampaignRun::default()
+        };
+        let entries = self.known.iter().filter(|entry| entry.names(signature));
+        record(entries, stored, &mut run);
+        self.find(&run, signature)
+    }
+
     /// Records the scenario and the log patterns that the entries for the run's signatures ask about. A run whose
     /// folder is gone keeps its record.
     pub fn observe(&self, run: &mut CampaignRun, results: &Path) {
@@ -110,16 +130,35 @@ impl KnownSignatures {
         let Ok(stored) = LoadedRun::load_with_logs(RunFolder::at(&results.join(folder))) else {
             return;
         };
-        run.scenario = scenario_of(&stored);
-        for text in entries.iter().filter_map(|entry| entry.log.as_ref()) {
-            let in_logs = |wanted: regex::bytes::Regex| {
-                stored.logs.iter().any(|log| wanted.is_match(&log.bytes))
-            };
-            if !run.logged.contains(text) && pattern(text).is_ok_and(in_logs) {
-                run.logged.insert(text.clone());
-            }
+        record(entries.into_iter(), &stored, run);
+    }
+}
+
+fn record<'a>(
+    entries: impl Iterator<Item = &'a KnownSignature>,
+    stored: &LoadedRun,
+    run: &mut CampaignRun,
+) {
+    run.scenario = scenario_of(stored);
+    for text in entries.filter_map(|entry| entry.log.as_ref()) {
+        let in_logs =
+            |wanted: regex::bytes::Regex| stored.logs.iter().any(|log| wanted.is_match(&log.bytes));
+        if !run.logged.contains(text) && pattern(text).is_ok_and(in_logs) {
+            run.logged.insert(text.clone());
         }
     }
+}
+
+/// The suite and each package with its version, separated by commas.
+pub fn versions_of(stored: &LoadedRun) -> String {
+    let packages = stored.meta.system_versions.iter();
+    let packages = packages.map(|(name, version)| format!("{name} {version}"));
+    let suite = Some(stored.meta.suite.clone()).filter(|suite| !suite.is_empty());
+    suite
+        .into_iter()
+        .chain(packages)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// As `--scenario` names it, with its variant.

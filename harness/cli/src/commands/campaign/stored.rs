@@ -27,7 +27,7 @@ use harness_run::{
 use rustix::fs::{FlockOperation, flock};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::known::{KnownSignatures, scenario_of};
+use super::known::{KnownSignatures, scenario_of, versions_of};
 use crate::{
     commands::results::PAGE,
     failure::{Failure, is_unwritable, write_remedy},
@@ -400,15 +400,5 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
     }
     run.signatures = signatures::of_run(stored);
     run.scenario = scenario_of(stored);
-    let packages = stored
-        .meta
-        .system_versions
-        .iter()
-        .map(|(name, version)| format!("{name} {version}"));
-    let suite = Some(stored.meta.suite.clone()).filter(|suite| !suite.is_empty());
-    run.versions = suite
-        .into_iter()
-        .chain(packages)
-        .collect::<Vec<_>>()
-        .join(", ");
+    run.versions = versions_of(stored);
 }

@@ -240,6 +240,8 @@ fn planted_bugs_are_found_with_a_witness() {
         ("set", "vanished-element", "set-full"),
         ("bank", "broken-total", "bank"),
     ] {
+        // Overlapping writes can hide a register's bug. One client meets it within 20 operations of this seed.
+        let clients = if workload == "register" { "1" } else { "2n" };
         let folder = Folder::new();
         let output = folder.run(&[
             "--system",
@@ -252,8 +254,10 @@ fn planted_bugs_are_found_with_a_witness() {
             "2",
             "--rate",
             "500",
+            "--concurrency",
+            clients,
             "--seed",
-            "5",
+            "2",
         ]);
         expect_code(&output, 1);
         let verdict = folder.json("verdict.json");

@@ -209,7 +209,8 @@ fn an_issue_has_versions_actions_expectation_witness_and_command() {
         "- libraft2: 0.15.0-1",
         "kill subject: n4 at cluster.Join; healed at",
         "**Expected:** Database, truststore and raft",
-        "**Witness:** n4 is in database",
+        "n4 is killed at the entry of cluster.Join, and runs again at",
+        "| database | PENDING | PENDING | PENDING |",
         "--lxd-options 20261218T020739Z-0263/lxd-options.yaml",
     ] {
         assert!(text.contains(part), "{part} in {text}");

@@ -26,6 +26,21 @@ fn the_join_ghost_has_one_id_across_seeds_members_and_wordings() {
 }
 
 #[test]
+fn a_finding_says_whether_it_is_known_and_whether_earlier_runs_have_it() {
+    let folder = Folder::with_runs();
+    let ghost = stdout(&folder.command("show 0263", 0));
+    let known = "known: A joiner that dies in cluster.Join stays pending\n";
+    assert!(ghost.contains(known), "{ghost}");
+    let plant = |seed: u8| {
+        let run = "run --system sim --workload set --plant lost-write --time-limit 1 --seed";
+        stdout(&folder.command(&format!("{run} {seed}"), 1))
+    };
+    let (first, second) = (plant(1), plant(2));
+    assert!(first.contains("    new: "), "{first}");
+    assert!(second.contains("in 1 earlier run since 2"), "{second}");
+}
+
+#[test]
 fn unrelated_faults_change_no_id_and_unrelated_failures_stay_visible() {
     let load = |run| {
         LoadedRun::load_without_history(RunFolder::at(&golden("released").join(run))).unwrap()

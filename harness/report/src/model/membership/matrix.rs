@@ -98,6 +98,7 @@ pub struct Matrix {
     pub left_out: (usize, usize),
     /// When the last reading ended.
     pub until: String,
+    pub until_ns: u64,
 }
 
 impl Matrix {
@@ -252,6 +253,7 @@ pub(super) fn matrix(observations: &Observations<'_>, context: &MatrixInput<'_>)
         left_out: (shown.len() - rows.len(), columns_left_out),
         rows,
         until: number::instant(observations.until_ns),
+        until_ns: observations.until_ns,
     }
 }
 

@@ -1,0 +1,39 @@
+//! The steps of a finding as GitHub's Markdown, for `summary.md` and for a bug report.
+
+use crate::{
+    model::finding::{Finding, sources::SourceTable},
+    text::markdown,
+};
+
+/// A list of the steps, which a table interrupts. `with_whole` adds the system's whole messages.
+pub(crate) fn steps(finding: &Finding, with_whole: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    for step in &finding.steps {
+        lines.push(match step.at.as_str() {
+            "" => format!("- {}", markdown(&step.text)),
+            at => format!("- {at}: {}", markdown(&step.text)),
+        });
+        let whole = step.whole.as_ref().filter(|_| with_whole);
+        lines.extend(whole.map(|whole| format!("  - In full: {}", markdown(whole))));
+        lines.extend(step.table.iter().flat_map(table));
+    }
+    if lines.last().is_some_and(String::is_empty) {
+        lines.pop();
+    }
+    lines
+}
+
+fn table(table: &SourceTable) -> Vec<String> {
+    let line = |name: &str, cells: &[String]| {
+        let cells: Vec<String> = cells.iter().map(|cell| markdown(cell)).collect();
+        format!("| {} | {} |", markdown(name), cells.join(" | "))
+    };
+    let mut lines = vec![
+        String::new(),
+        line(&format!("{} on", table.member), &table.columns),
+        "| --- ".repeat(table.columns.len() + 1) + "|",
+    ];
+    lines.extend(table.rows.iter().map(|(name, cells)| line(name, cells)));
+    lines.push(String::new());
+    lines
+}

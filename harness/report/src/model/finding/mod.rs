@@ -1,0 +1,346 @@
+//! The findings of an invalid run: one for each cause, told as steps in the order of time.
+//!
+//! Rules:
+//! - a finding stands for a signature with its symptoms, and for the other signatures about the same member;
+//! - a step states one recorded fact and links to it. No step is said to cause another;
+//! - every signature of the run belongs to exactly one finding.
+
+pub mod logs;
+pub mod sources;
+mod steps;
+
+use harness_core::{
+    membership::Purpose,
+    verdict::{Verdict, Witness},
+};
+
+use super::{
+    ReportInput,
+    check::CheckView,
+    fault::FaultTable,
+    membership::{MembershipView, roster::Id},
+    sentence::Sentence,
+    witness::WitnessView,
+};
+use crate::{
+    number,
+    signature::{self, Signature},
+    text,
+};
+use logs::{LogLine, NotableLines};
+use sources::SourceTable;
+
+/// Findings that are told in full. The others have a title and their signatures.
+pub const TOLD_LIMIT: usize = 5;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub anchor: String,
+    /// One short sentence.
+    pub title: String,
+    /// The first is that of the cause.
+    pub signatures: Vec<FindingSignature>,
+    pub steps: Vec<Step>,
+    /// The checkers that it made invalid.
+    pub violated: Vec<Violated>,
+    /// Other members, or further witnesses, with the same signature.
+    pub more: Option<String>,
+    /// Known behaviour that explains it.
+    pub explanation: Option<String>,
+    /// Warnings and errors of the nodes from its first step to its last.
+    pub log: Vec<LogLine>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FindingSignature {
+    pub signature: Signature,
+    /// Set by the caller, which can read other runs.
+    pub novelty: Option<Novelty>,
+}
+
+/// Whether a signature was met before.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Novelty {
+    /// The title of the known defect that has it.
+    pub known: Option<String>,
+    /// An `http` or `https` address that describes that defect.
+    pub link: Option<String>,
+    /// The number of earlier runs in the results folder that have it, and the day of the first.
+    pub earlier: Option<(u64, String)>,
+}
+
+impl Novelty {
+    /// `known: A joiner stays pending · in 12 earlier runs since 2026-12-18`.
+    #[must_use]
+    pub fn words(&self) -> String {
+        let earlier = self.earlier.as_ref().map(|(count, day)| {
+            let runs = number::counted(*count, "earlier run");
+            format!("in {runs} since {day}")
+        });
+        match (&self.known, earlier) {
+            (Some(title), Some(earlier)) => format!("known: {title} · {earlier}"),
+            (Some(title), None) => format!("known: {title}"),
+            (None, Some(earlier)) => format!("seen before: {earlier}, but not a known defect"),
+            (None, None) => "new: not a known defect, and in no earlier run here".to_owned(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violated {
+    pub checker: String,
+    pub summary: String,
+    /// Of the checker's first witness in this finding, or else of the checker.
+    pub anchor: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// `12.40 s`; empty if it has no time.
+    pub at: String,
+    pub text: String,
+    /// The system's whole message, if `text` has only a part.
+    pub whole: Option<String>,
+    /// What the sources say at this step.
+    pub table: Option<SourceTable>,
+    /// The index of the operation that it tells, if any.
+    pub operation: Option<u64>,
+    /// The anchor of its evidence, and the text of that link.
+    pub anchor: String,
+    pub link: String,
+}
+
+impl Finding {
+    /// Its steps as one statement.
+    pub(super) fn sentence(&self) -> Sentence {
+        let told = self.steps.iter().map(|step| match step.at.as_str() {
+            "" => step.text.clone(),
+            at => format!("At {at}: {}", step.text),
+        });
+        let text = told.collect::<Vec<_>>().join(" ");
+        let mut sentence =
+            Sentence::new(Verdict::Invalid, &*self.title, text).proof(&self.anchor, "finding");
+        sentence.explanation.clone_from(&self.explanation);
+        sentence
+    }
+}
+
+/// A witness as stored and as shown, with its checker.
+#[derive(Clone, Copy)]
+struct Proof<'a> {
+    check: &'a CheckView,
+    stored: &'a Witness,
+    shown: &'a WitnessView,
+}
+
+/// The signatures of one finding, with their witnesses.
+struct Cause<'a> {
+    signatures: Vec<Signature>,
+    /// The witness that names each signature. A checker can be invalid without one.
+    roots: Vec<Proof<'a>>,
+    all: Vec<Proof<'a>>,
+    member: Option<Id>,
+}
+
+/// What findings are made from.
+struct Evidence<'a> {
+    input: &'a ReportInput<'a>,
+    faults: &'a FaultTable,
+    membership: Option<&'a MembershipView>,
+}
+
+pub(super) fn findings(
+    input: &ReportInput<'_>,
+    faults: &FaultTable,
+    checks: &[CheckView],
+    membership: Option<&MembershipView>,
+) -> Vec<Finding> {
+    let evidence = Evidence {
+        input,
+        faults,
+        membership,
+    };
+    let causes = evidence.causes(checks);
+    if causes.is_empty() {
+        return Vec::new();
+    }
+    let notable = NotableLines::new(input);
+    let numbered = causes.iter().zip(1..);
+    numbered
+        .map(|(cause, number)| evidence.finding(cause, number, checks, &notable))
+        .collect()
+}
+
+impl<'a> Evidence<'a> {
+    fn causes(&self, checks: &'a [CheckView]) -> Vec<Cause<'a>> {
+        let (meta, verdict) = (self.input.meta, self.input.verdict);
+        // The checks are sorted by verdict, and otherwise in the order of the results.
+        let results = verdict.results.iter();
+        let invalid = results.filter(|result| result.verdict == Verdict::Invalid);
+        let mut proofs = Vec::new();
+        for (result, check) in invalid.zip(checks) {
+            let pairs = result.witnesses.iter().zip(&check.witnesses);
+            proofs.extend(pairs.map(|(stored, shown)| Proof {
+                check,
+                stored,
+                shown,
+            }));
+        }
+        let proof_of = |witness: &Witness| {
+            let mut all = proofs.iter().copied();
+            all.find(|proof| std::ptr::eq(proof.stored, witness))
+        };
+        let mut causes: Vec<Cause<'a>> = Vec::new();
+        for group in signature::grouped(meta, verdict, self.input.faults) {
+            let root = group.root.and_then(proof_of);
+            let member = root.and_then(|root| self.member_of(root));
+            let at = causes.iter().position(|earlier| {
+                (member.is_some() && earlier.member == member) || self.refuses_in(root, earlier)
+            });
+            let at = at.unwrap_or_else(|| {
+                causes.push(Cause {
+                    signatures: Vec::new(),
+                    roots: Vec::new(),
+                    all: Vec::new(),
+                    member,
+                });
+                causes.len() - 1
+            });
+            let cause = &mut causes[at];
+            cause.signatures.push(group.signature);
+            cause.roots.extend(root);
+            cause.all.extend(group.all.into_iter().filter_map(proof_of));
+        }
+        causes
+    }
+
+    fn member_of(&self, proof: Proof<'_>) -> Option<Id> {
+        proof.check.invariant?;
+        self.membership?.subject(proof.shown)
+    }
+
+    /// Whether this is about a fresh node that was refused while the sources were wrong about the cause's member.
+    fn refuses_in(&self, proof: Option<Proof<'_>>, cause: &Cause<'_>) -> bool {
+        let (Some(proof), Some(root)) = (proof, cause.roots.first()) else {
+            return false;
+        };
+        let mut changes = self.changes_in(proof);
+        changes.any(|change| change.purpose == Purpose::Canary)
+            && root.shown.start_ns <= proof.shown.start_ns
+            && self.table(cause).is_some()
+    }
+
+    /// The member's entries before the final repairs, if they are wrong, and the witness that lasts until then.
+    fn table<'c>(&self, cause: &Cause<'c>) -> Option<(Proof<'c>, SourceTable)> {
+        let (membership, root) = (self.membership?, cause.roots.first()?);
+        let name = &membership.roster.members[cause.member?].name;
+        let is_alike = |proof: &&Proof<'_>| {
+            proof.check.name == root.check.name && self.member_of(**proof) == cause.member
+        };
+        let mut proofs = cause.all.iter().filter(is_alike);
+        proofs.find_map(|proof| {
+            Some((
+                *proof,
+                SourceTable::new(&membership.matrix, name, proof.shown)?,
+            ))
+        })
+    }
+
+    fn finding(
+        &self,
+        cause: &Cause<'a>,
+        number: usize,
+        checks: &[CheckView],
+        notable: &NotableLines<'_>,
+    ) -> Finding {
+        let mut violated: Vec<Violated> = Vec::new();
+        let by_witness = cause.all.iter().map(|it| (it.check, &it.shown.anchor));
+        let named = |check: &&CheckView| {
+            let mut signatures = cause.signatures.iter();
+            check.verdict == Verdict::Invalid && signatures.any(|it| it.checker == check.name)
+        };
+        let by_name = checks.iter().filter(named).map(|it| (it, &it.anchor));
+        for (check, anchor) in by_witness.chain(by_name) {
+            if violated.iter().all(|known| known.checker != check.name) {
+                violated.push(Violated {
+                    checker: check.name.clone(),
+                    summary: check.summary.clone(),
+                    anchor: anchor.clone(),
+                });
+            }
+        }
+        let table = self.table(cause);
+        let title = match (
+            table.as_ref().and_then(|(_, table)| table.odd_one()),
+            cause.roots.first(),
+        ) {
+            (Some(title), _) => title,
+            (None, Some(root)) => text::full_stop(root.shown.title.clone()),
+            (None, None) => {
+                let checker = text::clip(&cause.signatures[0].checker, 60);
+                format!("{checker} found a violation.")
+            }
+        };
+        let (steps, log) = match number <= TOLD_LIMIT {
+            true => {
+                let timed = self.steps(cause, table, checks.iter().find(named));
+                let log = notable.select(&timed.times_ns, &self.concerned(cause));
+                (timed.steps, log)
+            }
+            false => (Vec::new(), Vec::new()),
+        };
+        let signatures = cause.signatures.iter().cloned();
+        Finding {
+            anchor: format!("finding-{number}"),
+            title,
+            signatures: signatures
+                .map(|signature| FindingSignature {
+                    signature,
+                    novelty: None,
+                })
+                .collect(),
+            steps,
+            violated,
+            more: self.more(cause),
+            explanation: cause.all.iter().find_map(|it| it.shown.explanation.clone()),
+            log,
+        }
+    }
+
+    /// Names and addresses by which a log line may refer to the cause's nodes.
+    fn concerned(&self, cause: &Cause<'_>) -> Vec<&'a str> {
+        let member = cause.member.zip(self.membership);
+        let names: Vec<&String> = match (member, cause.roots.first()) {
+            (Some((id, membership)), _) => vec![&membership.roster.members[id].exact],
+            (None, Some(root)) => root.stored.nodes.iter().collect(),
+            (None, None) => Vec::new(),
+        };
+        let nodes = self.input.meta.nodes.iter();
+        let named = nodes.filter(|node| names.contains(&&node.name));
+        named
+            .flat_map(|node| [&*node.name, &*node.address])
+            .collect()
+    }
+
+    fn more(&self, cause: &Cause<'_>) -> Option<String> {
+        let root = cause.roots.first()?;
+        let same = cause.all.iter().filter(|proof| {
+            (&proof.check.name, &proof.shown.kind) == (&root.check.name, &root.shown.kind)
+                && proof.shown.number != root.shown.number
+        });
+        let Some((member, membership)) = cause.member.zip(self.membership) else {
+            let count = same.count() as u64;
+            let witnesses = if count == 1 { "witness" } else { "witnesses" };
+            return (count > 0).then(|| format!("{count} more {witnesses} of this kind."));
+        };
+        let others = same.filter_map(|proof| self.member_of(*proof));
+        let mut others: Vec<Id> = others.filter(|other| *other != member).collect();
+        others.sort_unstable();
+        others.dedup();
+        let names = others
+            .iter()
+            .map(|id| &*membership.roster.members[*id].name);
+        let names = text::clip(&names.collect::<Vec<_>>().join(", "), text::VALUE_CHARS);
+        (!others.is_empty()).then(|| format!("The same happened to {names}."))
+    }
+}

@@ -1,0 +1,364 @@
+//! The steps of a finding: the operations and faults before it, what was wrong, and what was tried afterwards.
+
+use harness_core::{
+    event::ANSWERED_ERROR,
+    history::Outcome,
+    membership::{ChangeKind, Purpose, RETRY_UNWIPED},
+};
+
+use super::{Cause, Evidence, Proof, Step, sources::SourceTable};
+use crate::{
+    model::{
+        check::CheckView,
+        fault::{FaultRow, TriggerView},
+        headline::HISTORY_FILE,
+        membership::{MembershipView, roster::Id, standing::ChangeView},
+        operation,
+        witness::DrawnOperation,
+    },
+    number,
+    text::{self, capital, full_stop},
+};
+
+const FAULT_LIMIT: usize = 3;
+/// A state is dated from its first write, which can precede the fault that makes it last.
+const LATE_FAULT_NS: u64 = 10 * number::NS_PER_S;
+const OPERATION_LIMIT: usize = 5;
+const CAUSE_CHARS: usize = 110;
+const MESSAGE_CHARS: usize = 2000;
+
+/// A step before its time is written.
+struct Draft {
+    at_ns: Option<u64>,
+    step: Step,
+}
+
+impl Draft {
+    fn new(at_ns: Option<u64>, text: String, anchor: &str, link: String) -> Self {
+        let step = Step {
+            at: String::new(),
+            text,
+            whole: None,
+            table: None,
+            operation: None,
+            anchor: anchor.to_owned(),
+            link,
+        };
+        Self { at_ns, step }
+    }
+
+    fn of_operation(at_ns: u64, text: String, index: u64) -> Self {
+        let link = format!("operation {index}");
+        let mut draft = Self::new(Some(at_ns), text, &format!("op-{index}"), link);
+        draft.step.operation = Some(index);
+        draft
+    }
+
+    fn of_witness(at_ns: u64, text: String, proof: Proof<'_>) -> Self {
+        let link = format!("witness {}", proof.shown.number);
+        // A witness without a time has 0.
+        let at_ns = Some(at_ns).filter(|at_ns| *at_ns > 0);
+        Self::new(at_ns, text, &proof.shown.anchor, link)
+    }
+}
+
+pub(super) struct TimedSteps {
+    pub steps: Vec<Step>,
+    pub times_ns: Vec<u64>,
+}
+
+impl<'a> Evidence<'a> {
+    /// `check` speaks for a cause that has no witness.
+    pub(super) fn steps(
+        &self,
+        cause: &Cause<'a>,
+        table: Option<(Proof<'a>, SourceTable)>,
+        check: Option<&CheckView>,
+    ) -> TimedSteps {
+        let member = cause.member.zip(self.membership);
+        let mut drafts = match (cause.roots.first(), member) {
+            (Some(root), Some((member, membership))) => {
+                self.of_member(cause, *root, (member, membership), table)
+            }
+            (Some(root), None) => self.of_data(*root),
+            (None, _) => Vec::from_iter(check.map(|check| {
+                let (text, link) = (check.reason().to_owned(), format!("checker {}", check.name));
+                Draft::new(None, text, &check.anchor, link)
+            })),
+        };
+        drafts.sort_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
+        let times_ns: Vec<u64> = drafts.iter().filter_map(|draft| draft.at_ns).collect();
+        let is_faultless = self.faults.observed == 0 && self.input.meta.system != HISTORY_FILE;
+        if is_faultless {
+            let text = "No fault takes effect in this run.".to_owned();
+            drafts.insert(0, Draft::new(None, text, "faults", "faults".to_owned()));
+        }
+        // Operations on data can be a millisecond apart.
+        let decimals = member.map_or_else(|| number::decimals_apart(&times_ns), |_| 2);
+        let written = |Draft { at_ns, step }| Step {
+            at: at_ns.map_or_else(String::new, |ns| number::instant_to(ns, decimals)),
+            ..step
+        };
+        TimedSteps {
+            steps: drafts.into_iter().map(written).collect(),
+            times_ns,
+        }
+    }
+
+    /// An anomaly of data, a crash, or lost availability.
+    fn of_data(&self, root: Proof<'_>) -> Vec<Draft> {
+        let shown = root.shown;
+        let mut operations: Vec<&DrawnOperation> =
+            shown.operations.iter().filter(|it| !it.neighbour).collect();
+        operations.sort_by_key(|operation| !operation.culprit);
+        operations.truncate(OPERATION_LIMIT);
+        let starts = operations.iter().map(|operation| operation.start_ns);
+        let from_ns = starts.clone().fold(shown.start_ns, u64::min);
+        let to_ns = starts.fold(shown.end_ns, u64::max);
+        let mut drafts = self.faults_in(from_ns, to_ns, &shown.nodes);
+        drafts.extend(operations.into_iter().map(|operation| {
+            let client = shown.lanes[operation.lane].replace(" · ", " on ");
+            let text = full_stop(format!("{}: {}", capital(&client), operation.label));
+            Draft::of_operation(operation.start_ns, text, operation.index)
+        }));
+        drafts.push(Draft::of_witness(to_ns, shown.brief.clone(), root));
+        drafts
+    }
+
+    fn of_member(
+        &self,
+        cause: &Cause<'a>,
+        root: Proof<'a>,
+        (member, membership): (Id, &'a MembershipView),
+        table: Option<(Proof<'a>, SourceTable)>,
+    ) -> Vec<Draft> {
+        let name = &membership.roster.members[member].name;
+        let changes = self.changes_before(root, member, membership);
+        let mut drafts = Vec::new();
+        for change in &changes {
+            drafts.extend(self.of_change(change, membership));
+        }
+        let from_ns = changes.last().map_or(root.shown.start_ns, |it| it.start_ns);
+        let ends = changes.iter().filter_map(|it| it.end_ns.or(it.given_up_ns));
+        let latest_ns = root.shown.start_ns.saturating_add(LATE_FAULT_NS);
+        let to_ns = ends.fold(root.shown.start_ns, u64::max).min(latest_ns);
+        drafts.extend(self.faults_in(from_ns, to_ns, std::slice::from_ref(name)));
+
+        let mut refused: Vec<&ChangeView> = Vec::new();
+        for proof in &cause.all {
+            let final_phase = self.changes_in(*proof).filter(|it| {
+                let is_about_it = it.member == member || it.purpose == Purpose::Canary;
+                it.purpose != Purpose::Load && it.outcome != Outcome::Ok && is_about_it
+            });
+            for change in final_phase {
+                // Of several tries, the last.
+                refused.retain(|earlier| earlier.f != change.f);
+                refused.push(change);
+            }
+        }
+        let mut roots = cause.roots.iter();
+        if let Some((proof, table)) = table {
+            roots.next();
+            let since = number::instant(proof.shown.start_ns);
+            let text = format!(
+                "The sources are still wrong about {name}, as they have been since {since}."
+            );
+            let mut draft = Draft::of_witness(membership.matrix.until_ns, text, proof);
+            draft.step.table = Some(table);
+            drafts.push(draft);
+        }
+        for proof in roots {
+            if !self.changes_in(*proof).any(|it| refused.contains(&it)) {
+                let text = proof.shown.brief.clone();
+                drafts.push(Draft::of_witness(proof.shown.start_ns, text, *proof));
+            }
+        }
+        for change in refused {
+            let asked = request(change, &membership.roster.members[change.member].name);
+            drafts.push(self.of_failure(change, change.start_ns, &capital(&asked)));
+        }
+        drafts.extend(repair(member, membership));
+        drafts
+    }
+
+    /// The joins and removes that a witness names.
+    pub(super) fn changes_in(&self, proof: Proof<'_>) -> impl Iterator<Item = &'a ChangeView> {
+        let all = self.membership.into_iter().flat_map(|it| &it.changes);
+        let named = proof.stored.operations.clone();
+        all.filter(move |change| named.contains(&change.index))
+    }
+
+    /// The change that the witness is about, and the member's successful one before it.
+    fn changes_before(
+        &self,
+        root: Proof<'_>,
+        member: Id,
+        membership: &'a MembershipView,
+    ) -> Vec<&'a ChangeView> {
+        let is_own = |it: &&ChangeView| {
+            let is_done_canary = (it.purpose, it.outcome) == (Purpose::Canary, Outcome::Ok);
+            it.member == member && (it.purpose == Purpose::Load || is_done_canary)
+        };
+        let own = || membership.changes.iter().filter(is_own);
+        let named = self.changes_in(root).filter(is_own).last();
+        let Some(last) = named.or_else(|| own().rfind(|it| it.start_ns <= root.shown.start_ns))
+        else {
+            return Vec::new();
+        };
+        let before = own().rfind(|it| it.start_ns < last.start_ns && it.outcome == Outcome::Ok);
+        before.into_iter().chain([last]).collect()
+    }
+
+    fn of_change(&self, change: &ChangeView, membership: &MembershipView) -> Vec<Draft> {
+        let name = &membership.roster.members[change.member].name;
+        let mut intervals = membership.leaders.iter();
+        let now = intervals.rfind(|interval| interval.from_ns <= change.start_ns);
+        let leader = match now.map(|interval| interval.value.leaders.as_slice()) {
+            Some([leader]) if leader != name => format!(", while {leader} is the leader"),
+            // Views can still name a leader that was just removed, and now joins.
+            Some([_]) if change.kind == ChangeKind::Remove => ", while it is the leader".to_owned(),
+            _ => String::new(),
+        };
+        let mut text = format!("{} begins{leader}.", capital(&request(change, name)));
+        let input = &self.input.history.operations[change.position].input;
+        if let Some(obstacle) = input["fail_by"].as_str() {
+            text += &format!(" It is made to fail by {}.", text::clip(obstacle, 40));
+        }
+        let end = match (change.outcome, change.end_ns.or(change.given_up_ns)) {
+            (Outcome::Ok, Some(end_ns)) => {
+                text += &format!(" It succeeds at {}.", number::instant(end_ns));
+                None
+            }
+            (_, Some(end_ns)) => Some(self.of_failure(change, end_ns, noun(change.kind))),
+            (_, None) => {
+                text += " It never ends.";
+                None
+            }
+        };
+        let start = Draft::of_operation(change.start_ns, text, change.index);
+        [start].into_iter().chain(end).collect()
+    }
+
+    /// `The join is refused: …`, where `subject` is `The join`.
+    fn of_failure(&self, change: &ChangeView, at_ns: u64, subject: &str) -> Draft {
+        let history = self.input.history;
+        let position = operation::position_of(history, change.index);
+        let error = position.and_then(|position| history.operations[position].error.as_ref());
+        let how = match change.outcome {
+            Outcome::Info if error.is_none_or(|it| it.kind != ANSWERED_ERROR) => "gets no answer",
+            // The system answered with an error, but may have applied a part of the change.
+            Outcome::Info => "ends with an error",
+            _ => "is refused",
+        };
+        let message = error.map_or("", |error| error.message.trim());
+        let cause = text::root_cause(message, CAUSE_CHARS);
+        let text = match cause.as_str() {
+            "" => format!("{subject} {how}."),
+            cause => full_stop(format!("{subject} {how}: {cause}")),
+        };
+        let mut draft = Draft::of_operation(at_ns, text, change.index);
+        draft.step.whole = (cause != message).then(|| text::clip(message, MESSAGE_CHARS));
+        draft
+    }
+
+    /// The faults that were active in that time, those on `nodes` first; or else the last one before it.
+    fn faults_in(&self, from_ns: u64, to_ns: u64, nodes: &[String]) -> Vec<Draft> {
+        let rows = self.faults.rows.iter();
+        let before = rows.filter_map(|row| Some((row, effect_ns(row, to_ns)?)));
+        let is_active = |row: &FaultRow| row.healed_ns.is_none_or(|ns| ns >= from_ns);
+        let mut active: Vec<_> = before.clone().filter(|(row, _)| is_active(row)).collect();
+        active.sort_by_key(|(row, at_ns)| {
+            let is_on_nodes = row.nodes.iter().any(|node| nodes.contains(node));
+            (!is_on_nodes, std::cmp::Reverse(*at_ns))
+        });
+        active.truncate(FAULT_LIMIT);
+        if active.is_empty() {
+            active.extend(before.max_by_key(|(row, _)| row.healed_ns));
+        }
+        let draft = |(row, at_ns): (&FaultRow, u64)| {
+            let link = format!("fault {}", row.id);
+            Draft::new(Some(at_ns), fault_words(row), &row.anchor, link)
+        };
+        active.into_iter().map(draft).collect()
+    }
+}
+
+/// When a fault took effect, if before `end_ns`. A probe signals at the function's entry, which is observed later.
+fn effect_ns(row: &FaultRow, end_ns: u64) -> Option<u64> {
+    let by_probe = row
+        .evidence
+        .iter()
+        .any(|(_, seen)| seen.contains(" at entry "));
+    match &row.waited {
+        Some(TriggerView::Fired(fired)) if by_probe => Some(fired.at_ns).filter(|ns| *ns <= end_ns),
+        _ => row.effect_before(end_ns),
+    }
+}
+
+fn noun(kind: ChangeKind) -> &'static str {
+    match kind {
+        ChangeKind::Join => "The join",
+        ChangeKind::Remove => "The removal",
+    }
+}
+
+/// `a forced removal of n4`.
+fn request(change: &ChangeView, name: &str) -> String {
+    match (change.kind, change.purpose) {
+        (ChangeKind::Join, Purpose::Load) => format!("a join of {name}"),
+        (ChangeKind::Join, Purpose::Canary) => format!("a join of {name}, a fresh node,"),
+        (ChangeKind::Join, Purpose::Retry) if change.f == RETRY_UNWIPED => {
+            format!("another join of {name}, with its data as they are,")
+        }
+        (ChangeKind::Join, Purpose::Retry) => format!("a join of {name} after a wipe"),
+        (ChangeKind::Remove, _) if change.force => format!("a forced removal of {name}"),
+        (ChangeKind::Remove, _) => format!("a removal of {name}"),
+    }
+}
+
+/// The first of the harness's final changes of the member that succeeded.
+fn repair(member: Id, membership: &MembershipView) -> Option<Draft> {
+    let name = &membership.roster.members[member].name;
+    let change = membership.changes.iter().find(|change| {
+        (change.member, change.purpose, change.outcome) == (member, Purpose::Retry, Outcome::Ok)
+    })?;
+    let mut after = membership.repairs.as_ref()?.after.rows.iter();
+    let end = match after.any(|row| row.name == *name && row.differs()) {
+        true => "still disagree",
+        false => "agree",
+    };
+    let asked = capital(&request(change, name));
+    let text = format!("{asked} succeeds. At the end the sources {end} about it.");
+    Some(Draft::of_operation(change.start_ns, text, change.index))
+}
+
+/// `n4 is killed as it enters cluster.Join, and runs again at 11.00 s.`
+fn fault_words(row: &FaultRow) -> String {
+    let healed = row.healed_ns.map(number::instant);
+    let participle = match row.kind.as_str() {
+        "kill" => "killed",
+        "stop" => "stopped",
+        "pause" => "paused",
+        _ => "",
+    };
+    if participle.is_empty() || row.nodes.is_empty() {
+        let end = healed.map_or_else(|| "never healed".to_owned(), |at| format!("until {at}"));
+        return format!("Fault: {}, {end}.", row.label);
+    }
+    let mut nodes = text::clip(&row.nodes.join(", "), text::VALUE_CHARS);
+    if row.label.contains(" leader: ") {
+        nodes += ", the leader,";
+    }
+    let (is, runs) = match row.nodes.len() {
+        1 => ("is", "runs"),
+        _ => ("are", "run"),
+    };
+    let function = match &row.waited {
+        Some(TriggerView::Fired(fired)) => fired.what.split_once(" entered, "),
+        _ => None,
+    };
+    let function = function.and_then(|(before, _)| before.rsplit(' ').next());
+    let place = function.map_or_else(String::new, |name| format!(" at the entry of {name}"));
+    let end = healed.map_or_else(String::new, |at| format!(", and {runs} again at {at}"));
+    format!("{nodes} {is} {participle}{place}{end}.")
+}
