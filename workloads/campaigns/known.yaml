@@ -43,6 +43,11 @@ known:
   - { id: b6863ca4, log: *minutes, title: *hangs }
   - { id: bc26007d, log: *minutes, title: *hangs }
 
+  - id: 214dde9f
+    version: lxd 5.0
+    log: Excluding offline member from operations
+    title: A member that has joined ignores cluster.offline_threshold until it restarts
+
   - id: ff02a9c8
     title: A joiner that dies in the revert of its failed join stays pending
     link: https://github.com/canonical/microcluster/pull/515

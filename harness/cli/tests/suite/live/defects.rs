@@ -24,6 +24,9 @@ pub const FAILED_JOIN_TRUSTED: Defect =
 pub const STALE_TRUSTSTORE: Defect =
     &["three-source-agreement: member left in truststore after a remove"];
 
+/// LXD 5.0: a leader that has joined beats too slowly for our threshold, and refuses joins while all seem offline.
+pub const SLOW_HEARTBEAT: Defect = &["membership-progress: change-refused"];
+
 /// microcluster: while its sources disagree, it refuses every join.
 pub const JOINS_REFUSED: Defect = &["membership-progress: change-refused"];
 

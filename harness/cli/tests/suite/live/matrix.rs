@@ -4,7 +4,8 @@
 
 use super::{
     defects::{
-        Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, LONELY_RESTART, STALE_TRUSTSTORE, assert_only,
+        Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, LONELY_RESTART, SLOW_HEARTBEAT, STALE_TRUSTSTORE,
+        assert_only,
     },
     lab::run,
 };
@@ -49,6 +50,7 @@ fn accepted(system: &str, nemesis: &str) -> Vec<Defect> {
         (system == "lxd", HALF_JOINED),
         (system == "lxd", FAILED_JOIN_TRUSTED),
         (system == "lxd", STALE_TRUSTSTORE),
+        (system == "lxd", SLOW_HEARTBEAT),
         (system == "dqlite" && restarts, LONELY_RESTART),
     ];
     let possible = defects.into_iter().filter(|(is_possible, _)| *is_possible);

@@ -115,7 +115,7 @@ impl<'a> Evidence<'a> {
         let starts = operations.iter().map(|operation| operation.start_ns);
         let from_ns = starts.clone().fold(shown.start_ns, u64::min);
         let to_ns = starts.fold(shown.end_ns, u64::max);
-        let mut drafts = self.faults_in(from_ns, to_ns, &shown.nodes);
+        let mut drafts = self.faults_in(from_ns, to_ns, to_ns, &shown.nodes);
         drafts.extend(operations.into_iter().map(|operation| {
             let client = shown.lanes[operation.lane].replace(" · ", " on ");
             let text = full_stop(format!("{}: {}", capital(&client), operation.label));
@@ -141,8 +141,12 @@ impl<'a> Evidence<'a> {
         let from_ns = changes.last().map_or(root.shown.start_ns, |it| it.start_ns);
         let ends = changes.iter().filter_map(|it| it.end_ns.or(it.given_up_ns));
         let latest_ns = root.shown.start_ns.saturating_add(LATE_FAULT_NS);
-        let to_ns = ends.fold(root.shown.start_ns, u64::max).min(latest_ns);
-        drafts.extend(self.faults_in(from_ns, to_ns, std::slice::from_ref(name)));
+        let to_ns = ends
+            .clone()
+            .fold(root.shown.start_ns, u64::max)
+            .min(latest_ns);
+        let ended_ns = ends.max().map_or(to_ns, |ns| ns.min(to_ns));
+        drafts.extend(self.faults_in(from_ns, ended_ns, to_ns, std::slice::from_ref(name)));
 
         let mut refused: Vec<&ChangeView> = Vec::new();
         for proof in &cause.all {
@@ -262,9 +266,11 @@ impl<'a> Evidence<'a> {
     }
 
     /// The faults that were active in that time, those on `nodes` first; or else the last one before it.
-    fn faults_in(&self, from_ns: u64, to_ns: u64, nodes: &[String]) -> Vec<Draft> {
+    /// One that an operation's end at `ended_ns` shows to have taken effect is dated before that.
+    fn faults_in(&self, from_ns: u64, ended_ns: u64, to_ns: u64, nodes: &[String]) -> Vec<Draft> {
         let rows = self.faults.rows.iter();
-        let before = rows.filter_map(|row| Some((row, effect_ns(row, to_ns)?)));
+        let at_ns = |row| effect_ns(row, ended_ns).or_else(|| effect_ns(row, to_ns));
+        let before = rows.filter_map(|row| Some((row, at_ns(row)?)));
         let is_active = |row: &FaultRow| row.healed_ns.is_none_or(|ns| ns >= from_ns);
         let mut active: Vec<_> = before.clone().filter(|(row, _)| is_active(row)).collect();
         active.sort_by_key(|(row, at_ns)| {
