@@ -14,6 +14,8 @@ pub const LONELY_RESTART: Defect = &["availability: "];
 pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
 /// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
 pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
+/// dqlite on forky: of members that start at once, some end with `database is locked`.
+pub const DATABASE_LOCKED: Defect = &["crashes: process exited with code 1"];
 
 /// LXD, Incus and microcluster: a join that is interrupted leaves the member pending.
 pub const HALF_JOINED: Defect = &["three-source-agreement: member left pending in "];

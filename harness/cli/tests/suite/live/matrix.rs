@@ -4,8 +4,8 @@
 
 use super::{
     defects::{
-        Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, LONELY_RESTART, SLOW_HEARTBEAT, STALE_TRUSTSTORE,
-        assert_only,
+        DATABASE_LOCKED, Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, LONELY_RESTART, SLOW_HEARTBEAT,
+        STALE_TRUSTSTORE, assert_only,
     },
     lab::run,
 };
@@ -44,7 +44,7 @@ macro_rules! matrix {
 matrix!(dqlite: [bookworm, trixie, forky] [membership, register, set, bank, append] [partition, kill, stop, pause, partition_kill_pause]);
 matrix!(lxd: [bookworm, trixie] [membership] [partition, kill]);
 
-fn accepted(system: &str, nemesis: &str) -> Vec<Defect> {
+fn accepted(system: &str, suite: &str, nemesis: &str) -> Vec<Defect> {
     let restarts = nemesis.contains("kill") || nemesis == "stop";
     let defects = [
         (system == "lxd", HALF_JOINED),
@@ -52,6 +52,7 @@ fn accepted(system: &str, nemesis: &str) -> Vec<Defect> {
         (system == "lxd", STALE_TRUSTSTORE),
         (system == "lxd", SLOW_HEARTBEAT),
         (system == "dqlite" && restarts, LONELY_RESTART),
+        (suite == "forky" && restarts, DATABASE_LOCKED),
     ];
     let possible = defects.into_iter().filter(|(is_possible, _)| *is_possible);
     possible.map(|(_, defect)| defect).collect()
@@ -84,5 +85,9 @@ fn assert_judged([system, suite, workload]: [&str; 3], nemesis: &str) {
     let again = again.output().unwrap();
     expect_code(&again, output.status.code().unwrap());
     assert!(stdout(&again).contains("verified: "), "{again:?}");
-    assert_only(&folder, output.status.code(), &accepted(system, nemesis));
+    assert_only(
+        &folder,
+        output.status.code(),
+        &accepted(system, suite, nemesis),
+    );
 }
