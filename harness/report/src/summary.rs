@@ -5,7 +5,7 @@
 use harness_core::verdict::Verdict;
 
 use crate::{
-    model::{Model, block},
+    model::{Model, block, finding::FULL_LIMIT},
     number,
     text::{self, markdown},
 };
@@ -14,8 +14,6 @@ use crate::{
 pub const LINE_LIMIT: usize = 39;
 /// Checkers that are named, at most.
 const CHECKS: usize = 8;
-/// Findings that are named, at most.
-const FINDINGS: usize = 5;
 /// Faults that are named, at most.
 const FAULTS: usize = 6;
 
@@ -85,7 +83,7 @@ pub fn render(model: &Model) -> String {
 /// Only the first finding has its steps.
 fn findings(model: &Model) -> Vec<String> {
     let mut lines = Vec::new();
-    for finding in model.findings.iter().take(FINDINGS) {
+    for finding in model.findings.iter().take(FULL_LIMIT) {
         let mut parts = vec![format!("✗ **{}**", markdown(&finding.title))];
         parts.extend(finding.more.as_deref().map(markdown));
         let checkers = Vec::from_iter(finding.violated.iter().map(|it| &*it.checker));
@@ -107,7 +105,7 @@ fn findings(model: &Model) -> Vec<String> {
             lines.push(String::new());
         }
     }
-    if let more @ 1.. = model.findings.len().saturating_sub(FINDINGS) {
+    if let more @ 1.. = model.findings.len().saturating_sub(FULL_LIMIT) {
         lines.extend([
             format!("{more} more findings are in the report."),
             String::new(),

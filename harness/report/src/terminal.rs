@@ -23,7 +23,7 @@ use crate::{
     model::{
         Model,
         block::{self, CheckLine},
-        finding::{Finding, TOLD_LIMIT},
+        finding::{FULL_LIMIT, Finding},
     },
     number, text,
 };
@@ -97,10 +97,10 @@ pub fn render(model: &Model, style: Style) -> String {
         &mut out,
         &format!("{}  {headline}", style.paint(model.verdict, word)),
     );
-    for finding in model.findings.iter().take(TOLD_LIMIT) {
+    for finding in model.findings.iter().take(FULL_LIMIT) {
         finding_lines(&mut out, finding, style);
     }
-    if let more @ 1.. = model.findings.len().saturating_sub(TOLD_LIMIT) {
+    if let more @ 1.. = model.findings.len().saturating_sub(FULL_LIMIT) {
         line(&mut out, &format!("  … {more} more; --json has all"));
     }
     // List unknown checkers individually only if none is invalid.

@@ -30,8 +30,8 @@ pub(super) struct TopStatements {
 }
 
 pub(super) fn top_statements(findings: &[Finding], scene: &StoryInput<'_>) -> TopStatements {
-    let told = findings.iter().take(LIMIT);
-    let mut sentences: Vec<_> = told.map(Finding::sentence).collect();
+    let first = findings.iter().take(LIMIT);
+    let mut sentences: Vec<_> = first.map(Finding::sentence).collect();
     sentences.extend(unknown(scene));
     if scene.input.verdict.verdict == Verdict::Valid {
         sentences.extend(exercise::valid(scene));

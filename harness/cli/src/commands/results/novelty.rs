@@ -5,6 +5,7 @@ use std::path::Path;
 use harness_report::{
     Model,
     model::finding::Novelty,
+    number::NS_PER_S,
     runs::index::IndexedRun,
     text::{VALUE_CHARS, clip},
     wall,
@@ -12,8 +13,6 @@ use harness_report::{
 use harness_run::load::LoadedRun;
 
 use crate::{catalog::Catalog, commands::campaign::known::KnownSignatures, signatures::Signature};
-
-const NS_PER_S: u64 = 1_000_000_000;
 
 pub(super) fn add(run: &LoadedRun, model: &mut Model) {
     if model.findings.is_empty() {

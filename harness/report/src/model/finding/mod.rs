@@ -1,4 +1,4 @@
-//! The findings of an invalid run: one for each cause, told as steps in the order of time.
+//! The findings of an invalid run: one for each cause, shown as steps in the order of time.
 //!
 //! Rules:
 //! - a finding stands for a signature with its symptoms, and for the other signatures about the same member;
@@ -30,8 +30,8 @@ use crate::{
 use logs::{LogLine, NotableLines};
 use sources::SourceTable;
 
-/// Findings that are told in full. The others have a title and their signatures.
-pub const TOLD_LIMIT: usize = 5;
+/// Findings that are shown in full. The others have a title and their signatures.
+pub const FULL_LIMIT: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -103,7 +103,7 @@ pub struct Step {
     pub whole: Option<String>,
     /// What the sources say at this step.
     pub table: Option<SourceTable>,
-    /// The index of the operation that it tells, if any.
+    /// The index of the operation that it describes, if any.
     pub operation: Option<u64>,
     /// The anchor of its evidence, and the text of that link.
     pub anchor: String,
@@ -113,11 +113,11 @@ pub struct Step {
 impl Finding {
     /// Its steps as one statement.
     pub(super) fn sentence(&self) -> Sentence {
-        let told = self.steps.iter().map(|step| match step.at.as_str() {
+        let parts = self.steps.iter().map(|step| match step.at.as_str() {
             "" => step.text.clone(),
             at => format!("At {at}: {}", step.text),
         });
-        let text = told.collect::<Vec<_>>().join(" ");
+        let text = parts.collect::<Vec<_>>().join(" ");
         let mut sentence =
             Sentence::new(Verdict::Invalid, &*self.title, text).proof(&self.anchor, "finding");
         sentence.explanation.clone_from(&self.explanation);
@@ -281,7 +281,7 @@ impl<'a> Evidence<'a> {
                 format!("{checker} found a violation.")
             }
         };
-        let (steps, log) = match number <= TOLD_LIMIT {
+        let (steps, log) = match number <= FULL_LIMIT {
             true => {
                 let timed = self.steps(cause, table, checks.iter().find(named));
                 let log = notable.select(&timed.times_ns, &self.concerned(cause));

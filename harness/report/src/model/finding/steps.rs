@@ -13,7 +13,6 @@ use crate::{
         fault::{FaultRow, TriggerView},
         headline::HISTORY_FILE,
         membership::{MembershipView, roster::Id, standing::ChangeView},
-        operation,
         witness::DrawnOperation,
     },
     number,
@@ -245,9 +244,9 @@ impl<'a> Evidence<'a> {
 
     /// `The join is refused: …`, where `subject` is `The join`.
     fn of_failure(&self, change: &ChangeView, at_ns: u64, subject: &str) -> Draft {
-        let history = self.input.history;
-        let position = operation::position_of(history, change.index);
-        let error = position.and_then(|position| history.operations[position].error.as_ref());
+        let error = self.input.history.operations[change.position]
+            .error
+            .as_ref();
         let how = match change.outcome {
             Outcome::Info if error.is_none_or(|it| it.kind != ANSWERED_ERROR) => "gets no answer",
             // The system answered with an error, but may have applied a part of the change.
