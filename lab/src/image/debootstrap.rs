@@ -21,7 +21,10 @@ use std::{
 };
 
 use super::{BuildOptions, BuildPhase, BuildProgress, Contents, ImageError, Suite, keyring};
-use crate::host::{self, HostError};
+use crate::{
+    host::{self, HostError},
+    state,
+};
 
 /// Time that a whole build may take.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
@@ -29,6 +32,8 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 const KEPT_LINES: usize = 12;
 /// Contains one script per suite.
 pub(crate) const SCRIPTS: &str = "/usr/share/debootstrap/scripts";
+/// Wraps the script of a suite.
+const WRAPPER: &str = include_str!("suite.sh");
 
 /// The script for a suite: its own, or that of `sid`, which older releases use for suites they do not know.
 pub(crate) fn script(suite: Suite) -> Option<PathBuf> {
@@ -51,7 +56,10 @@ pub(super) fn run(
         command: line.clone(),
         source,
     };
-    let mut child = command(contents, options, rootfs)?.spawn().map_err(start)?;
+    let wrapper = rootfs.with_file_name("suite.sh");
+    state::write_atomic(&wrapper, 0o644, WRAPPER.as_bytes())?;
+    let mut command = command(contents, options, rootfs, &wrapper)?;
+    let mut child = command.spawn().map_err(start)?;
     let lines = lines(&mut child);
     let mut reader = ProgressParser::default();
     let deadline = Instant::now() + BUILD_TIMEOUT;
@@ -67,7 +75,7 @@ pub(super) fn run(
             timeout: BUILD_TIMEOUT,
         }
         .into()),
-        Some(Some(0)) => Ok(()),
+        Some(Some(0)) => Ok(state::remove_file(&wrapper)?),
         Some(code) => {
             let output = reader.error_output(rootfs);
             let source = host::failed(&line, code, "", &output);
@@ -86,6 +94,7 @@ fn command(
     contents: &Contents,
     options: &BuildOptions,
     rootfs: &Path,
+    wrapper: &Path,
 ) -> Result<Command, ImageError> {
     let suite = contents.recipe.suite();
     let keyring = keyring::path().ok_or(ImageError::Keyring)?;
@@ -120,7 +129,9 @@ fn command(
         .arg(rootfs)
         // The script is the third operand; an empty mirror before it means debootstrap's own.
         .arg(options.mirror.as_deref().unwrap_or(""))
-        .arg(script)
+        .arg(wrapper)
+        .env("SUITE_SCRIPT", script)
+        .env("WANTED_PACKAGES", packages)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
@@ -209,6 +220,49 @@ impl ProgressParser {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_index_keeps_what_debootstrap_can_choose() {
+        let entries = [
+            ("base", "Priority: required\nPre-Depends: libc6 (>= 2.34)"),
+            ("libc6", "Priority: optional"),
+            ("unrelated", "Depends: libc6, lonely"),
+            ("lonely", "Priority: important"),
+            ("asked", "Depends: first:any | g++ (>= 4:12), virtual"),
+            ("first", "Depends: asked"),
+            ("g++", "Recommends: lonely"),
+            ("provider", "Provides: other, virtual (= 1)"),
+            ("named-in-script", "Priority: optional"),
+        ];
+        let text = |without: &[&str]| -> String {
+            let kept = entries.iter().filter(|(name, _)| !without.contains(name));
+            kept.map(|(name, fields)| format!("Package: {name}\n{fields}\n\n"))
+                .collect()
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let at = |path: &str| folder.path().join(path);
+        let index = at("var/lib/apt/lists/mirror_Packages");
+        for (path, text) in [
+            (&index, text(&[])),
+            (&at("scripts/sid"), "DOWNLOAD_INDICES=true".to_owned()),
+            (&at("scripts/debian-common"), "a=named-in-script".to_owned()),
+        ] {
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        let status = Command::new("sh")
+            .args(["-ec", &format!("{WRAPPER}\n$DOWNLOAD_INDICES")])
+            .envs([
+                ("TARGET", folder.path()),
+                ("DEBOOTSTRAP_DIR", folder.path()),
+            ])
+            .env("SUITE_SCRIPT", at("scripts/sid"))
+            .env("WANTED_PACKAGES", "asked,absent")
+            .status();
+        assert!(status.unwrap().success());
+        let left = std::fs::read_to_string(index).unwrap();
+        assert_eq!(left, text(&["unrelated", "lonely"]));
+    }
 
     #[test]
     fn debootstraps_lines_become_progress() {
