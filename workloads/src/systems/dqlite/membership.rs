@@ -5,8 +5,8 @@
 //!   when it serves HTTP and the leader lists its id.
 //! - A remove sends REMOVE to the leader while the member runs, like `.remove` in go-dqlite's shell. A leader
 //!   transfers leadership first, because removing itself can crash it (dqlite #324). The harness then stops
-//!   the removed node permanently, as an application would. With `force` the member is never contacted and
-//!   keeps running.
+//!   the removed node permanently, as an application would. With `force` the member keeps running, unless it
+//!   is still joining: it would add itself again, so it is killed first.
 //! - The leader's go-dqlite replaces a removed voter at its next role adjustment.
 //!
 //! In 1.11.5 a removed node that keeps running is not notified. It keeps the old configuration, receives no
@@ -199,9 +199,21 @@ impl Dqlite {
                 .await?;
             return Ok(false);
         }
+        if force {
+            self.end_unfinished_join(member, deadline).await;
+        }
         match leader.connection.remove(target.id, deadline).await {
             Ok(()) => Ok(true),
             Err(error) => Err(outcome::from_wire_error(&error, Sent::Membership)),
+        }
+    }
+
+    /// A node that does not answer is left alone: removing such a node is what force is for.
+    async fn end_unfinished_join(&self, member: &Node, deadline: Deadline) {
+        let limit = SCRIPT_TIMEOUT.min(left(deadline) / 2);
+        let script = paths::end_join_script(member);
+        if let Err(error) = supervised::script(member, "end its join", script, limit).await {
+            tracing::debug!("{}: {}", member.name, outcome::with_sources(&error));
         }
     }
 

@@ -103,6 +103,16 @@ pub fn retire_script(wait_s: u32) -> String {
     )
 }
 
+/// If a join is incomplete, kills the process and prevents restarts. Keeps its data.
+#[must_use]
+pub fn end_join_script(node: &Node) -> String {
+    format!(
+        "[ -e {folder}/join ] || exit 0\nrm -f {BASE}/origin\n{kill}",
+        folder = scripts::quote(&data_folder(node).display().to_string()),
+        kill = scripts::kill(BASE),
+    )
+}
+
 /// Asks it to stop; see [`scripts::stop`].
 pub const TERM: &str = "kill -TERM \"$pid\"";
 

@@ -250,6 +250,7 @@ async fn joins_and_removes_show_in_every_source() {
 
     leadership_and_roles(&on).await;
     refusals(&on).await;
+    a_joiner_that_is_forced_out_stays_out(&on).await;
 
     // The leader is removed: it hands over first, and is stopped afterwards.
     let old_leader = on.leader().await;
@@ -444,4 +445,22 @@ async fn refusals(on: &Fixture) {
     assert!(matches!(dead, Err(ChangeError::Refused(_))), "{dead:?}");
     dqlite.stand_by(on.node(ghost)).await.unwrap();
     on.join("n1", ghost).await.unwrap();
+}
+
+/// The file `join` is what a kill right after the ADD leaves. With it, the program repeats the ADD once a second.
+async fn a_joiner_that_is_forced_out_stays_out(on: &Fixture) {
+    let leader = on.leader().await;
+    let name = if leader == "n5" { "n4" } else { "n5" };
+    let joiner = on.node(name);
+    on.dqlite.kill(joiner).await.unwrap();
+    let file = paths::data_folder(joiner).join("join");
+    let written = joiner.transport.write_file(&file, 0o644, b"").await;
+    written.unwrap();
+    assert_eq!(kind(on.join(&leader, name).await), "unclear already-added");
+    on.remove(&leader, name, true).await.unwrap();
+    assert!(!on.dqlite.is_running(joiner).await.unwrap());
+    assert_eq!(on.dqlite.start(joiner).await.unwrap().pid, None);
+    assert!(!on.list(&leader).await.contains(name));
+    on.dqlite.stand_by(joiner).await.unwrap();
+    on.join(&leader, name).await.unwrap();
 }
