@@ -40,7 +40,13 @@ pub mod verify;
 mod words;
 
 /// All checkers, in the order of the help and of the selftest.
-pub static CHECKERS: &[descriptor::CheckerInfo] = &[
+#[cfg(not(test))]
+pub static CHECKERS: &[descriptor::CheckerInfo] = ALL;
+// A static would make the program of the unit tests compile every checker again.
+#[cfg(test)]
+const CHECKERS: &[descriptor::CheckerInfo] = ALL;
+
+const ALL: &[descriptor::CheckerInfo] = &[
     linear::descriptor::LINEARIZABLE,
     set_full::CHECKER,
     bank::CHECKER,

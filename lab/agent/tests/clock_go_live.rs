@@ -30,5 +30,7 @@ fn a_program_in_go_feels_it_and_survives_it() {
         ClockPrinter::of(command, unique)
     };
     check_each_shift(&mut start("clock-go", "2"));
-    rounds(&mut start("clock-go-rounds", "8"));
+    // Each reader keeps a processor busy.
+    let readers = std::env::var_os("HARNESS_TEST_FULL").map_or("2", |_| "8");
+    rounds(&mut start("clock-go-rounds", readers));
 }

@@ -220,6 +220,7 @@ async fn instances_of_lxd_come_up_conform_and_leave_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs --full"]
 async fn instances_of_incus_come_up_conform_and_leave_nothing() {
     instances_come_up_conform_and_leave_nothing(Server::Incus).await;
 }

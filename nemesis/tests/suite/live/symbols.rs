@@ -131,12 +131,13 @@ mod built {
             )
             .unwrap();
         }
-        for (name, mode) in [
-            ("withc", "exe"),
-            ("withc", "pie"),
-            ("plain", "exe"),
-            ("plain", "pie"),
-        ] {
+        // For the first of these, Go compiles its runtime again.
+        let modes: &[&str] = match std::env::var_os("HARNESS_TEST_FULL") {
+            Some(_) => &["pie", "exe"],
+            None => &["exe"],
+        };
+        let builds = modes.iter().flat_map(|it| [("withc", it), ("plain", it)]);
+        for (name, mode) in builds {
             let at = folder.path().join(name);
             run(
                 &at,

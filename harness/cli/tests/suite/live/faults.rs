@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     defects::{CRASH_ON_IO_ERROR, Defect, LONELY_RESTART, assert_only},
-    lab::{LIGHT_BANK, holds_on, lines, run, run_until_observed},
+    lab::{LIGHT_BANK, holds_on, lab, lines, run, run_until_observed},
     process::{signal, worker},
 };
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
@@ -107,13 +107,7 @@ fn effect(fault: &str) -> &'static str {
 
 /// Lists the faults, and whether the lab supports each given the options of `needs`.
 fn catalog() -> Vec<(String, bool)> {
-    expect_code(
-        &harness()
-            .args(["lab", "up", "--nodes=3"])
-            .output()
-            .expect("up"),
-        0,
-    );
+    expect_code(&lab(&["up", "--nodes=3"]), 0);
     let output = harness()
         .args(["faults", "--json"])
         .output()

@@ -56,6 +56,7 @@ fn every_workload_of_data_is_valid_without_faults() {
 }
 
 #[test]
+#[ignore = "needs --full"]
 fn membership_is_valid_without_faults() {
     // Long enough for members to join and to be removed.
     assert_valid_without_faults("membership", &["--time-limit=20"]);

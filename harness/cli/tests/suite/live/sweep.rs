@@ -195,6 +195,7 @@ fn assert_killed_in_the_revert(by: &str, under_anothers: bool) {
 }
 
 #[test]
+#[ignore = "needs --full"]
 fn the_obstacle_of_a_killed_sweep_is_healed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut command = failed_join_sweep("unreachable-member", ACCEPT, folder.path());

@@ -175,7 +175,11 @@ fn a_limit_of_address_space_ends_in_unknown_too() {
         ("append", GeneratedWorkload::ListAppend),
     ] {
         let run = run(&folder, name, workload, 2 * OPERATIONS);
-        for limit_kib in [100_000, 150_000, 200_000, 250_000] {
+        let limits_kib: &[u32] = match std::env::var_os("HARNESS_TEST_FULL") {
+            Some(_) => &[100_000, 150_000, 200_000, 250_000],
+            None => &[150_000],
+        };
+        for limit_kib in limits_kib {
             let check = check(&run, &["--dry-run"]);
             let mut limited = Command::new("sh");
             limited

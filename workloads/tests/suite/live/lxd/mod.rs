@@ -439,6 +439,7 @@ async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs --full"]
 async fn joins_removes_and_faults_show_in_every_source() {
     let fixture = fixture().await;
     let nodes = &fixture.lab.nodes[..NODES];
