@@ -38,6 +38,15 @@ fn the_package_has_program_completions_and_manual_pages() {
     output(Command::new("dpkg-deb").arg("-x").arg(package).arg(&root));
     let installed = output(Command::new(root.join("usr/bin/harness")).arg("--version"));
     assert_eq!(installed, output(Command::new(HARNESS).arg("--version")));
+    let notices = std::fs::read_to_string(root.join("usr/share/doc/harness/copyright"));
+    let notices = notices.expect("the notices");
+    for part in [
+        "libssh2/COPYING",
+        "regex-lite",
+        "Permission is hereby granted",
+    ] {
+        assert!(notices.contains(part), "{part}");
+    }
     let manual = root.join("usr/share/man/man1");
     for page in ["harness", "harness-run", "harness-lab-up", "harness-sweep"] {
         let text = output(Command::new("zcat").arg(manual.join(format!("{page}.1.gz"))));
