@@ -1,4 +1,4 @@
-# Failures that do not fail a campaign under --fail-on new. results/golden/campaign.md and quiet/README.md beside it describe each.
+# Failures that do not fail a campaign under --fail-on new. results/findings describes them.
 # A link leads to an upstream description of the same state; its cause there may be another.
 # A signature that many defects share is listed only with the log line of its defect.
 known:
@@ -12,6 +12,17 @@ known:
     title: &pending An interrupted join leaves the member pending
     link: https://github.com/canonical/lxd/issues/6313
   - { id: d7d0cad6, version: [incus 6.0, incus 7.0], title: *pending }
+  - { id: bff3694c, title: *pending, link: "https://github.com/lxc/incus/issues/2063" }
+  - { id: 0c69be9b, title: *pending }
+  - { id: 9818c9e1, log: No node registered with address, title: A joiner that dies in cluster.Join no longer starts }
+
+  - id: b8c3824f
+    scenario: mallory-segment-truncate
+    title: &truncation A follower's truncation of its log is lost during a snapshot
+    link: https://github.com/canonical/raft/issues/372
+  - { id: 9a610f07, scenario: mallory-segment-truncate, title: *truncation }
+  - { words: is past last snapshot, scenario: mallory-segment-truncate, title: *truncation }
+  - { id: c994673c, log: "join cluster: server ID already in use", title: A joiner that dies right after it was added never becomes ready }
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
@@ -31,6 +42,8 @@ known:
   - { id: 17f1b9fe, log: *unaccounted, title: *again }
   - { id: 4f1387d8, log: *unaccounted, title: *again }
   - { id: 7083cb9d, log: *unaccounted, title: *again }
+  - { id: 92a00b64, log: *unaccounted, title: *again }
+  - { id: c4485cd7, log: *unaccounted, title: *again }
   - { id: 6bb4e503, log: *unaccounted, title: *again }
 
   - id: c1a9ea58
@@ -52,9 +65,19 @@ known:
     title: A joiner that dies in the revert of its failed join stays pending
     link: https://github.com/canonical/microcluster/pull/515
 
+  - id: 47eed0a5
+    scenario: microcluster-774-ghost
+    title: A removal that is cut short leaves a ghost in raft
+    link: https://github.com/canonical/microcluster/pull/774
+  - { id: edb6416a, log: Cannot leave a cluster with 1 members, title: A cluster of one cannot grow after a failed join }
+  - { id: 3aaa3270, log: failed to find any PEM data, title: After a power cut a new member does not start }
+
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
     title: A removal that fails in raft has deleted the member's row
 
   - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
   - { id: "65720693", log: "panic: failed to write connection header", title: *hangup }
+  - id: 2e2ed17a
+    title: One connection to dqlite that fails ends the whole daemon
+    link: https://github.com/canonical/microcluster/issues/544

@@ -1,4 +1,4 @@
-title: A follower truncates its log during a snapshot, and cannot start again
+title: A follower's truncation of its log is lost during a snapshot
 link: https://github.com/canonical/raft/issues/372
 summary: >-
   Five voters take frequent snapshots. The leader and one follower, S2, are cut off with uncommitted entries, and the
@@ -8,14 +8,14 @@ symptoms: >-
   "closed segment … is past last snapshot" at the restart, after which the server stays down; assertions in uv_truncate.c;
   data that differs between the nodes.
 root-cause: >-
-  Snapshots and truncations each wait at a barrier for open segments to close. A truncation's barrier was lost if a
-  snapshot's was active, so the entries left the log in memory and stayed on disk, where later segments overlap them
-  (fixed by canonical/raft pull request 435).
+  Snapshots and truncations each wait at a barrier for open segments to close. A truncation's barrier is lost if a
+  snapshot's is active, so the entries leave the log in memory and stay on disk, in front of the new ones.
+  canonical/raft pull request 435 fixed that only for the case that nothing is appended during the snapshot.
 fault-type: partition, kill, slow or full disk
 workload: continuous writes
 versions:
-  affected: raft 0.15.0 to 0.17.1, possibly earlier
-  fixed: raft 0.18.0 according to upstream, yet the restart still fails at times on dqlite 1.18
+  affected: raft 0.15.0 to dqlite 1.18.7, possibly earlier
+  fixed: no whole fix is known
   seen-here:
     - bookworm (raft 0.15.0, dqlite 1.11.1)
     - raft 0.15.0 with assertions
@@ -69,28 +69,41 @@ false-alarm:
     "log mismatch -> truncate" alone is raft's normal repair, and a server may exit while its disk is full. Neither counts.
 variants:
   - name: killed
-    summary: S2 is killed instead of stopped. It loads its open segment behind the stale entries, at wrong indexes.
-    steps:
+    summary: S2 is killed instead of stopped. It loads its open segment behind the stale entry, at wrong indexes.
+    # Rare snapshots and few writes, because a second snapshot would hide the damage.
+    options: &rare {snapshot-threshold: 64}
+    steps: &killed
+      - load: "off"
       - {pick: leader, via: n1, as: old}
       - {fault: "$disk:n2", as: disk}
-      - wait: 2s
+      # One of these starts the snapshot, and the later ones open a segment behind its barrier.
+      - {repeat: 64, steps: [{send: add, via: n1}]}
       - {fault: "partition:n1+n2", as: cut}
       - {send: add, via: n1, within: 500ms, expect: error}
       - {fault: "kill:n1", as: death}
       - {check: leader, via: n3+n4+n5}
-      - wait: 1s
+      - {repeat: 2, steps: [{send: add, via: n3}]}
       - heal: cut
       - {check: leader, via: n2, within: 15s, expect: any}
       - wait: 1s
-      - load: "off"
-      - wait: 1s
       - heal: disk
+      - wait: 1s
       - {fault: "kill:n2", as: restart}
       - heal: restart
       - {check: leader, via: n2, within: 15s, expect: any}
       # S2 takes this entry for one that it has. A second write to the same page would hide that.
       - {send: add, via: n3, within: 5s}
     skip: [recover]
+  - name: lost-write
+    summary: As killed, and then S2 becomes the leader. Its next write removes an acknowledged one from all nodes.
+    options: *rare
+    steps:
+      - {repeat: 1, steps: *killed}
+      # A transfer is an election, which another voter can win.
+      - {repeat: 2, steps: [{transfer: n2, expect: any}]}
+      - {send: add, via: n2}
+    reproduced:
+      - {checker: set-full, witness: lost}
   - name: slow-disk
     summary: All of S2's writes stall again and again, so the overlap is left to chance. Not seen to reproduce.
     options: {data-layer: false, data-size: 128MiB}
