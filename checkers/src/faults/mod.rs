@@ -89,7 +89,7 @@ impl Checker for Faults {
             CheckResult::new(
                 self.name(),
                 Verdict::Unknown,
-                format!("no {kind} counts: {why}"),
+                format!("the fault {kind} was not tested: {why}"),
             )
         } else {
             let summary = format!(
@@ -102,7 +102,7 @@ impl Checker for Faults {
             result.notes.push(words::note(
                 "not-covered",
                 Severity::Error,
-                format!("no {kind} counts: {why}"),
+                format!("the fault {kind} was not tested: {why}"),
             ));
         }
         for fault in faults.iter().filter(|fault| !earns_coverage(fault)) {
@@ -170,7 +170,7 @@ fn why_missing(kind: &str, faults: &[FaultRecord]) -> String {
             "{}{}",
             match 1 + of_kind.count() {
                 1 => String::new(),
-                tried => format!("{tried} were tried; of the first, "),
+                tried => format!("it was tried {tried} times, and the first time "),
             },
             words::excerpt(reason(first).as_bytes())
         ),

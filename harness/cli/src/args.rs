@@ -19,6 +19,7 @@ pub mod export;
 pub mod issue;
 mod lab;
 mod list;
+mod overview;
 pub mod prune;
 pub mod replay;
 mod run_help;
@@ -68,9 +69,9 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// All commands and options, with those of `run` under headings.
+    /// All commands and options, the commands and the options of `run` under headings.
     pub fn grouped() -> clap::Command {
-        Self::command().mut_subcommand("run", run_help::grouped)
+        overview::grouped(Self::command()).mut_subcommand("run", run_help::grouped)
     }
 
     /// Parses the arguments of this process. A request for help is returned as an error.
@@ -128,7 +129,7 @@ pub enum Command {
     Serve(Box<serve::ServeArgs>),
     /// Remove old runs
     Prune(Box<prune::PruneArgs>),
-    /// Explain an invariant, exit code, fault or anomaly
+    /// Explain an invariant, exit code, fault, anomaly or signature
     Explain(Box<explain::ExplainArgs>),
     /// Manage nodes and images
     Lab(LabArgs),

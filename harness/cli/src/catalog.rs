@@ -21,7 +21,11 @@ use harness_run::{
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Failure, chain, write_remedy};
+use crate::{
+    commands::campaign::known::KnownSignatures,
+    failure::{Failure, chain, write_remedy},
+    signatures::Signature,
+};
 
 pub const PAGE: &str = "index.html";
 const CACHE: &str = ".index-cache.json";
@@ -149,7 +153,10 @@ fn read_run(folder: RunFolder) -> IndexedRun {
         ..IndexedRun::default()
     };
     match LoadedRun::load_without_history(entry.folder) {
-        Ok(loaded) => run.describe(&loaded.meta, loaded.verdict.as_ref(), &loaded.faults),
+        Ok(loaded) => {
+            run.describe(&loaded.meta, loaded.verdict.as_ref(), &loaded.faults);
+            run.known = known_defects(loaded.folder, &run.signatures);
+        }
         Err(error) => {
             if let Some(meta) = &entry.meta {
                 run.describe(meta, None, &[]);
@@ -160,6 +167,18 @@ fn read_run(folder: RunFolder) -> IndexedRun {
         }
     }
     run
+}
+
+fn known_defects(folder: RunFolder, signatures: &[Signature]) -> BTreeMap<String, String> {
+    let has_any = !signatures.is_empty();
+    let Some(Ok(run)) = has_any.then(|| LoadedRun::load_with_logs(folder)) else {
+        return BTreeMap::new();
+    };
+    let titled = signatures.iter().filter_map(|signature| {
+        let entry = KnownSignatures::built_in().find_in(&run, signature)?;
+        Some((signature.id.clone(), entry.name()))
+    });
+    titled.collect()
 }
 
 fn has_our_index(folder: &Path) -> bool {

@@ -53,7 +53,7 @@ use crate::{
 use slots::{Claim, SLOT_VARIABLE};
 
 pub const MAX_JOBS: usize = 64;
-/// A membership run mostly waits for timers; `results/golden/campaign.md` has its measured cost.
+/// A membership run mostly waits for timers; `results/figures.md` has its measured cost.
 const LABS_PER_TWO_PROCESSORS: usize = 5;
 const MEMORY_PER_LAB_KIB: usize = 1024 * 1024;
 const POLL: Duration = Duration::from_millis(25);

@@ -1,4 +1,4 @@
-//! Progress on stderr: a live line on a terminal, or a plain line every few seconds in a pipe.
+//! Progress on stderr: a live line on a terminal, or in a pipe a plain line when something has changed.
 
 mod screen;
 
@@ -15,7 +15,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::terminal;
 
-/// How often a line is written where there is no terminal.
+/// The least time between two lines of one phase where there is no terminal.
 pub const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the live line changes on a terminal.
 const TICK: Duration = Duration::from_millis(120);
@@ -63,7 +63,7 @@ impl ProgressDisplay {
         }
     }
 
-    /// Sets the status. In a pipe it is printed when its first word changes, or after `PLAIN_INTERVAL`.
+    /// Sets the status. In a pipe it is printed when its first word changes, or another one after `PLAIN_INTERVAL`.
     pub fn set_status(&self, text: &str) {
         if let Some(bar) = &self.bar {
             bar.set_message(escape_controls(text).into_owned());
@@ -72,7 +72,7 @@ impl ProgressDisplay {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let word = |text: &str| text.split_whitespace().next().map(ToOwned::to_owned);
         let due = last.as_ref().is_none_or(|(when, before)| {
-            when.elapsed() >= PLAIN_INTERVAL || word(before) != word(text)
+            (when.elapsed() >= PLAIN_INTERVAL && before != text) || word(before) != word(text)
         });
         if due {
             terminal::eprint(text);
@@ -228,7 +228,7 @@ fn line(
         let done_s = time_limit.saturating_sub(left).as_secs();
         let total_s = time_limit.as_secs_f64().ceil() as u64;
         line.push_str(&format!("{} s", gauge(done_s, total_s, bar_cells)));
-    } else if let Some(left) = now.left {
+    } else if let Some(left) = now.left.filter(|_| bar_cells > 0) {
         line.push_str(&format!("  {:.0} s left", left.as_secs_f64()));
     }
     let (then, total) = (before.1.operations.total, now.operations.total);

@@ -139,6 +139,9 @@ mod tests {
         let known = known();
         // Set for commands on nodes, and misspelt on purpose.
         let others = [
+            "HARNESS_NODE",
+            "HARNESS_ADDRESS",
+            "HARNESS_DATA",
             "HARNESS_ONE",
             "HARNESS_TWO",
             "HARNESS_DAEMON",

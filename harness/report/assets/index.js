@@ -25,6 +25,7 @@ const code = (text) => element("code", "", text);
 const link = (href, content) => Object.assign(element("a", "", content), { href });
 const relative = (path) => "./" + path.split("/").map(encodeURIComponent).join("/");
 const signatureLink = (id) => link("#signature=" + encodeURIComponent(id), code(id));
+const novelty = (title) => small(title ? `known: ${title}` : "not a known defect");
 const dotted = (...parts) => parts.filter(Boolean).join(" · ");
 const count = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 const countedRuns = (number) => `${count(number)} ${number === 1 ? "run" : "runs"}`;
@@ -49,9 +50,10 @@ function signaturesOf(runs) {
   const groups = new Map();
   for (const run of runs) {
     for (const signature of run.signatures) {
-      if (!groups.has(signature.id)) groups.set(signature.id, { ...signature, runs: 0, last_s: run.started_s });
+      if (!groups.has(signature.id)) groups.set(signature.id, { ...signature, runs: 0, last_s: run.started_s, known: run.known[signature.id] });
       const group = groups.get(signature.id);
       group.runs += 1;
+      group.known &&= run.known[signature.id];
       group.first_s = run.started_s;
     }
   }
@@ -60,7 +62,7 @@ function signaturesOf(runs) {
 
 function runCells(run) {
   const hasPage = run.has_report || (live && run.system);
-  const found = run.signatures.map((one) => element("div", "", signatureLink(one.id), " ", one.words));
+  const found = run.signatures.map((one) => element("div", "", signatureLink(one.id), " ", one.words, novelty(run.known[one.id])));
   const progress = run.running && `phase: ${run.phase ?? "starting"}`;
   const stamp = run.simulated ? [" ", element("span", "stamp", "simulation")] : [];
   const faults = run.nemesis === "none" ? "no faults" : run.nemesis;
@@ -68,7 +70,7 @@ function runCells(run) {
     verdictCell(run),
     cell("nowrap", hasPage ? link(relative(run.folder + "/report.html"), code(run.id)) : code(run.id)),
     cell("nowrap", time(run.started_s), small(run.running || run.duration_s === null ? "" : `took ${run.duration_s} s`)),
-    cell("test", dotted(run.system, run.suite, run.workload) || run.name, ...stamp, small(dotted(faults, run.seed && `seed ${run.seed}`))),
+    cell("test", dotted(run.release, run.suite, run.scenario ?? run.workload) || run.name, ...stamp, small(dotted(faults, run.seed && `seed ${run.seed}`))),
     cell("long", ...found, dotted(progress, !found.length && run.finding, ...run.remarks)),
   ];
 }
@@ -87,7 +89,7 @@ function draw() {
   const filter = Object.fromEntries(new FormData(form));
   const runs = index.runs.filter((run) => {
     const failures = run.signatures.map((one) => [one.words, one.symptoms]);
-    const texts = [run.folder, run.workload, run.nemesis, run.suite, run.seed, run.finding, failures, run.interrupted ? "interrupted" : ""];
+    const texts = [run.folder, run.release, run.scenario, run.workload, run.nemesis, run.suite, run.seed, run.finding, failures, run.interrupted ? "interrupted" : ""];
     return matches(filter, run, [run.system], run.signatures.map((one) => one.id), texts);
   });
   const campaigns = index.campaigns.filter((one) => matches(filter, one, one.systems, one.signatures, [one.name, one.page]));
@@ -108,7 +110,7 @@ function draw() {
     cell("", signatureLink(group.id)),
     cell("nowrap", group.system),
     cell("nowrap", countedRuns(group.runs)),
-    cell("long", group.words),
+    cell("long", group.words, novelty(group.known)),
     cell("nowrap first-seen", time(group.first_s)),
     cell("nowrap last-seen", time(group.last_s)),
   ]);

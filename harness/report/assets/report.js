@@ -39,6 +39,9 @@ for (const table of all(".scroll table")) {
   table.classList.add("cards");
 }
 
+/* The link runs/latest is one folder higher than the run. */
+if (/\/runs\/latest\/[^/]*$/.test(location.pathname)) document.getElementById("index")?.setAttribute("href", "../../index.html");
+
 /* Expand all collapsed sections for printing. */
 let folded = [];
 addEventListener("beforeprint", () => { folded = all("details:not([open])"); for (const d of folded) d.open = true; });

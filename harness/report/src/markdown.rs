@@ -2,18 +2,23 @@
 
 use crate::{
     model::finding::{Finding, sources::SourceTable},
-    text::markdown,
+    text::{markdown, one_line},
 };
 
-/// A list of the steps, which a table interrupts. `with_whole` adds the system's whole messages.
-pub(crate) fn steps(finding: &Finding, with_whole: bool) -> Vec<String> {
+/// A list of the steps, which a table interrupts. `in_full` adds the system's commands and whole messages.
+pub(crate) fn steps(finding: &Finding, in_full: bool) -> Vec<String> {
     let mut lines = Vec::new();
     for step in &finding.steps {
         lines.push(match step.at.as_str() {
             "" => format!("- {}", markdown(&step.text)),
             at => format!("- {at}: {}", markdown(&step.text)),
         });
-        let whole = step.whole.as_ref().filter(|_| with_whole);
+        let action = step.action.iter().filter(|_| in_full);
+        lines.extend(action.flat_map(|it| &it.by_hand).map(|(place, command)| {
+            let command = one_line(command).replace('`', "'");
+            format!("  - On {}: `{command}`", markdown(place))
+        }));
+        let whole = step.whole.as_ref().filter(|_| in_full);
         lines.extend(whole.map(|whole| format!("  - In full: {}", markdown(whole))));
         lines.extend(step.table.iter().flat_map(table));
     }

@@ -109,12 +109,7 @@ pub fn render(model: &Model, style: Style) -> String {
         _ => Verdict::Invalid,
     };
     if listed == Verdict::Unknown {
-        check_lines(
-            &mut out,
-            listed,
-            &block::lines(&model.checks, listed),
-            style,
-        );
+        unknown_lines(&mut out, &block::lines(&model.checks, listed), style);
     }
     line(&mut out, &format!("  {}", counts(model, listed, style)));
     line(
@@ -188,7 +183,8 @@ fn wrapped(words: &str, width: usize) -> Vec<String> {
     lines
 }
 
-fn check_lines(out: &mut String, verdict: Verdict, listed: &[CheckLine], style: Style) {
+fn unknown_lines(out: &mut String, listed: &[CheckLine], style: Style) {
+    let verdict = Verdict::Unknown;
     let shown = &listed[..listed.len().min(CHECK_LINES)];
     let names = shown
         .iter()

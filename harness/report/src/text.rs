@@ -172,6 +172,28 @@ pub fn markdown(text: &str) -> String {
     escaped
 }
 
+/// Percent-encodes a path.
+#[must_use]
+pub fn in_address(path: &str) -> String {
+    let encoded = path.bytes().map(|byte| match byte {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' | b'/' => {
+            char::from(byte).into()
+        }
+        other => format!("%{other:02X}"),
+    });
+    encoded.collect()
+}
+
+/// A Go function without its module's path and its type arguments, which can be hundreds of characters.
+#[must_use]
+pub fn function(name: &str) -> String {
+    let name = harness_core::sweep::short_name(name);
+    match (name.split_once('['), name.rsplit_once(']')) {
+        (Some((before, _)), Some((_, after))) => format!("{before}[…]{after}"),
+        _ => name.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

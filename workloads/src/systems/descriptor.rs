@@ -43,7 +43,13 @@ pub struct SystemDescriptor {
     pub known_behaviour: fn() -> KnownBehaviour,
     /// A known cause of a symptom in this run, shown beside the witness.
     pub explain: fn(&Meta, Symptom) -> Option<&'static str>,
+    /// For bug reports: what a user of the product types for what the harness does.
+    pub by_hand: &'static [ByHand],
 }
+
+/// An action (`join`, `remove`, `force-remove` or a kind of fault), where it is typed, and the command. `{node}` and
+/// `{address}` stand for the node that it is about.
+pub type ByHand = [&'static str; 3];
 
 /// A finding of a checker that a system may be able to explain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

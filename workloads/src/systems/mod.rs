@@ -44,7 +44,7 @@ pub mod scripts;
 mod storage;
 pub mod supervised;
 
-pub use descriptor::{Configured, Symptom, SystemDescriptor};
+pub use descriptor::{ByHand, Configured, Symptom, SystemDescriptor};
 
 pub mod dqlite;
 pub mod incus;
@@ -175,6 +175,11 @@ pub trait System: Send + Sync {
     /// Requirements on the machines; `None` if the system needs no machines.
     fn needs(&self) -> Option<SystemNeeds> {
         None
+    }
+
+    /// The variables that its programs need on a node, for a scenario's `shell` steps.
+    fn variables(&self) -> Vec<(String, String)> {
+        Vec::new()
     }
 
     /// Checks that it is installed, and returns versions by package or program.

@@ -7,8 +7,16 @@
   harness explain partition
   harness explain G-single")]
 pub struct ExplainArgs {
-    /// An invariant, exit code, fault, anomaly, checker or term of the report [default: list them all]
+    /// An invariant, exit code, fault, anomaly, checker, term of the report or id of a signature [default: list them all]
     pub name: Vec<String>,
+    /// Folder that contains runs/, in which a signature is looked up
+    #[arg(
+        long,
+        env = "HARNESS_RESULTS",
+        value_name = "DIR",
+        default_value = "results"
+    )]
+    pub results: std::path::PathBuf,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

@@ -1,19 +1,23 @@
 //! `harness explain`: looks up a name in the catalogues of invariants, exit codes, faults, anomalies,
-//! checkers and terms. It needs no lab and no run.
+//! checkers, terms and signatures. It needs no lab and no run.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
 use harness_checkers::{CHECKERS, logs::patterns::PATTERNS, registry, txn};
 use harness_core::{exit::Exit, membership::invariants::INVARIANTS, suggest, verdict::Severity};
 use harness_nemesis::{catalog, faults};
 use harness_report::{
     glossary::{self, FINDINGS},
+    signature::ID_DIGITS,
     text::{capital, full_stop},
 };
 use serde_json::{Value, json};
 
-use super::faults::{PIPE_COLUMNS, row};
-use crate::{args::explain::ExplainArgs, failure::Failure, terminal};
+use super::{
+    campaign::known::{KnownSignature, KnownSignatures},
+    faults::{PIPE_COLUMNS, row},
+};
+use crate::{args::explain::ExplainArgs, catalog::Catalog, failure::Failure, terminal};
 
 /// Maximum number of names suggested for an unknown one.
 const SUGGESTION_LIMIT: usize = 6;
@@ -100,7 +104,12 @@ impl Topic {
 }
 
 pub fn explain(args: ExplainArgs) -> Result<Exit, Failure> {
-    let all = topics();
+    let mut all = topics();
+    all.extend(
+        args.name
+            .first()
+            .and_then(|id| signature(id, &args.results)),
+    );
     let found = match args.name.as_slice() {
         [] => all.iter().collect(),
         words => look_up(&all, &words.join(" "))?,
@@ -157,6 +166,29 @@ fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure>
     Err(Failure::usage(format!(
         "nothing is called {typed:?};{hint} harness explain lists all names"
     )))
+}
+
+/// `None` unless this is the id of a known defect or of a stored run's signature.
+fn signature(id: &str, results: &Path) -> Option<Topic> {
+    let id = Some(id.to_lowercase()).filter(|id| id.len() == ID_DIGITS)?;
+    let runs = Catalog::open(results).runs().unwrap_or_default();
+    let stored = runs.iter().flat_map(|run| &run.signatures);
+    let seen: Vec<_> = stored.filter(|signature| signature.id == id).collect();
+    let known = || KnownSignatures::built_in().with_id(&id);
+    let titles: Vec<String> = known().map(KnownSignature::name).collect();
+    let meaning = match seen.first() {
+        Some(signature) => glossary::find(&signature.kind).map_or(&*signature.words, |it| it.help),
+        None => titles.first()?,
+    };
+    let topic = Topic::new("signature", &id, meaning)
+        .with("words", seen.first().map_or("", |it| &it.words))
+        .with("known_as", titles.join("; or: "))
+        .with(
+            "link",
+            list(known().filter_map(|entry| entry.link.as_deref())),
+        )
+        .with("runs", seen.len().to_string());
+    Some(topic.with("command", format!("harness list --signature {id}")))
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {

@@ -14,7 +14,7 @@ use std::{
 
 use flate2::{Compression, write::GzEncoder};
 use harness_checkers::registry;
-use harness_core::{exit::Exit, membership::invariants::Invariant};
+use harness_core::{exit::Exit, membership::invariants::Invariant, text::escape_controls};
 use harness_report::{
     number,
     runs::issue::{IssueInput, IssueText},
@@ -45,6 +45,9 @@ use secrets::Secrets;
 const README: &str = "README.md";
 /// Files beside the reports that are written anew, or mean nothing elsewhere.
 const NOT_COPIED: [&str; 3] = [README, running::FILE, origin::FILE];
+/// Files that the text of a bug report quotes, up to this size, so that its reader needs no archive.
+const QUOTED: [&str; 2] = ["scenario.yaml", "lanes.yaml"];
+const QUOTED_BYTES: usize = 16 * 1024;
 
 pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
     let copy = SharedCopy::new(&args.results, &args.run, &args.redact)?;
@@ -153,8 +156,9 @@ impl SharedCopy {
         })?;
         let verdict = results::stored_verdict(&run)?;
         let repeat = relocated_as(&run.meta, Path::new(&name));
-        let command = signatures::command_line(&signatures::without_defaults(&run.meta, &repeat));
-        let issue = results::with_model_as(&run, &verdict, &name, repeat, |model| {
+        let shortest = signatures::without_defaults(&run.meta, &repeat);
+        let command = signatures::command_line(&results::without_files(&run, shortest));
+        let mut issue = results::with_model_as(&run, &verdict, &name, repeat, |model| {
             results::write_results(&run, None, model)?;
             Ok::<_, Failure>(IssueText::new(&IssueInput {
                 model,
@@ -165,6 +169,16 @@ impl SharedCopy {
                 rule,
             }))
         })?;
+        issue.body.extend(QUOTED.iter().filter_map(|file| {
+            let path = format!("{name}/{file}");
+            let text = fs::read_to_string(folder.join(file)).ok();
+            let text = text.filter(|it| command.contains(&path) && it.len() <= QUOTED_BYTES)?;
+            let lines = text
+                .lines()
+                .map(|line| format!("    {}\n", escape_controls(line)));
+            let head = format!("\nThe first command reads {}:\n\n", text::markdown(&path));
+            Some(head + &lines.collect::<String>())
+        }));
         let mut readme = issue.document()
             + "\n## This archive\n\n- `report.html` opens in a browser and needs no other file\n";
         for line in changes.lines() {

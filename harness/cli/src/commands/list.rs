@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Longer names do not widen their column.
-const NAME_COLUMN_CHARS: usize = 32;
+const NAME_COLUMN_CHARS: usize = 56;
 /// With less room than this in a terminal, a finding gets its own line.
 const FINDING_CHARS_MIN: usize = 40;
 
@@ -149,8 +149,25 @@ fn age(time: Duration) -> String {
     }
 }
 
+/// `incus 7.0.2-2 · membership · partition`, or the release and the scenario.
+fn test_of(run: &IndexedRun) -> String {
+    let nemesis = run
+        .nemesis
+        .as_ref()
+        .filter(|it| !["", "none"].contains(&it.as_str()));
+    let parts = match &run.scenario {
+        Some(scenario) => [run.release.as_ref(), Some(scenario), None],
+        None => [run.release.as_ref(), run.workload.as_ref(), nemesis],
+    };
+    let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).collect();
+    match parts.is_empty() {
+        true => run.name.clone(),
+        false => text::clip(&parts.join(" · "), text::VALUE_CHARS),
+    }
+}
+
 fn print_runs(runs: &[IndexedRun], now_s: u64) {
-    let widths = runs.iter().map(|run| run.name.chars().count());
+    let widths = runs.iter().map(|run| test_of(run).chars().count());
     let names = widths
         .filter(|width| *width <= NAME_COLUMN_CHARS)
         .max()
@@ -168,7 +185,7 @@ fn print_runs(runs: &[IndexedRun], now_s: u64) {
         let head = format!(
             "{glyph} {word:<10} {}  {:<names$}{mark}  {:>10}",
             run.id,
-            run.name,
+            test_of(run),
             age.unwrap_or_default()
         );
         let head = head + if run.interrupted { "  INTERRUPTED" } else { "" };

@@ -3,7 +3,7 @@
 mod bench;
 mod bench_checkers;
 mod bench_simultaneity;
-mod campaign;
+pub mod campaign;
 mod check;
 mod compare;
 mod completions;

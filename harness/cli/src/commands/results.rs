@@ -33,8 +33,11 @@ use crate::{
     terminal,
 };
 
+mod by_hand;
 mod novelty;
 mod scenario;
+
+pub use scenario::without_files;
 
 /// File name of the HTML report.
 pub const PAGE: &str = "report.html";
@@ -215,7 +218,20 @@ pub fn with_model<T>(
     let folder = display_path(run.folder.folder()).display().to_string();
     // The run's folder may have been moved.
     let repeat = relocated(&run.meta, run.folder.folder());
-    with_model_as(run, verdict, &folder, repeat, use_it)
+    with_model_as(run, verdict, &folder, repeat, |model| {
+        model.has_index = results_of(run).is_some();
+        use_it(model)
+    })
+}
+
+/// The results folder that holds the run, at `runs/NAME/ID`.
+fn results_of(run: &LoadedRun) -> Option<PathBuf> {
+    let folder = run.folder.folder().canonicalize().ok()?;
+    let store = folder
+        .ancestors()
+        .nth(2)
+        .filter(|it| it.ends_with("runs"))?;
+    store.parent().map(Path::to_owned)
 }
 
 /// As [`with_model`], with the folder and the repeat arguments that the output is to show.
@@ -236,7 +252,7 @@ pub fn with_model_as<T>(
         })
         .collect();
     let meta = Meta {
-        repeat,
+        repeat: without_files(run, repeat),
         ..run.meta.clone()
     };
     let mut model = Model::new(&ReportInput {
@@ -251,7 +267,9 @@ pub fn with_model_as<T>(
         files: &files,
     });
     model.scenario = scenario::tried(run, verdict, &model);
+    scenario::name_skipped_phases(run, &mut model);
     novelty::add(run, &mut model);
+    by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);
     if !run.history_fits {

@@ -20,7 +20,7 @@ use std::{
 };
 
 use harness_core::exit::Exit;
-use harness_report::{html, model::headline::Alarm, runs::reloading};
+use harness_report::{html, model::headline::Alarm, runs::reloading, text};
 use harness_run::{
     check::{LimitedBudget, Limits, merge},
     load::LoadedRun,
@@ -271,6 +271,19 @@ impl Site {
             };
             let body = Bytes::from_owner(MappedBody(Mapped::open(&file)?));
             return Ok(Some(reply(StatusCode::OK, content_type, body)));
+        }
+        let is_run = |folder: PathBuf| {
+            ["meta.json", results::PAGE]
+                .iter()
+                .any(|file| folder.join(file).is_file())
+        };
+        if self.inside(path).is_some_and(is_run) {
+            let page = path.join(results::PAGE);
+            let address = format!("/{}", text::in_address(&page.to_string_lossy()));
+            let mut moved = reply(StatusCode::FOUND, TEXT, "");
+            let headers = moved.headers_mut();
+            headers.insert(header::LOCATION, HeaderValue::try_from(address)?);
+            return Ok(Some(moved));
         }
         let folder = path.parent().filter(|_| path.ends_with(results::PAGE));
         let folder = folder.and_then(|folder| self.inside(folder));

@@ -281,7 +281,7 @@ fn show_progress(bars: &ProgressDisplay, update: SweepProgress) {
             };
             bars.line(&format!(
                 "{done}/{total}  {}  {}  {left_in}  ({:.0} s, {} min left)",
-                sweep::short_name(&result.point.function),
+                harness_report::text::function(&result.point.function),
                 summary.outcome,
                 Duration::from_millis(result.took_ms).as_secs_f64(),
                 left.as_secs().div_ceil(60)

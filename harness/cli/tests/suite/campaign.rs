@@ -66,10 +66,10 @@ exclude: [{nodes: 4, workload: set}]",
     let all = [
         "append · seed 0x10",
         "bank · nodes 3 · seed 0x1",
-        "set · seed 0x1",
+        "set · nodes 3 · rate 9 · seed 0x1",
         "bank · nodes 4 · seed 0x1",
         "bank · nodes 3 · seed 0x2",
-        "set · seed 0x2",
+        "set · nodes 3 · rate 9 · seed 0x2",
         "bank · nodes 4 · seed 0x2",
     ];
     assert_eq!(plan(""), all);
@@ -157,7 +157,8 @@ fn failures_are_grouped_marked_as_known_and_compared_with_the_last_campaign() {
     );
     let group = &first["signatures"][0];
     assert_eq!(group["seeds"], json!(["0x1", "0x2"]));
-    assert!(folder.stored("summary.md").contains("2 of 4 (15–85 %)"));
+    let rate = "2 of 2 (34–100 %) in 1 configuration, 2 of all 4 runs of sim";
+    assert!(folder.stored("summary.md").contains(rate));
     let command = group["command"]
         .as_str()
         .unwrap()
@@ -178,6 +179,8 @@ fn failures_are_grouped_marked_as_known_and_compared_with_the_last_campaign() {
     let second = folder.campaign("c.yaml --max-runs 1", 0);
     assert_eq!(second["previous"], first["id"]);
     assert_eq!(second["gone"][0]["id"], id);
+    let not_tried = format!("not tried: {id}");
+    assert!(folder.stored("summary.md").contains(&not_tried));
     let third = folder.campaign("c.yaml --max-runs 2", 1);
     assert_eq!(third["earlier_campaigns"], 2);
     assert_eq!(third["signatures"][0]["previous"], Value::Null);

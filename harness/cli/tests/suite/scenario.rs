@@ -336,6 +336,17 @@ fn steps_are_the_only_operations_while_the_load_is_off_and_the_copy_repeats_them
     };
     scenario(&folder, "run s.yaml", 0);
     assert_history();
+    let of_try = |command| {
+        stdout(
+            &harness()
+                .arg(command)
+                .arg(folder.latest())
+                .output()
+                .unwrap(),
+        )
+    };
+    assert!(of_try("show").contains("The scenario has skip: [settle, probes]"));
+    assert!(of_try("issue").contains("\n    - await: both\n"));
     fs::remove_file(folder.path().join("s.yaml")).unwrap();
     let (first, meta) = (folder.latest(), folder.json("meta.json"));
     let repeat: Vec<&str> = meta["repeat"]

@@ -190,6 +190,9 @@ pub struct PastSignature {
     pub words: String,
     pub rate: SignatureRate,
     pub first_seen_wall_ns: u64,
+    /// The labels of the configurations that showed it. Older histories lack them.
+    #[serde(default)]
+    pub configurations: Vec<String>,
 }
 
 impl SignatureHistory {
@@ -201,6 +204,7 @@ impl SignatureHistory {
             words: group.words.clone(),
             rate: group.rate,
             first_seen_wall_ns: group.first_seen_wall_ns,
+            configurations: group.configurations.keys().cloned().collect(),
         });
         self.format_version = FORMAT_VERSION;
         self.campaigns.retain(|past| past.id != summary.id);

@@ -1,6 +1,8 @@
 //! A campaign's summary for a terminal, as Markdown, and as annotations of GitHub Actions.
 
-use super::{CampaignRun, CampaignState, CampaignSummary, KnownAs, SignatureGroup};
+use harness_core::rate::Rate;
+
+use super::{CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup};
 use crate::{
     number::{self, counted},
     text::{clip, markdown as escaped, one_line},
@@ -86,12 +88,37 @@ impl CampaignSummary {
             .iter()
             .filter(|it| it.previous.is_some())
             .count();
+        let tried = self.gone.iter().filter(|it| self.has_tried(it)).count();
+        let not_tried = match self.gone.len() - tried {
+            0 => String::new(),
+            count => format!(", {count} not tried"),
+        };
         Some(format!(
-            "since {}: {} appeared, {again} seen again, {} not seen again",
+            "since {}: {} appeared, {again} seen again, {tried} not seen again{not_tried}",
             self.previous.as_ref()?,
             self.signatures.len() - again,
-            self.gone.len()
         ))
+    }
+
+    /// Whether a configuration that showed the signature last time has a judged run.
+    fn has_tried(&self, past: &PastSignature) -> bool {
+        let mut judged = self
+            .configurations
+            .iter()
+            .filter(|it| it.counts.judged() > 0);
+        judged.any(|it| match past.configurations.as_slice() {
+            [] => it.system == past.system,
+            labels => labels.contains(&it.label),
+        })
+    }
+
+    /// Of a signature that only the previous campaign saw.
+    #[must_use]
+    pub fn absence(&self, past: &PastSignature) -> &'static str {
+        match self.has_tried(past) {
+            true => "not seen again",
+            false => "not tried",
+        }
     }
 
     /// Empty if there is no earlier campaign.
@@ -144,8 +171,12 @@ impl CampaignSummary {
     fn gone_lines(&self) -> impl Iterator<Item = String> {
         self.gone.iter().map(|past| {
             format!(
-                "not seen again: {} {} · {}; last time {}",
-                past.id, past.system, past.words, past.rate
+                "{}: {} {} · {}; last time {}",
+                self.absence(past),
+                past.id,
+                past.system,
+                past.words,
+                past.rate
             )
         })
     }
@@ -155,6 +186,22 @@ impl SignatureGroup {
     #[must_use]
     pub fn status(&self) -> &'static str {
         if self.known.is_some() { "known" } else { "new" }
+    }
+
+    /// Its rate in the configurations that have it, and among all runs of its system if there are others.
+    #[must_use]
+    pub fn frequency(&self) -> String {
+        let tries = self.configurations.values().map(|it| it.tries).sum();
+        let own = Rate {
+            seen: self.rate.seen,
+            tries,
+        };
+        if tries == self.rate.tries {
+            return own.to_string();
+        }
+        let configurations = counted(self.configurations.len() as u64, "configuration");
+        let (seen, all, system) = (own.seen, self.rate.tries, &self.system);
+        format!("{own} in {configurations}, {seen} of all {all} runs of {system}")
     }
 
     /// For a new signature that a narrowed entry explains in some of its runs.
@@ -215,7 +262,7 @@ pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
             .flat_map(|it| [it.title.clone(), it.link.clone()])
             .flatten();
         let details = known.chain(group.partly_known()).chain([
-            format!("{} · seeds {}", group.rate, group.seed_list()),
+            format!("{} · seeds {}", group.frequency(), group.seed_list()),
             summary.past_of(group),
             group.command.clone(),
         ]);
@@ -240,7 +287,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
     );
     text.extend(summary.facts().map(item));
     if !summary.signatures.is_empty() {
-        text += "\n| status | signature | failure | runs of its system (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
+        text += "\n| status | signature | failure | runs (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
         for group in &summary.signatures {
             let status = match &group.known {
                 None => match group.partly_known() {
@@ -259,7 +306,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
             text += &format!(
                 "| {status} | {} | {failure} | {} | {past} |\n",
                 escaped(&group.id),
-                group.rate
+                escaped(&group.frequency())
             );
         }
         text += "\nTo repeat them:\n\n";
@@ -298,7 +345,9 @@ pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
             data(&group.id),
             data(&format!(
                 "{} · {} · {}",
-                group.system, group.words, group.rate
+                group.system,
+                group.words,
+                group.frequency()
             )),
             data(&group.command)
         ));

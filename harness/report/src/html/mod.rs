@@ -107,6 +107,14 @@ fn policy() -> String {
 }
 
 impl Page<'_> {
+    fn is_folded(&self, rows: &[ChartRow]) -> bool {
+        rows.iter().all(|row| row.class == crate::plot::FOLDED)
+    }
+
+    fn row_groups(&self) -> impl Iterator<Item = &[ChartRow]> {
+        self.rows.chunk_by(|a, b| a.class == b.class)
+    }
+
     /// A term as a glossary link with a tooltip.
     fn term(&self, word: &str) -> String {
         self.term_as(word, word)

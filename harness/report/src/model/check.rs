@@ -154,6 +154,8 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
         .figures
         .iter()
         .filter(|(_, value)| !value.is_null())
+        // The tables of operations show these.
+        .filter(|_| result.checker != "stats")
         .take(FIGURE_LIMIT)
         .map(|(name, value)| {
             let (words, shown) = figure(name, value);

@@ -144,7 +144,7 @@ fn is_run(meta: &Meta) -> bool {
 }
 
 /// The system's name with its version, or with that of its library, or of the first package whose name contains it.
-fn system_line(meta: &Meta) -> String {
+pub(crate) fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
     let versions = &meta.system_versions;
     let containing = |part: &str| versions.iter().find(|(package, _)| package.contains(part));
@@ -163,11 +163,11 @@ fn nemesis_line(meta: &Meta) -> String {
     if meta.nemesis.iter().all(|name| name == "none") {
         "nemesis none".to_owned()
     } else {
-        // Prefer the option as given, with targets. Older runs store only the kinds, and a scenario has faults
-        // that the option does not name.
+        // Prefer the option as given, with targets. Older runs store only the kinds, a scenario has faults
+        // that the option does not name, and the path of a file of lanes says nothing.
         let asked = meta.config["nemesis"]
             .as_str()
-            .filter(|_| meta.config["scenario"].is_null());
+            .filter(|asked| meta.config["scenario"].is_null() && !asked.starts_with('@'));
         let asked = asked.map_or_else(|| meta.nemesis.join(","), str::to_owned);
         match asked.chars().count() > NEMESIS_CHARS {
             true => text::clip(&without_module_paths(&asked), NEMESIS_CHARS),

@@ -24,7 +24,8 @@ pub struct Sentence {
 }
 
 impl Sentence {
-    pub(super) fn new(verdict: Verdict, lead: impl Into<String>, text: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn new(verdict: Verdict, lead: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             verdict,
             lead: full_stop(lead.into()),
@@ -37,7 +38,8 @@ impl Sentence {
         }
     }
 
-    pub(super) fn proof(mut self, anchor: &str, link: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn proof(mut self, anchor: &str, link: impl Into<String>) -> Self {
         anchor.clone_into(&mut self.anchor);
         self.link = link.into();
         self

@@ -61,7 +61,12 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
     for (reason, checks) in statements::unjudged(scene.checks) {
         sentences.extend(unjudged(&reason, &checks, scene.input.folder));
     }
-    let of = |check: &&CheckView| check.verdict == Verdict::Unknown && check.invariant.is_none();
+    // A violation often keeps a kind of operation from succeeding, and a longer run would not help.
+    let is_invalid = scene.input.verdict.verdict == Verdict::Invalid;
+    let of = |check: &&CheckView| {
+        (check.verdict == Verdict::Unknown && check.invariant.is_none())
+            && !(is_invalid && check.name == "stats")
+    };
     for check in scene.checks.iter().filter(of) {
         if check.name == COMPLETENESS && !check.notes.is_empty() {
             sentences.insert(0, incomplete(check));

@@ -6,7 +6,8 @@
 //! truststore          ▥▥██████████████████████████████     hatched: they disagree
 //! raft                                                     blank: none does
 //! cache       ┄┄┄┄                                         dotted: unread
-//!             pending                        ✗ 1 ✗ 2 ✗ 3   role, and the witnesses about it
+//!             pending                                      its role
+//!                                            ✗ 1 ✗ 2 ✗ 3   the witnesses about it
 //! ```
 //!
 //! Stripes are thick strokes that do not scale, so a dash pattern is a hatch at every width and every zoom,
@@ -60,10 +61,15 @@ pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let Some(membership) = &model.membership else {
         return Vec::new();
     };
-    let mut rows: Vec<ChartRow> = membership
-        .lanes
+    let lanes = &membership.lanes;
+    let has_findings = lanes.iter().any(|lane| !lane.witnesses.is_empty());
+    let class = |lane: &MemberLane| match has_findings && lane.witnesses.is_empty() {
+        true => super::FOLDED,
+        false => "member",
+    };
+    let mut rows: Vec<ChartRow> = lanes
         .iter()
-        .map(|lane| row(model, hatches, lane))
+        .map(|lane| row(model, hatches, lane, class(lane)))
         .collect();
     if let Some(first) = rows.first_mut() {
         first.title = "Membership";
@@ -103,10 +109,12 @@ impl LaneLayout {
     fn new(lane: &MemberLane) -> Self {
         let stripes_px = BRACKET_PX * lane.levels().max(1) as u32;
         let role_px = stripes_px + STRIPE_PX * lane.stripes.len() as u32;
+        // The links to witnesses have a row of their own below the roles.
+        let rows = 1 + u32::from(!lane.witnesses.is_empty());
         Self {
             stripes_px,
             role_px,
-            height_px: role_px + ROLE_PX + PAD_PX,
+            height_px: role_px + rows * ROLE_PX + PAD_PX,
         }
     }
 
@@ -115,7 +123,7 @@ impl LaneLayout {
     }
 }
 
-fn row(model: &Model, hatches: &[Hatch], lane: &MemberLane) -> ChartRow {
+fn row(model: &Model, hatches: &[Hatch], lane: &MemberLane, class: &'static str) -> ChartRow {
     let layout = LaneLayout::new(lane);
     let panel = Panel {
         height_px: layout.height_px,
@@ -133,7 +141,7 @@ fn row(model: &Model, hatches: &[Hatch], lane: &MemberLane) -> ChartRow {
     let svg = paths(model, lane, &layout).map(|paths| Panel { paths, ..panel }.svg());
     ChartRow {
         id: lane.anchor.clone(),
-        class: "member",
+        class,
         title: "",
         caption: String::new(),
         gutter: gutter(lane, &layout),
@@ -278,10 +286,11 @@ fn brackets(model: &Model, lane: &MemberLane) -> String {
             item.push_str(&layer::line(axis, &class, end_ns, &bar, &foot));
         }
         let at_px = axis.share(change.start_ns) * REFERENCE_PX;
-        if at_px >= free_px[*level] {
-            let (full, brief) = bracket_words(change);
-            let width = full.chars().count() as f64 * CHARACTER_PX + 6.0;
-            let leftward = at_px + width > REFERENCE_PX;
+        let (full, brief) = bracket_words(change);
+        let width = full.chars().count() as f64 * CHARACTER_PX + 6.0;
+        let leftward = at_px + width > REFERENCE_PX;
+        let left_px = if leftward { at_px - width } else { at_px };
+        if left_px >= free_px[*level] {
             let end = if leftward { " end" } else { "" };
             for (size, words) in [("full", &full), ("brief", &brief)] {
                 let class = format!("bracket-label halo {outcome} {size}{end}");
@@ -294,7 +303,7 @@ fn brackets(model: &Model, lane: &MemberLane) -> String {
                     words,
                 ));
             }
-            free_px[*level] = at_px + width;
+            free_px[*level] = left_px + width;
         }
         let words = format!(
             "operation {}: {}, {}",
@@ -389,7 +398,7 @@ fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> Strin
                 &model.axis,
                 "row-label halo bad full end",
                 end_ns,
-                layout.role_px + 14,
+                layout.role_px + ROLE_PX + 14,
                 -(right_px as i32),
                 &words
             )
@@ -406,7 +415,7 @@ fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> Strin
                 &model.axis,
                 "row-label halo bad brief end",
                 end_ns,
-                layout.role_px + 14,
+                layout.role_px + ROLE_PX + 14,
                 -3,
                 &format!("✗ {}", number::counted(witnesses.len() as u64, "finding"))
             )

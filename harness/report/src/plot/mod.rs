@@ -35,3 +35,6 @@ pub fn escape(text: &str) -> String {
     }
     escaped
 }
+
+/// The class of the lanes that are folded away, because other members have the findings.
+pub(crate) const FOLDED: &str = "member other";

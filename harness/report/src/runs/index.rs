@@ -3,7 +3,7 @@
 //! The rows are embedded as JSON, and the script draws only the first page of those that match. So the time
 //! to open it hardly depends on the number of runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use harness_core::{
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     RenderError,
     campaign::CampaignSummary,
+    model::headline::system_line,
     number,
     signature::{Signature, signatures},
     text,
@@ -56,6 +57,15 @@ pub struct IndexedRun {
     /// The first signature's words, or why the verdict is unknown.
     pub finding: Option<String>,
     pub signatures: Vec<Signature>,
+    /// The system with its version.
+    #[serde(default)]
+    pub release: Option<String>,
+    /// With its variant.
+    #[serde(default)]
+    pub scenario: Option<String>,
+    /// The titles of the known defects among its signatures, by id. Set by the caller.
+    #[serde(default)]
+    pub known: BTreeMap<String, String>,
 }
 
 impl IndexedRun {
@@ -73,6 +83,10 @@ impl IndexedRun {
             .filter(|_| self.running)
             .map(|phase| phase.name.clone());
         self.system = Some(meta.system.clone());
+        self.release = Some(system_line(meta));
+        let scenario = meta.config["scenario"]["name"].as_str();
+        let file = scenario.and_then(|name| name.rsplit('/').next());
+        self.scenario = file.map(|name| text::clip(name, FINDING_CHARS));
         self.workload = Some(meta.workload.clone());
         self.nemesis = Some(meta.nemesis.join(", "));
         self.suite = Some(meta.suite.clone());

@@ -41,8 +41,8 @@ impl IssueText {
     #[must_use]
     pub fn new(input: &IssueInput<'_>) -> Self {
         let model = input.model;
-        let subject = match model.signatures.first() {
-            Some(signature) => signature.words.clone(),
+        let subject = match model.findings.first() {
+            Some(finding) => finding.title.trim_end_matches('.').to_owned(),
             None => format!("{} run of {}", model.headline.word, model.headline.workload),
         };
         let mark = if model.simulated { "SIMULATION: " } else { "" };

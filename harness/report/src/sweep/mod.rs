@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_core::sweep::{
-    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead, short_name,
+    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead,
 };
 
 use crate::text::shell_word;
@@ -93,7 +93,7 @@ pub fn minimal(sweep: &Sweep) -> String {
         let outcome = PointSummary::of(result);
         out.push_str(&format!(
             "# {}: {}, {}; own view: {}; repaired by {}\n{}\n",
-            short_name(&result.point.function),
+            crate::text::function(&result.point.function),
             outcome.outcome,
             left(&outcome),
             outcome.own,

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use harness_core::sweep::{PointResult, PointSummary, Sweep, short_name};
+use harness_core::sweep::{PointResult, PointSummary, Sweep};
 use sha2::{Digest as _, Sha256};
 
 use super::{command, left, minimal, numbers, repaired_by, title};
@@ -66,8 +66,8 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
         .collect();
     let ranges = sweep.ranges.iter().map(|range| RangeRow {
         numbers: numbers(range),
-        from: short_name(&range.from).to_owned(),
-        to: (range.first != range.last).then(|| short_name(&range.to).to_owned()),
+        from: crate::text::function(&range.from),
+        to: (range.first != range.last).then(|| crate::text::function(&range.to)),
         outcome: range.came.outcome.clone(),
         left: left(&range.came).to_owned(),
         own: range.came.own.clone(),

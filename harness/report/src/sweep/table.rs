@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use harness_core::sweep::{Sweep, short_name};
+use harness_core::sweep::Sweep;
 
 use super::{left, numbers, repaired_by, title};
 
@@ -51,10 +51,10 @@ pub fn table(sweep: &Sweep) -> String {
         };
         [
             numbers(range),
-            short_name(&range.from).to_owned(),
+            crate::text::function(&range.from),
             match range.first == range.last {
                 true => String::new(),
-                false => short_name(&range.to).to_owned(),
+                false => crate::text::function(&range.to),
             },
             range.came.outcome.clone(),
             format!("{}{own}", left(&range.came)),

@@ -16,7 +16,7 @@ use harness_core::{
     view::Role,
 };
 use harness_lab::{
-    Exec, Node,
+    Node,
     capability::{ChangeError, NOT_OFFERED},
     remedy::chain,
 };
@@ -35,6 +35,7 @@ use tokio::{
 use super::{
     file::{ClusterCheck, Pick},
     script::{ITSELF, LEADER, ScriptStep, StepRequest, parse_view, substitute},
+    shell,
 };
 use crate::{
     cancel::{Cancel, CancelLevel},
@@ -272,7 +273,8 @@ impl StepCluster {
                 }
             }
             StepRequest::Shell(script) => {
-                self.unless_stopped(shell(&expand(script), &asked, within))
+                let script = expand(script);
+                self.unless_stopped(shell::run(&script, &*self.system, &asked, within))
                     .await?
             }
         }
@@ -434,33 +436,4 @@ pub(super) async fn invoke(
         Ok(Err(problem)) => Completion::Fail(error("no-client", problem.to_string())),
         Err(_) => Completion::Fail(error("no-client", late)),
     }
-}
-
-/// Runs a script on each node in turn, until it fails.
-async fn shell(script: &str, nodes: &[Node], within: Duration) -> StepResult {
-    let mut text = String::new();
-    for node in nodes {
-        let output = node
-            .transport
-            .exec(Exec::shell(script).timeout(within))
-            .await;
-        let output = output.map_err(|error| chain(&error))?;
-        text += &(output.stdout_text() + &output.stderr_text());
-        match output.status {
-            harness_lab::ExitStatus::Code(0) => {}
-            harness_lab::ExitStatus::Code(code) => {
-                return Ok((
-                    Outcome::Fail,
-                    format!("exit code {code} on {}: {text}", node.name),
-                ));
-            }
-            _ => {
-                return Ok((
-                    Outcome::Info,
-                    format!("killed or timed out on {}: {text}", node.name),
-                ));
-            }
-        }
-    }
-    Ok((Outcome::Ok, text))
 }

@@ -192,10 +192,9 @@ impl<'a> StepDriver<'a> {
             Err(why) => (None, why),
         };
         let is_expected = outcome.is_some_and(|outcome| step.expected.accepts(outcome))
-            && step
-                .matches
-                .as_ref()
-                .is_none_or(|pattern| pattern.is_match(answer.as_bytes()));
+            && step.matches.as_ref().is_none_or(|pattern| {
+                pattern.is_match(super::shell::without_names(&answer).as_bytes())
+            });
         let record = StepRecord {
             line: step.line,
             step: step.text.clone(),

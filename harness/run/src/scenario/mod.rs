@@ -12,6 +12,7 @@ pub mod file;
 pub(crate) mod gate;
 pub mod outcome;
 pub mod script;
+mod shell;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -194,7 +195,9 @@ impl Scenario {
         )
     }
 
-    fn skip(&self) -> &Vec<FinalPhase> {
+    /// The phases after healing that it leaves out.
+    #[must_use]
+    pub fn skip(&self) -> &Vec<FinalPhase> {
         self.field("skip", |variant| &variant.skip, &self.file.skip)
             .0
     }

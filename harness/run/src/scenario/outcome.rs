@@ -286,7 +286,7 @@ impl StoredTry<'_> {
         let matches = |text: &str| {
             wanted
                 .as_ref()
-                .is_none_or(|wanted| wanted.is_match(text.as_bytes()))
+                .is_none_or(|wanted| wanted.is_match(super::shell::without_names(text).as_bytes()))
         };
         if let Some(name) = condition.invariant.as_ref().or(condition.checker.as_ref()) {
             self.checker(name, condition.witness.as_deref(), matches)

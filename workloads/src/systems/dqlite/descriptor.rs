@@ -56,6 +56,27 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     restore: |config| DqliteOptions::deserialize(config).ok().map(configured),
     known_behaviour: facts::known_behaviour,
     explain,
+    by_hand: &[
+        [
+            "join",
+            "{node}",
+            "dqlite-demo --api {address}:8001 --db {address}:9001 --join MEMBER:9001",
+        ],
+        [
+            "remove",
+            "a member",
+            "dqlite -s MEMBER:9001 demo '.remove {address}:9001'",
+        ],
+        ["remove", "{node}", "pkill dqlite-"],
+        [
+            "force-remove",
+            "a member",
+            "dqlite -s MEMBER:9001 demo '.remove {address}:9001'",
+        ],
+        ["stop", "{node}", "pkill dqlite-"],
+        ["kill", "{node}", "pkill -KILL dqlite-"],
+        ["pause", "{node}", "pkill -STOP dqlite-"],
+    ],
 };
 
 /// Holds `dqlite-demo` and the `dqlite` shell.

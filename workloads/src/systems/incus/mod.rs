@@ -6,7 +6,7 @@ use harness_core::membership::FailBy;
 use harness_lab::image::{Software, Suite};
 
 use super::{
-    SystemDescriptor,
+    ByHand, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
         flavor::{Generation, Program},
@@ -57,6 +57,20 @@ impl Flavor for IncusFlavor {
             since: (7, 0),
             description: "7.0 and later: members in table certificates, role database-client",
         },
+    ];
+
+    const BY_HAND: &'static [ByHand] = &[
+        ["join", "a member", "incus cluster add {node}"],
+        ["join", "{node}, with that token", "incus admin init"],
+        ["remove", "a member", "incus cluster remove {node}"],
+        [
+            "force-remove",
+            "a member",
+            "incus cluster remove --force {node}",
+        ],
+        ["stop", "{node}", "incus admin shutdown"],
+        ["kill", "{node}", "pkill -KILL -x incusd"],
+        ["pause", "{node}", "pkill -STOP -x incusd"],
     ];
 
     const PROCESS: Supervised = Supervised {

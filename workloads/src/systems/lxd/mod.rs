@@ -18,7 +18,7 @@ use harness_core::membership::FailBy;
 use harness_lab::image::{Software, Suite};
 
 use super::{
-    SystemDescriptor,
+    ByHand, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
         flavor::{Generation, Program},
@@ -85,6 +85,20 @@ impl Flavor for LxdFlavor {
             since: (6, 8),
             description: "6.8 and later: members in table identities, certificates apart",
         },
+    ];
+
+    const BY_HAND: &'static [ByHand] = &[
+        ["join", "a member", "lxc cluster add {node}"],
+        ["join", "{node}, with that token", "lxd init"],
+        ["remove", "a member", "lxc cluster remove {node}"],
+        [
+            "force-remove",
+            "a member",
+            "lxc cluster remove --force {node}",
+        ],
+        ["stop", "{node}", "lxd shutdown"],
+        ["kill", "{node}", "pkill -KILL -x lxd"],
+        ["pause", "{node}", "pkill -STOP -x lxd"],
     ];
 
     const PROCESS: Supervised = Supervised {

@@ -32,6 +32,7 @@ pub(crate) const fn descriptor<F: Flavor>(
         restore: |config| configured(Options::<F>::deserialize(&config[F::NAME]).ok()?).ok(),
         known_behaviour: super::facts::known_behaviour,
         explain: |_, _| None,
+        by_hand: F::BY_HAND,
     }
 }
 

@@ -43,6 +43,8 @@ pub trait Flavor: Clone + Debug + PartialEq + Eq + Send + Sync + 'static {
     /// Oldest first.
     const GENERATIONS: &'static [Generation];
 
+    const BY_HAND: &'static [crate::systems::ByHand];
+
     const PROCESS: Supervised;
     /// Debian's daemon and client.
     const DAEMON: &'static str;

@@ -96,6 +96,10 @@ impl<F: Flavor> System for Cluster<F> {
         })
     }
 
+    fn variables(&self) -> Vec<(String, String)> {
+        super::rest_daemon::Product::environment(&*self.options)
+    }
+
     fn needs(&self) -> Option<SystemNeeds> {
         Some(SystemNeeds {
             name: self.name().to_owned(),

@@ -83,6 +83,24 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     },
     known_behaviour: facts::known_behaviour,
     explain: |_, _| None,
+    // The commands of the library's own example.
+    by_hand: &[
+        ["join", "a member", "microctl tokens add {node}"],
+        [
+            "join",
+            "{node}",
+            "microctl init {node} {address}:7443 --token TOKEN",
+        ],
+        ["remove", "a member", "microctl cluster remove {node}"],
+        [
+            "force-remove",
+            "a member",
+            "microctl cluster remove --force {node}",
+        ],
+        ["stop", "{node}", "microctl shutdown"],
+        ["kill", "{node}", "pkill -KILL -x microd"],
+        ["pause", "{node}", "pkill -STOP -x microd"],
+    ],
 };
 
 const FILE: &str = "microcluster-options";

@@ -254,6 +254,10 @@ impl System for Microcluster {
         })
     }
 
+    fn variables(&self) -> Vec<(String, String)> {
+        self.options.environment()
+    }
+
     fn needs(&self) -> Option<SystemNeeds> {
         Some(SystemNeeds {
             name: self.name().to_owned(),

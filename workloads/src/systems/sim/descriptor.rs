@@ -30,6 +30,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     restore: |_| None,
     known_behaviour: Default::default,
     explain: |_, _| None,
+    by_hand: &[],
 };
 
 const OPTIONS: &[OptionSpec] = &[OptionSpec::new(

@@ -61,7 +61,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "etcd",
             work: "etcd logs in one sweep (real ones if HARNESS_CORPORA is set: 67, else 102 generated)",
-            baseline: "Porcupine 483 ms",
             time_ms: 50.0,
             memory_mb: None,
             large: false,
@@ -74,7 +73,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "kv-50",
             work: "kv, 50 clients, valid (2,500 operations on 50 keys: puts, appends, half gets)",
-            baseline: "Porcupine 163 ms",
             time_ms: 10.0,
             memory_mb: None,
             large: false,
@@ -89,7 +87,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "kv-10-whole",
             work: "kv, 10 clients, no per-key partition, invalid (450 operations on 10 keys, a stale read)",
-            baseline: "Porcupine 3.8 s",
             time_ms: 300.0,
             memory_mb: None,
             large: false,
@@ -108,7 +105,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "kv-1m",
             work: "1,000,000 unique-write key-value operations, 1,000 keys, 20 clients",
-            baseline: "Porcupine 2.1 s, 641 MB",
             time_ms: 200.0,
             memory_mb: Some(150.0),
             large: false,
@@ -126,7 +122,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "one-key-100k",
             work: "100,000 operations on one key, 10 clients",
-            baseline: "Porcupine gives up at 60 s with 14.6 GB",
             time_ms: 50.0,
             memory_mb: Some(50.0),
             large: false,
@@ -141,7 +136,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "one-key-10m",
             work: "10,000,000 operations on one key, 10 clients",
-            baseline: "",
             time_ms: 5_000.0,
             memory_mb: None,
             large: true,

@@ -37,8 +37,6 @@ pub struct CheckerBenchmark {
     pub name: &'static str,
     /// Description for the table.
     pub work: &'static str,
-    /// Quoted result of another tool; this command does not measure it.
-    pub baseline: &'static str,
     /// Time budget.
     pub time_ms: f64,
     /// Memory budget, if any.
@@ -109,7 +107,7 @@ pub fn checkers(
     let mut json_rows = Vec::new();
     if !as_json {
         terminal::print_lines(
-            "| work | baseline | budget | measured | CPU | files |\n| --- | --- | --- | --- | --- | --- |",
+            "| work | budget | measured | CPU | files |\n| --- | --- | --- | --- | --- |",
         );
     }
     for row in chosen {
@@ -132,7 +130,8 @@ pub fn checkers(
             )));
         }
         if as_json {
-            json_rows.push(json!({ "row": row.name, "baseline": row.baseline, "time_limit_ms": row.time_ms, "memory_limit_mb": row.memory_mb, "measured": figures }));
+            // `baseline` is a released key.
+            json_rows.push(json!({ "row": row.name, "baseline": "", "time_limit_ms": row.time_ms, "memory_limit_mb": row.memory_mb, "measured": figures }));
         } else {
             terminal::print(&line(row, &figures));
         }
@@ -154,9 +153,8 @@ fn line(row: &CheckerBenchmark, figures: &BenchMeasurement) -> String {
     let over = figures.time_ms > row.time_ms
         || row.memory_mb.is_some_and(|limit| figures.memory_mb > limit);
     format!(
-        "| {} | {} | {:.0} ms{limit} | {:.1} ms, {:.0} MB{} | {:.0} ms | {} of {:.1} MB |",
+        "| {} | {:.0} ms{limit} | {:.1} ms, {:.0} MB{} | {:.0} ms | {} of {:.1} MB |",
         row.work,
-        row.baseline,
         row.time_ms,
         figures.time_ms,
         figures.memory_mb,

@@ -56,7 +56,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
     let lists_row = CheckerBenchmark {
         name: "list-append",
         work: "list-append, strict serializable, 1,000,000 transactions, 20 processes, EDN",
-        baseline: "Elle: check 94 s, parse 61 s, 10.8 GB",
         time_ms: 5_000.0,
         memory_mb: Some(1_000.0),
         large: false,
@@ -69,7 +68,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
     let registers_row = CheckerBenchmark {
         name: "read-committed",
         work: "read committed, 1,000,000 transactions, 50 sessions, 1,000 keys",
-        baseline: "AWDIT 4.5 s",
         time_ms: 1_500.0,
         memory_mb: None,
         large: false,
@@ -84,21 +82,18 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "list-append-jsonl",
             work: "the same as JSON lines",
-            baseline: "",
             make: |folder| lists(folder, TRANSACTIONS, Format::Ours),
             ..lists_row
         },
         CheckerBenchmark {
             name: "list-append-serializable",
             work: "the same, serializable, EDN",
-            baseline: "",
             options: || json!({"model": "serializable"}),
             ..lists_row
         },
         CheckerBenchmark {
             name: "list-append-10m",
             work: "list-append, strict serializable, 10,000,000 transactions, EDN",
-            baseline: "",
             time_ms: 30_000.0,
             memory_mb: Some(6_000.0),
             large: true,
@@ -108,7 +103,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "giant-circle",
             work: "10,000 transactions, nearly all on one real-time cycle, strong snapshot isolation, EDN",
-            baseline: "Elle times out and says only that there is a cycle",
             time_ms: 1_000.0,
             memory_mb: None,
             options: || json!({"model": "strong-snapshot-isolation"}),
@@ -121,7 +115,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "giant-circle-serializable",
             work: "the same, serializable",
-            baseline: "",
             time_ms: 1_000.0,
             memory_mb: None,
             options: || json!({"model": "serializable"}),
@@ -132,7 +125,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "read-atomic",
             work: "read atomic, the same",
-            baseline: "AWDIT 10.6 s",
             time_ms: 3_500.0,
             options: || json!({"model": "read-atomic"}),
             ..registers_row
@@ -140,7 +132,6 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         CheckerBenchmark {
             name: "causal",
             work: "causal, the same",
-            baseline: "AWDIT 130 s, 17.8 GB",
             time_ms: 13_000.0,
             memory_mb: Some(1_800.0),
             options: || json!({"model": "causal"}),

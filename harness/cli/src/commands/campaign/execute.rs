@@ -27,8 +27,8 @@ use crate::{
 
 /// Between the first runs of two labs, because forming a cluster is the busiest part of a run.
 const STAGGER: Duration = Duration::from_secs(2);
-/// The page is written after a run if it is older than this.
-const PAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// The page is written after a run if it is this many times as old as writing it took.
+const PAGE_PAUSE_FACTOR: u32 = 10;
 /// After this many errors in a row, the machine is taken to be broken.
 const MAX_ERRORS_IN_A_ROW: usize = 10;
 
@@ -44,7 +44,7 @@ struct Scheduler<'a> {
     errors_in_a_row: usize,
     started: Instant,
     spent_before_ms: u64,
-    page_written: Instant,
+    page_due: Instant,
     display: ProgressDisplay,
 }
 
@@ -133,7 +133,7 @@ impl<'a> Scheduler<'a> {
             errors_in_a_row: 0,
             started: Instant::now(),
             spent_before_ms: campaign.spent_ms(),
-            page_written: Instant::now(),
+            page_due: Instant::now(),
             display: ProgressDisplay::new(),
             campaign,
         }
@@ -204,9 +204,10 @@ impl<'a> Scheduler<'a> {
                 "{MAX_ERRORS_IN_A_ROW} runs in a row ended with an error; fix its cause (harness doctor may find it), then resume"
             )));
         }
-        if self.page_written.elapsed() >= PAGE_INTERVAL {
+        let now = Instant::now();
+        if now >= self.page_due {
             self.campaign.write_reports()?;
-            self.page_written = Instant::now();
+            self.page_due = now + now.elapsed() * PAGE_PAUSE_FACTOR;
         }
         Ok(())
     }

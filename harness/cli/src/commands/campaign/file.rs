@@ -76,6 +76,12 @@ impl Combination<'_> {
             .filter_map(|(name, value)| Some(((*name).to_owned(), value.text.clone()?)))
             .collect()
     }
+
+    /// Whether its block sets this option, and not the file's common `options`.
+    pub fn is_of_block(&self, option: &str) -> bool {
+        let value = self.values.get(option);
+        value.is_some_and(|value| value.field.starts_with(&self.field))
+    }
 }
 
 pub struct CampaignFile {

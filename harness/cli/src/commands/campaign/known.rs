@@ -3,14 +3,14 @@
 //! An entry is compared with a run's record, not with its folder, so the answer survives `prune` and a copy of
 //! the campaign alone. [`KnownSignatures::observe`] puts into the record what the entries need.
 
-use std::{fmt, path::Path};
+use std::{fmt, path::Path, sync::LazyLock};
 
 use harness_core::suggest::nearest;
 use harness_lab::{
     image::Suite,
     yaml::{Document, YamlError},
 };
-use harness_report::{campaign::CampaignRun, signature::ID_DIGITS};
+use harness_report::{campaign::CampaignRun, signature::ID_DIGITS, text};
 use harness_run::{
     load::LoadedRun,
     scenario::{pattern, unknown},
@@ -68,11 +68,19 @@ impl KnownSignatures {
     }
 
     /// The defects that the project lists. A test fails if the file is not valid.
-    pub fn built_in() -> Self {
-        let document = Document::from_text("known.yaml", BUILT_IN_FILE);
-        document
-            .and_then(|document| Self::parse(&document))
-            .unwrap_or_default()
+    pub fn built_in() -> &'static Self {
+        static PARSED: LazyLock<KnownSignatures> = LazyLock::new(|| {
+            let document = Document::from_text("known.yaml", BUILT_IN_FILE);
+            let parsed = document.and_then(|document| KnownSignatures::parse(&document));
+            parsed.unwrap_or_default()
+        });
+        &PARSED
+    }
+
+    /// The entries that name this id, whatever else they ask of a run.
+    pub fn with_id<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a KnownSignature> {
+        let entries = self.known.iter();
+        entries.filter(move |entry| entry.id.as_deref() == Some(id))
     }
 
     fn parse(document: &Document) -> Result<Self, YamlError> {
@@ -199,6 +207,11 @@ fn has_version(run: &CampaignRun, wanted: &str) -> bool {
 }
 
 impl KnownSignature {
+    pub fn name(&self) -> String {
+        let title = self.title.as_deref().unwrap_or("a listed defect");
+        text::clip(title, text::VALUE_CHARS)
+    }
+
     fn names(&self, signature: &Signature) -> bool {
         self.id
             .iter()

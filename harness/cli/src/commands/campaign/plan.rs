@@ -60,12 +60,12 @@ pub fn plan(file: &CampaignFile, args: &CampaignArgs) -> Result<CampaignPlan, Fa
     }
     let mut configurations = validate_all(file, &distinct, args.lab.as_deref())?;
     ranked.sort_by_key(|(rank, _)| *rank);
-    let mut distinct = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let runs = ranked
         .into_iter()
         .map(|(_, run)| run)
-        .filter(|run| distinct.insert(*run));
-    complete_labels(&mut configurations);
+        .filter(|run| seen.insert(*run));
+    complete_labels(&mut configurations, &distinct);
     Ok(CampaignPlan {
         format_version: FORMAT_VERSION,
         name: file.name(),
@@ -152,8 +152,8 @@ fn validate(
     Ok(configuration)
 }
 
-/// Adds to each label the options in which configurations with that label differ.
-fn complete_labels(all: &mut [Configuration]) {
+/// Adds to each label the options of its block, and those in which configurations with that label differ.
+fn complete_labels(all: &mut [Configuration], combinations: &[&Combination<'_>]) {
     // By label, the options of its first configuration, and the names of those in which another differs.
     let mut groups = BTreeMap::new();
     for own in all.iter() {
@@ -167,7 +167,9 @@ fn complete_labels(all: &mut [Configuration]) {
         let mut label = own.label.clone();
         for (name, value) in &own.options {
             if !NAMED_FIRST.contains(&name.as_str())
-                && (name == "scenario" || groups[&own.label].1.contains(name))
+                && (name == "scenario"
+                    || combinations[index].is_of_block(name)
+                    || groups[&own.label].1.contains(name))
             {
                 label += &format!(" · {name} {value}");
             }

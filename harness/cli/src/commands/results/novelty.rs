@@ -1,18 +1,15 @@
 //! Whether a run's signatures are known defects, and whether earlier runs have them.
 
-use std::path::Path;
-
 use harness_report::{
-    Model,
-    model::finding::Novelty,
-    number::NS_PER_S,
-    runs::index::IndexedRun,
-    text::{VALUE_CHARS, clip},
-    wall,
+    Model, model::finding::Novelty, number::NS_PER_S, runs::index::IndexedRun, wall,
 };
 use harness_run::load::LoadedRun;
 
-use crate::{catalog::Catalog, commands::campaign::known::KnownSignatures, signatures::Signature};
+use crate::{
+    catalog::Catalog,
+    commands::campaign::known::{KnownSignature, KnownSignatures},
+    signatures::Signature,
+};
 
 pub(super) fn add(run: &LoadedRun, model: &mut Model) {
     if model.findings.is_empty() {
@@ -21,9 +18,8 @@ pub(super) fn add(run: &LoadedRun, model: &mut Model) {
     let (known, earlier) = (KnownSignatures::built_in(), earlier_runs(run));
     for one in model.findings.iter_mut().flat_map(|it| &mut it.signatures) {
         let entry = known.find_in(run, &one.signature);
-        let title = |title: Option<&str>| clip(title.unwrap_or("a listed defect"), VALUE_CHARS);
         one.novelty = Some(Novelty {
-            known: entry.map(|entry| title(entry.title.as_deref())),
+            known: entry.map(KnownSignature::name),
             link: entry.and_then(|entry| entry.link.clone()),
             earlier: seen(&earlier, &one.signature),
         });
@@ -32,12 +28,7 @@ pub(super) fn add(run: &LoadedRun, model: &mut Model) {
 
 /// Empty for a run outside a results folder. An id starts with the time.
 fn earlier_runs(run: &LoadedRun) -> Vec<IndexedRun> {
-    let folder = run.folder.folder().canonicalize().ok();
-    let store = folder.as_deref().and_then(|it| it.ancestors().nth(2));
-    let results = store
-        .filter(|it| it.ends_with("runs"))
-        .and_then(Path::parent);
-    let all = results.and_then(|results| Catalog::open(results).runs().ok());
+    let all = super::results_of(run).and_then(|results| Catalog::open(&results).runs().ok());
     let mut all = all.unwrap_or_default();
     all.retain(|other| *other.id < *run.meta.id);
     all

@@ -1,12 +1,14 @@
 //! What a report shows of scenarios: the one that a run tried, and smaller ones from `harness shrink`.
 
-use harness_core::verdict::VerdictFile;
+use harness_core::verdict::{Verdict, VerdictFile};
 use harness_report::{
     Model,
     model::{
-        headline::SuggestedCommand,
+        headline::{Alarm, SuggestedCommand},
         scenario::{ScenarioStepRow, ScenarioView},
+        sentence::Sentence,
     },
+    number::counted,
     text::{shell_word, slug},
 };
 use harness_run::{
@@ -16,9 +18,11 @@ use harness_run::{
         outcome::{self, Reproduction, StepLog},
     },
 };
+use harness_workloads::options::unquoted;
+use serde_json::json;
 
 use super::display_path;
-use crate::failure::chain;
+use crate::{failure::chain, options::scenario::BUILT_IN};
 
 /// `None` unless the run is a try of a scenario. An unreadable scenario does not prevent the report.
 pub(super) fn tried(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Option<ScenarioView> {
@@ -72,10 +76,77 @@ pub(super) fn tried(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Op
     })
 }
 
+/// Says why checkers cannot judge a try whose scenario leaves phases out.
+pub(super) fn name_skipped_phases(run: &LoadedRun, model: &mut Model) {
+    let Ok(Some(scenario)) = Scenario::of_run(&run.folder, &run.meta) else {
+        return;
+    };
+    let phases: Vec<String> = scenario
+        .skip()
+        .iter()
+        .map(|it| unquoted(&json!(it)))
+        .collect();
+    if phases.is_empty() {
+        return;
+    }
+    let reason = format!(
+        "The scenario has skip: [{}], so the checkers that need that cannot judge.",
+        phases.join(", ")
+    );
+    if model.verdict == Verdict::Unknown {
+        model.alarms.push(Alarm {
+            kind: "incomplete",
+            word: "SKIPPED",
+            text: reason,
+        });
+        return;
+    }
+    // Beside a finding, advice on how to get the invariants judged would only distract.
+    let unjudged = model
+        .with_verdict(Verdict::Unknown)
+        .filter(|it| it.invariant.is_some());
+    let anchors: Vec<String> = unjudged.map(|check| check.anchor.clone()).collect();
+    if let Some(first) = anchors.first() {
+        model.sentences.retain(|it| !anchors.contains(&it.anchor));
+        let lead = format!(
+            "{} could not be judged",
+            counted(anchors.len() as u64, "invariant")
+        );
+        let sentence = Sentence::new(Verdict::Unknown, lead, reason);
+        model.sentences.push(sentence.proof(first, "checkers"));
+    }
+}
+
+/// The arguments of `run` with the name of a built-in scenario in place of its copy and of the options that it sets.
+pub fn without_files(run: &LoadedRun, arguments: Vec<String>) -> Vec<String> {
+    let copy = std::fs::read_to_string(run.folder.path(COPY)).ok();
+    let Some((name, _)) = BUILT_IN.iter().find(|it| Some(it.1) == copy.as_deref()) else {
+        return arguments;
+    };
+    let is_implied = |flag: &str| {
+        let option = flag
+            .strip_prefix("--")
+            .filter(|it| !["suite", "seed"].contains(it));
+        let from = option.and_then(|it| run.meta.settings.get(it));
+        from.is_some_and(|it| it.from == "default" || it.from.starts_with(&format!("{name}.yaml:")))
+    };
+    let (mut kept, mut rest) = (Vec::new(), arguments.into_iter());
+    while let Some(argument) = rest.next() {
+        if argument == "--scenario" {
+            rest.next();
+            kept.extend([argument, (*name).to_owned()]);
+        } else if is_implied(&argument) {
+            rest.next();
+        } else {
+            kept.push(argument);
+        }
+    }
+    kept
+}
+
 /// The command for the scenario that `harness shrink` left in the run's results folder, if there is one.
 pub(super) fn shrunk(run: &LoadedRun, model: &Model) -> Option<SuggestedCommand> {
-    // A run is at RESULTS/runs/NAME/ID.
-    let results = run.folder.folder().ancestors().nth(3)?;
+    let results = super::results_of(run)?;
     let id = slug(&run.meta.id);
     let file = model
         .signatures

@@ -131,6 +131,20 @@ fn list_filters_before_it_limits() {
 }
 
 #[test]
+fn list_and_explain_name_the_release_and_known_defects() {
+    let folder = Folder::with_runs();
+    let ghost = &folder.answer("list --system lxd")[0];
+    assert_eq!(ghost["release"], "lxd 5.0.2-5+deb12u6");
+    let title = &ghost["known"][GHOST_ID];
+    assert_eq!(title, "A joiner that dies in cluster.Join stays pending");
+    let known = &folder.answer(&format!("explain {GHOST_ID}"))[0]["details"];
+    assert_eq!((&known["known_as"], &known["runs"]), (title, &json!("1")));
+    let other = &folder.answer(&format!("explain {CRASH_ID}"))[0]["details"];
+    assert!(other["known_as"].is_null() && other["words"].is_string());
+    folder.command("explain 0123abcd", 254);
+}
+
+#[test]
 fn any_unique_part_of_an_id_names_a_run() {
     let folder = Folder::with_runs();
     for part in ["5a3b", "T0231", "Z-5"] {

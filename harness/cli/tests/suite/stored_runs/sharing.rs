@@ -273,6 +273,14 @@ impl Drop for Server {
 }
 
 #[test]
+fn an_issue_has_the_products_own_commands() {
+    let text = stdout(&Folder::with_runs().command("issue 0263", 0));
+    for part in ["On a member: `lxc cluster add n", "`pkill -KILL -x lxd`"] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+}
+
+#[test]
 fn serve_follows_a_run_and_stays_inside_the_results() {
     let (folder, outside) = (Folder::with_runs(), Folder::new());
     let server = Server::start(folder.path());
@@ -284,6 +292,13 @@ fn serve_follows_a_run_and_stays_inside_the_results() {
     assert!(server.get("index.json").contains(r#""running":true"#));
     let page = server.get(&format!("{VALID}/report.html"));
     assert!(page.contains("location.reload(), 5") && page.contains("RUNNING"));
+
+    symlink(folder.at(CRASH), folder.at("runs/latest")).unwrap();
+    let moved = server.get("runs/latest/");
+    assert!(
+        moved.contains("location: /runs/latest/report.html"),
+        "{moved}"
+    );
 
     write(&folder.at(CRASH).join("logs/n1/x.html"), "from a node");
     let log = server.get(&format!("{}/logs/n1/x.html", CRASH.replace('+', "%2B")));

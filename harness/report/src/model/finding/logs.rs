@@ -101,8 +101,8 @@ impl<'a> NotableLines<'a> {
             node: text::clip(line.log.node, 40),
             href: format!(
                 "logs/{}/{}",
-                in_address(line.log.node),
-                in_address(line.log.path)
+                text::in_address(line.log.node),
+                text::in_address(line.log.path)
             ),
             text,
         });
@@ -110,22 +110,9 @@ impl<'a> NotableLines<'a> {
     }
 }
 
-/// The line without a leading `time="…"`.
+/// The line without a leading `time=…`, which has no space.
 fn message(bytes: &[u8]) -> String {
     let line = String::from_utf8_lossy(bytes);
-    let rest = line
-        .strip_prefix("time=\"")
-        .and_then(|it| it.split_once("\" "));
+    let rest = line.strip_prefix("time=").and_then(|it| it.split_once(' '));
     text::clip(rest.map_or(&*line, |(_, rest)| rest), LINE_CHARS)
-}
-
-/// Percent-encodes a path.
-fn in_address(path: &str) -> String {
-    let encoded = path.bytes().map(|byte| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' | b'/' => {
-            char::from(byte).into()
-        }
-        other => format!("%{other:02X}"),
-    });
-    encoded.collect()
 }

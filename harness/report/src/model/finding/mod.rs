@@ -105,9 +105,30 @@ pub struct Step {
     pub table: Option<SourceTable>,
     /// The index of the operation that it describes, if any.
     pub operation: Option<u64>,
+    /// What the harness did in this step, if anything.
+    pub action: Option<Action>,
     /// The anchor of its evidence, and the text of that link.
     pub anchor: String,
     pub link: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Action {
+    /// `join`, `remove`, `force-remove`, or a kind of fault.
+    pub kind: String,
+    pub nodes: Vec<String>,
+    /// The product's own commands for it, each after its place. Set by the caller, which knows the product.
+    pub by_hand: Vec<(String, String)>,
+}
+
+impl Action {
+    fn new(kind: &str, nodes: &[String]) -> Option<Self> {
+        Some(Self {
+            kind: kind.to_owned(),
+            nodes: nodes.to_vec(),
+            by_hand: Vec::new(),
+        })
+    }
 }
 
 impl Finding {
@@ -284,7 +305,14 @@ impl<'a> Evidence<'a> {
         let (steps, log) = match number <= FULL_LIMIT {
             true => {
                 let timed = self.steps(cause, table, checks.iter().find(named));
-                let log = notable.select(&timed.times_ns, &self.concerned(cause));
+                let mut log = notable.select(&timed.times_ns, &self.concerned(cause));
+                // A line without a time of its own would stand there with a second one.
+                log.retain(|line| {
+                    timed
+                        .steps
+                        .iter()
+                        .all(|step| !step.text.contains(&line.text))
+                });
                 (timed.steps, log)
             }
             false => (Vec::new(), Vec::new()),

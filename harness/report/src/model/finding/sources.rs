@@ -12,6 +12,7 @@ use crate::model::{
 const COLUMN_LIMIT: usize = 6;
 /// Nodes that are named at the head of a column.
 const HEAD_LIMIT: usize = 3;
+const HALF_DONE: [&str; 2] = ["half-a-join", "half-a-remove"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceTable {
@@ -25,18 +26,22 @@ pub struct SourceTable {
 }
 
 impl SourceTable {
-    /// `None` unless the member's row differs, and the witness lasts until about then.
+    /// `None` unless the sources differ about the member, and the witness lasts until about then.
     pub(super) fn new(matrix: &Matrix, member: &str, witness: &WitnessView) -> Option<Self> {
         let is_current = witness.start_ns <= matrix.until_ns
             && matrix.until_ns <= witness.end_ns.saturating_add(STALE_NS);
         let row = matrix.rows.iter().find(|row| row.name == member);
-        let mut cells = row.filter(|row| is_current && row.differs())?.cells.iter();
+        let row = row.filter(|_| is_current)?;
+        // If the members agree about a change that is half done, the node itself is the one that differs.
+        let is_own_matter = !row.differs() && HALF_DONE.contains(&&*witness.kind);
+        let mut cells = (row.differs() || is_own_matter).then_some(row.cells.iter())?;
         let (mut nodes, mut odd, mut read) = (Vec::new(), Vec::new(), Vec::new());
         for group in &matrix.groups {
             for (column, cell) in group.columns.iter().zip(&mut cells) {
                 let is_member =
                     !matches!(column.state, ColumnState::Outside | ColumnState::Doubtful);
-                for node in column.nodes.iter().filter(|_| is_member) {
+                let is_shown = |node: &&String| is_member || (is_own_matter && *node == member);
+                for node in column.nodes.iter().filter(is_shown) {
                     if !nodes.contains(node) {
                         nodes.push(node.clone());
                     }

@@ -3,10 +3,11 @@
 use harness_core::{
     event::ANSWERED_ERROR,
     history::Outcome,
-    membership::{ChangeKind, Purpose, RETRY_UNWIPED},
+    membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED},
 };
+use serde::Deserialize as _;
 
-use super::{Cause, Evidence, Proof, Step, sources::SourceTable};
+use super::{Action, Cause, Evidence, Proof, Step, sources::SourceTable};
 use crate::{
     model::{
         check::CheckView,
@@ -20,8 +21,10 @@ use crate::{
 };
 
 const FAULT_LIMIT: usize = 3;
+const AIMED_FAULT_LIMIT: usize = 6;
 /// A state is dated from its first write, which can precede the fault that makes it last.
 const LATE_FAULT_NS: u64 = 10 * number::NS_PER_S;
+const RECENT_NS: u64 = 10 * number::NS_PER_S;
 const OPERATION_LIMIT: usize = 5;
 const CAUSE_CHARS: usize = 110;
 const MESSAGE_CHARS: usize = 2000;
@@ -40,6 +43,7 @@ impl Draft {
             whole: None,
             table: None,
             operation: None,
+            action: None,
             anchor: anchor.to_owned(),
             link,
         };
@@ -51,6 +55,17 @@ impl Draft {
         let mut draft = Self::new(Some(at_ns), text, &format!("op-{index}"), link);
         draft.step.operation = Some(index);
         draft
+    }
+
+    /// Notes that the step asks for this change.
+    fn asking(mut self, change: &ChangeView, name: &String) -> Self {
+        let kind = match change.kind {
+            ChangeKind::Join => "join",
+            ChangeKind::Remove if change.force => "force-remove",
+            ChangeKind::Remove => "remove",
+        };
+        self.step.action = Action::new(kind, std::slice::from_ref(name));
+        self
     }
 
     fn of_witness(at_ns: u64, text: String, proof: Proof<'_>) -> Self {
@@ -79,7 +94,7 @@ impl<'a> Evidence<'a> {
             (Some(root), Some((member, membership))) => {
                 self.of_member(cause, *root, (member, membership), table)
             }
-            (Some(root), None) => self.of_data(*root),
+            (Some(root), None) => self.of_data(cause, *root),
             (None, _) => Vec::from_iter(check.map(|check| {
                 let (text, link) = (check.reason().to_owned(), format!("checker {}", check.name));
                 Draft::new(None, text, &check.anchor, link)
@@ -105,8 +120,10 @@ impl<'a> Evidence<'a> {
     }
 
     /// An anomaly of data, a crash, or lost availability.
-    fn of_data(&self, root: Proof<'_>) -> Vec<Draft> {
-        let shown = root.shown;
+    fn of_data(&self, cause: &Cause<'a>, root: Proof<'a>) -> Vec<Draft> {
+        // A log line without a time is dated by the exit that it explains.
+        let mut timed = std::iter::once(&root).chain(&cause.all);
+        let shown = timed.find(|it| it.shown.end_ns > 0).unwrap_or(&root).shown;
         let mut operations: Vec<&DrawnOperation> =
             shown.operations.iter().filter(|it| !it.neighbour).collect();
         operations.sort_by_key(|operation| !operation.culprit);
@@ -120,8 +137,26 @@ impl<'a> Evidence<'a> {
             let text = full_stop(format!("{}: {}", capital(&client), operation.label));
             Draft::of_operation(operation.start_ns, text, operation.index)
         }));
-        drafts.push(Draft::of_witness(to_ns, shown.brief.clone(), root));
+        if root.shown.operations.is_empty() {
+            drafts.extend(self.last_change_of(&shown.nodes, to_ns));
+        }
+        drafts.push(Draft::of_witness(to_ns, root.shown.brief.clone(), root));
         drafts
+    }
+
+    /// The last join or remove of one of these nodes, if it was under way shortly before that time.
+    fn last_change_of(&self, nodes: &[String], at_ns: u64) -> Vec<Draft> {
+        let Some(membership) = self.membership else {
+            return Vec::new();
+        };
+        let last = membership.changes.iter().rfind(|it| {
+            it.start_ns <= at_ns && nodes.contains(&membership.roster.members[it.member].name)
+        });
+        let recent = last.filter(|it| {
+            let end_ns = it.end_ns.or(it.given_up_ns);
+            end_ns.is_none_or(|ns| at_ns.saturating_sub(ns) <= RECENT_NS)
+        });
+        recent.map_or_else(Vec::new, |change| self.of_change(change, membership))
     }
 
     fn of_member(
@@ -177,8 +212,10 @@ impl<'a> Evidence<'a> {
             }
         }
         for change in refused {
-            let asked = request(change, &membership.roster.members[change.member].name);
-            drafts.push(self.of_failure(change, change.start_ns, &capital(&asked)));
+            let name = &membership.roster.members[change.member].name;
+            let failure =
+                self.of_failure(change, change.start_ns, &capital(&request(change, name)));
+            drafts.push(failure.asking(change, name));
         }
         drafts.extend(repair(member, membership));
         drafts
@@ -216,6 +253,9 @@ impl<'a> Evidence<'a> {
         let name = &membership.roster.members[change.member].name;
         let mut intervals = membership.leaders.iter();
         let now = intervals.rfind(|interval| interval.from_ns <= change.start_ns);
+        // The first reading can end after the first change has begun.
+        let first = membership.leaders.first();
+        let now = now.or(first.filter(|it| change.end_ns.is_some_and(|ns| it.from_ns <= ns)));
         let leader = match now.map(|interval| interval.value.leaders.as_slice()) {
             Some([leader]) if leader != name => format!(", while {leader} is the leader"),
             // Views can still name a leader that was just removed, and now joins.
@@ -224,8 +264,9 @@ impl<'a> Evidence<'a> {
         };
         let mut text = format!("{} begins{leader}.", capital(&request(change, name)));
         let input = &self.input.history.operations[change.position].input;
-        if let Some(obstacle) = input["fail_by"].as_str() {
-            text += &format!(" It is made to fail by {}.", text::clip(obstacle, 40));
+        let join = JoinValue::deserialize(&**input).unwrap_or_default();
+        if let Some((obstacle, _)) = join.obstacle() {
+            text += &format!(" It is made to fail: {}.", obstacle_words(obstacle));
         }
         let end = match (change.outcome, change.end_ns.or(change.given_up_ns)) {
             (Outcome::Ok, Some(end_ns)) => {
@@ -238,7 +279,7 @@ impl<'a> Evidence<'a> {
                 None
             }
         };
-        let start = Draft::of_operation(change.start_ns, text, change.index);
+        let start = Draft::of_operation(change.start_ns, text, change.index).asking(change, name);
         [start].into_iter().chain(end).collect()
     }
 
@@ -254,9 +295,14 @@ impl<'a> Evidence<'a> {
             _ => "is refused",
         };
         let message = error.map_or("", |error| error.message.trim());
-        let cause = text::root_cause(message, CAUSE_CHARS);
+        let before_log = message.split("its log ends with ").next();
+        let own = before_log
+            .unwrap_or(message)
+            .trim_end_matches([' ', ':', ';']);
+        let cause = text::root_cause(own, CAUSE_CHARS);
         let text = match cause.as_str() {
             "" => format!("{subject} {how}."),
+            cause if cause.starts_with("no answer") => full_stop(format!("{subject} gets {cause}")),
             cause => full_stop(format!("{subject} {how}: {cause}")),
         };
         let mut draft = Draft::of_operation(at_ns, text, change.index);
@@ -270,19 +316,27 @@ impl<'a> Evidence<'a> {
         let rows = self.faults.rows.iter();
         let at_ns = |row| effect_ns(row, ended_ns).or_else(|| effect_ns(row, to_ns));
         let before = rows.filter_map(|row| Some((row, at_ns(row)?)));
-        let is_active = |row: &FaultRow| row.healed_ns.is_none_or(|ns| ns >= from_ns);
+        // Each fault of a scenario was aimed at the failure.
+        let is_aimed = !self.input.meta.config["scenario"].is_null();
+        let is_active = |row: &FaultRow| is_aimed || row.healed_ns.is_none_or(|ns| ns >= from_ns);
         let mut active: Vec<_> = before.clone().filter(|(row, _)| is_active(row)).collect();
         active.sort_by_key(|(row, at_ns)| {
             let is_on_nodes = row.nodes.iter().any(|node| nodes.contains(node));
             (!is_on_nodes, std::cmp::Reverse(*at_ns))
         });
-        active.truncate(FAULT_LIMIT);
+        active.truncate(if is_aimed {
+            AIMED_FAULT_LIMIT
+        } else {
+            FAULT_LIMIT
+        });
         if active.is_empty() {
             active.extend(before.max_by_key(|(row, _)| row.healed_ns));
         }
         let draft = |(row, at_ns): (&FaultRow, u64)| {
             let link = format!("fault {}", row.id);
-            Draft::new(Some(at_ns), fault_words(row), &row.anchor, link)
+            let mut draft = Draft::new(Some(at_ns), fault_words(row), &row.anchor, link);
+            draft.step.action = Action::new(&row.kind, &row.nodes);
+            draft
         };
         active.into_iter().map(draft).collect()
     }
@@ -297,6 +351,18 @@ fn effect_ns(row: &FaultRow, end_ns: u64) -> Option<u64> {
     match &row.waited {
         Some(TriggerView::Fired(fired)) if by_probe => Some(fired.at_ns).filter(|ns| *ns <= end_ns),
         _ => row.effect_before(end_ns),
+    }
+}
+
+fn obstacle_words(obstacle: FailBy) -> String {
+    match obstacle {
+        FailBy::NameClash => "it asks for a member's name".to_owned(),
+        FailBy::RefusedAddress => "it asks for a member's address".to_owned(),
+        FailBy::UnreachableMember => "it is cut off from the leader".to_owned(),
+        FailBy::UnwritableCertificate => "it cannot store the cluster's certificate".to_owned(),
+        FailBy::PortTaken => "its port is taken".to_owned(),
+        FailBy::SchemaError => "its patch of the schema has an error".to_owned(),
+        hook => format!("its {hook} returns an error"),
     }
 }
 
@@ -334,7 +400,7 @@ fn repair(member: Id, membership: &MembershipView) -> Option<Draft> {
     };
     let asked = capital(&request(change, name));
     let text = format!("{asked} succeeds. At the end the sources {end} about it.");
-    Some(Draft::of_operation(change.start_ns, text, change.index))
+    Some(Draft::of_operation(change.start_ns, text, change.index).asking(change, name))
 }
 
 /// `n4 is killed as it enters cluster.Join, and runs again at 11.00 s.`

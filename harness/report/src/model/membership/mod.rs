@@ -107,11 +107,12 @@ impl MembershipView {
                     })
             })
             .collect();
+        let about = witness_subjects(checks, &roster, &changes);
+        members.sort_by_key(|id| !about.iter().any(|(_, subject)| subject == id));
         let lanes_left_out = members.len().saturating_sub(LANE_LIMIT);
         members.truncate(LANE_LIMIT);
         let until_ns = observations.until_ns.min(axis.end_ns);
         let mut drawn = stripes(&observations, &identities, &proven, &members, until_ns);
-        let about = witness_subjects(checks, &roster, &changes);
         let lanes: Vec<MemberLane> = members
             .iter()
             .map(|id| {
