@@ -1,2 +1,0 @@
-seeds: 10
-matrix: { system: dqlite, workload: membership, time-limit: 40s }
