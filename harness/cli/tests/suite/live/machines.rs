@@ -202,7 +202,11 @@ fn the_main_job_runs_on_locked_down_machines_and_leaves_nothing() {
         &site.harness(&["lab", "up", "--lab", "lab.yaml", "--adopt"]),
         0,
     );
-    let run = "run --lab lab.yaml --nemesis partition:one,kill:one,clock --time-limit 20 --interval 4s/3s --seed 1 --leave-running";
+    // The clock of a process that was just killed or removed cannot be shifted.
+    let nemesis = "clock:one@at=1s,partition:one@at=2s,kill:one@at=8s,clock:one@at=15s";
+    let run = format!(
+        "run --lab lab.yaml --nemesis {nemesis} --time-limit 20 --interval 4s/3s --seed 1 --leave-running"
+    );
     let output = site.harness(&run.split(' ').collect::<Vec<_>>());
     let printed = stdout(&output) + &stderr(&output);
     assert!(matches!(output.status.code(), Some(0..=2)), "{printed}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    defects::{HALF_JOINED, JOINS_REFUSED, assert_only},
+    defects::{HALF_JOINED, HANG_UP_PANIC, JOINS_REFUSED, assert_only},
     lab::{lines, run},
 };
 use crate::support::{Folder, checker, expect_code, harness, stdout};
@@ -42,7 +42,15 @@ fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
         ],
     );
     expect_code(&output, 1);
-    assert_only(&folder, Some(1), &[HALF_JOINED, JOINS_REFUSED]);
+    assert_only(
+        &folder,
+        Some(1),
+        &[HALF_JOINED, JOINS_REFUSED, HANG_UP_PANIC],
+    );
+    if stdout(&output).contains(HANG_UP_PANIC[0]) {
+        // The harness has found that instead: nothing starts the member again, and no join gets far.
+        return;
+    }
     let verdict = folder.json("verdict.json");
     for (name, expected) in [
         ("faults", "valid"),

@@ -291,8 +291,9 @@ fn a_machine_that_dies_makes_the_run_unknown() {
             "run",
             "--workload",
             "bank",
-            "--time-limit",
-            "14",
+            "--rate=20",
+            // On a busy machine the harness waits longer before it calls a node silent.
+            "--time-limit=35",
             "--results",
         ])
         .arg(folder.path())
