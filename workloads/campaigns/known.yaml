@@ -22,7 +22,10 @@ known:
     link: https://github.com/canonical/raft/issues/372
   - { id: 9a610f07, scenario: mallory-segment-truncate, title: *truncation }
   - { words: is past last snapshot, scenario: mallory-segment-truncate, title: *truncation }
-  - { id: c994673c, log: "join cluster: server ID already in use", title: A joiner that dies right after it was added never becomes ready }
+  - id: c994673c
+    log: &repeated "join cluster: server ID already in use"
+    title: &unready A joiner that misses that it was added never becomes ready
+  - { id: 2e45d660, log: *repeated, title: *unready }
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model

@@ -1,4 +1,4 @@
-title: A joiner that dies right after it was added never becomes ready
+title: A joiner that misses that it was added never becomes ready
 link: https://github.com/canonical/go-dqlite/blob/v3.0.4/app/app.go
 summary: Raft adds n4, which is killed before it deletes its file "join", and is started again.
 symptoms: >-

@@ -14,6 +14,10 @@ pub const LONELY_RESTART: Defect = &["availability: "];
 pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
 /// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
 pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
+/// dqlite on bookworm: a member can die of SIGSEGV while it stops under load.
+pub const CRASH_ON_STOP: Defect = &["crashes: process died of SIGSEGV"];
+/// go-dqlite: a joiner that misses the answer to its ADD repeats it forever.
+pub const JOIN_REPEATED: Defect = &["info-join-atomic: member left in raft after a join"];
 /// dqlite on forky: of members that start at once, some end with `database is locked`.
 pub const DATABASE_LOCKED: Defect = &["crashes: process exited with code 1"];
 

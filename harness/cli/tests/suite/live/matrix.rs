@@ -4,8 +4,8 @@
 
 use super::{
     defects::{
-        DATABASE_LOCKED, Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, LONELY_RESTART, SLOW_HEARTBEAT,
-        STALE_TRUSTSTORE, assert_only,
+        CRASH_ON_STOP, DATABASE_LOCKED, Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, JOIN_REPEATED,
+        LONELY_RESTART, SLOW_HEARTBEAT, STALE_TRUSTSTORE, assert_only,
     },
     lab::run,
 };
@@ -52,6 +52,8 @@ fn accepted(system: &str, suite: &str, nemesis: &str) -> Vec<Defect> {
         (system == "lxd", STALE_TRUSTSTORE),
         (system == "lxd", SLOW_HEARTBEAT),
         (system == "dqlite" && restarts, LONELY_RESTART),
+        (system == "dqlite", JOIN_REPEATED),
+        (suite == "bookworm" && nemesis == "stop", CRASH_ON_STOP),
         (suite == "forky" && restarts, DATABASE_LOCKED),
     ];
     let possible = defects.into_iter().filter(|(is_possible, _)| *is_possible);

@@ -8,7 +8,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    defects::{CHANGE_TIMES_OUT, Defect, LONELY_RESTART, assert_only},
+    defects::{CHANGE_TIMES_OUT, Defect, JOIN_REPEATED, LONELY_RESTART, assert_only},
     lab::{LIGHT_BANK, count_steps, lab, ledger, on, run, run_until_observed, status},
     process::{signal, worker},
 };
@@ -134,7 +134,7 @@ fn membership_under_partitions_is_judged() {
     );
     let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
-    assert_only(&folder, Some(code), &[]);
+    assert_only(&folder, Some(code), &[JOIN_REPEATED]);
     let meta = folder.json("meta.json");
     assert_eq!(meta["workload"], "membership");
     let options = &meta["workload_options"];
