@@ -339,9 +339,9 @@ impl Slot {
             claim.configure(&mut command);
         }
         let end = execute(command, &level)?;
-        let was_healed =
-            end.exit == Exit::Interrupted && self.claim.as_ref().is_some_and(Claim::is_healed);
-        if !(end.is_judged() || was_healed) {
+        // The exit code of an invalid run does not say that a heal failed.
+        let is_healed = self.claim.as_ref().is_some_and(Claim::is_healed);
+        if !(is_healed && (end.is_judged() || end.exit == Exit::Interrupted)) {
             // The lab may be broken or have faults left.
             self.take_down()?;
         }
