@@ -445,6 +445,12 @@ mod tests {
             let is_explained = explained(&exit, wall_ns, "n1", &by(&stops, &[]));
             assert!(!is_explained, "{exit:?} at {at_s} s");
         }
+        let delayed = [fault("stop", 10 * SECOND, 110 * SECOND)];
+        for (at_s, expected) in [(110, true), (130, false)] {
+            let (killed, wall_ns) = (exit(None, Some(9)), started + at_s * SECOND);
+            let is_explained = explained(&killed, wall_ns, "n1", &by(&delayed, &[]));
+            assert_eq!(is_explained, expected, "at {at_s} s");
+        }
         for (kind, exit, expected) in [
             ("restart", exit(Some(0), None), true),
             ("restart", exit(None, Some(11)), false),

@@ -26,7 +26,8 @@ pub static FAULT: Fault = Fault {
 pub(super) fn explains_exit(exit: &ExitAfterFault) -> bool {
     let failed_later = exit.code.is_some_and(|code| code != 0) && !exit.before_healed;
     let stopped = exit.code.is_some() || exit.by_sigkill || exit.by_sigterm;
-    stopped && !failed_later && exit.during_shutdown
+    // A stop that had to wait for another fault on the node is killed later than a shutdown may take.
+    (stopped && !failed_later && exit.during_shutdown) || exit.killed_before_healed()
 }
 
 struct StopAction;
