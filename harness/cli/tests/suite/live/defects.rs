@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use crate::support::{Folder, expect_code, harness, stdout};
 
-/// How the words of each of its signatures begin.
+/// How the words of each of its signatures begin. After ` @ ` stands what a node must have logged.
 pub type Defect = &'static [&'static str];
 
 /// dqlite: a first member that restarts within 30 s of forming knows only itself.
-pub const LONELY_RESTART: Defect = &["availability: "];
+pub const LONELY_RESTART: Defect = &["availability:  @ no known leader"];
 /// dqlite: of two changes at once, one can time out.
 pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
 /// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
@@ -17,9 +17,13 @@ pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
 /// dqlite on bookworm: a member can die of SIGSEGV while it stops under load.
 pub const CRASH_ON_STOP: Defect = &["crashes: process died of SIGSEGV"];
 /// go-dqlite: a joiner that misses the answer to its ADD repeats it forever.
-pub const JOIN_REPEATED: Defect = &["info-join-atomic: member left in raft after a join"];
+pub const JOIN_REPEATED: Defect =
+    &["info-join-atomic: member left in raft after a join @ server ID already in use"];
 /// dqlite on forky: of members that start at once, some end with `database is locked`.
-pub const DATABASE_LOCKED: Defect = &["crashes: process exited with code 1"];
+pub const DATABASE_LOCKED: Defect = &[
+    "crashes: process exited with code 1 @ database is locked",
+    "availability:  @ database is locked",
+];
 
 /// LXD, Incus and microcluster: a join that is interrupted leaves the member pending.
 pub const HALF_JOINED: Defect = &["three-source-agreement: member left pending in "];
@@ -30,6 +34,9 @@ pub const FAILED_JOIN_TRUSTED: Defect =
 pub const STALE_TRUSTSTORE: Defect =
     &["three-source-agreement: member left in truststore after a remove"];
 
+/// LXD: a member whose removal was cut short after its row was deleted does not start again.
+pub const REMOVED_NOT_RESET: Defect =
+    &["crashes: process exited with code 1 @ updated 0 rows instead of 1"];
 /// LXD 5.0: a leader that has joined beats too slowly for our threshold, and refuses joins while all seem offline.
 pub const SLOW_HEARTBEAT: Defect = &["membership-progress: change-refused"];
 
@@ -55,7 +62,15 @@ pub fn assert_only(folder: &Folder, code: Option<i32>, accepted: &[Defect]) {
         .map(|it| it["words"].as_str().unwrap())
         .collect();
     println!("exit {code:?}, found {found:?}");
-    let is_named = |words: &str| accepted.concat().iter().any(|it| words.starts_with(it));
+    let is_named = |words: &str| {
+        accepted
+            .concat()
+            .iter()
+            .any(|it| match it.split_once(" @ ") {
+                Some((start, line)) => words.starts_with(start) && has_logged(folder, line),
+                None => words.starts_with(it),
+            })
+    };
     let others: Vec<_> = found.iter().filter(|words| !is_named(words)).collect();
     assert!(others.is_empty(), "not accepted: {others:#?}\n{text}");
     let expected = match folder.json("verdict.json")["verdict"].as_str() {
@@ -65,4 +80,13 @@ pub fn assert_only(folder: &Folder, code: Option<i32>, accepted: &[Defect]) {
     };
     assert_eq!(code, Some(expected), "{text}");
     assert_eq!(expected == 1, !found.is_empty(), "{text}");
+}
+
+fn has_logged(folder: &Folder, text: &str) -> bool {
+    let logs = folder.latest().join("logs");
+    let files = harness_run::files::tree(&logs).unwrap();
+    let mut contents = files
+        .iter()
+        .filter_map(|(name, _)| std::fs::read(logs.join(name)).ok());
+    contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(text))
 }

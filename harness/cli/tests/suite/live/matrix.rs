@@ -5,7 +5,7 @@
 use super::{
     defects::{
         CRASH_ON_STOP, DATABASE_LOCKED, Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, JOIN_REPEATED,
-        LONELY_RESTART, SLOW_HEARTBEAT, STALE_TRUSTSTORE, assert_only,
+        LONELY_RESTART, REMOVED_NOT_RESET, SLOW_HEARTBEAT, STALE_TRUSTSTORE, assert_only,
     },
     lab::run,
 };
@@ -51,6 +51,7 @@ fn accepted(system: &str, suite: &str, nemesis: &str) -> Vec<Defect> {
         (system == "lxd", FAILED_JOIN_TRUSTED),
         (system == "lxd", STALE_TRUSTSTORE),
         (system == "lxd", SLOW_HEARTBEAT),
+        (system == "lxd" && restarts, REMOVED_NOT_RESET),
         (system == "dqlite" && restarts, LONELY_RESTART),
         (system == "dqlite", JOIN_REPEATED),
         (suite == "bookworm" && nemesis == "stop", CRASH_ON_STOP),
