@@ -68,6 +68,9 @@ known:
     title: A joiner that dies in the revert of its failed join stays pending
     link: https://github.com/canonical/microcluster/pull/515
 
+  - id: f5323f5d
+    log: No dqlite record exists for
+    title: Every join is refused while a member is stuck pending
   - id: 47eed0a5
     scenario: microcluster-774-ghost
     title: A removal that is cut short leaves a ghost in raft

@@ -132,6 +132,7 @@ fn row(model: &Model, hatches: &[Hatch], lane: &MemberLane, class: &'static str)
         behind: behind(model, hatches, lane, &layout),
         above: [
             brackets(model, lane),
+            stopped_labels(model, lane, &layout),
             roles(model, lane, &layout),
             witness_marks(model, lane, &layout),
         ]
@@ -182,21 +183,21 @@ fn behind(model: &Model, hatches: &[Hatch], lane: &MemberLane, layout: &LaneLayo
         svg.push_str(&layer::band(&model.axis, hatches, fault, (&top, &height)));
     }
     for span in lane.stopped.iter().take(BRACKET_LIMIT) {
-        let label = layer::lasting_label(
-            &model.axis,
-            "role-label halo doubt",
-            *span,
-            (11, 2),
-            "stopped",
-        );
         let down = layer::rect(&model.axis, "down", *span, (&top, &height), "");
         svg.push_str(&down);
-        svg.push_str(&label);
     }
     for tick in time_ticks(model) {
         svg.push_str(&layer::line(&model.axis, "grid", tick, "0", "100%"));
     }
     svg
+}
+
+/// On the stripes, where no other label stands.
+fn stopped_labels(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> String {
+    let (class, at) = ("role-label halo doubt", (layout.stripes_px + 9, 2));
+    let spans = lane.stopped.iter().take(BRACKET_LIMIT);
+    let labels = spans.map(|span| layer::lasting_label(&model.axis, class, *span, at, "stopped"));
+    labels.collect()
 }
 
 fn ink(presence: Presence) -> Option<Ink> {
