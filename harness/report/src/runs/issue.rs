@@ -119,7 +119,7 @@ impl IssueInput<'_> {
                 |ns| format!("healed at {}", number::instant(ns)),
             );
             Some(format!(
-                "at {}: {}; {healed}",
+                "observed at {}: {}; {healed}",
                 number::instant(fault.observed_ns?),
                 fault.label
             ))

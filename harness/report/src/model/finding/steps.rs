@@ -253,9 +253,6 @@ impl<'a> Evidence<'a> {
         let name = &membership.roster.members[change.member].name;
         let mut intervals = membership.leaders.iter();
         let now = intervals.rfind(|interval| interval.from_ns <= change.start_ns);
-        // The first reading can end after the first change has begun.
-        let first = membership.leaders.first();
-        let now = now.or(first.filter(|it| change.end_ns.is_some_and(|ns| it.from_ns <= ns)));
         let leader = match now.map(|interval| interval.value.leaders.as_slice()) {
             Some([leader]) if leader != name => format!(", while {leader} is the leader"),
             // Views can still name a leader that was just removed, and now joins.

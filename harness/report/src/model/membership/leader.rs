@@ -53,8 +53,8 @@ pub(super) fn leaders_over_time(
     {
         let entry = reported.entry(lead.node).or_default();
         if lead.term.is_some() && lead.term != entry.0 {
-            // A new term invalidates the previous leader.
-            *entry = (lead.term, lead.leader);
+            // A new term invalidates the previous leader, but the first one that is read is not new.
+            *entry = (lead.term, entry.1.filter(|_| entry.0.is_none()));
         }
         entry.1 = lead.leader.or(entry.1);
         let term = reported.values().filter_map(|(term, _)| *term).max();
