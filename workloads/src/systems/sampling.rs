@@ -1,7 +1,7 @@
 //! How often the sources of membership are sampled during a run, and the CPU budget for it.
 //!
-//! At the default interval, sampling must use less than [`CORE_SHARE_LIMIT`] of one CPU, summed over all
-//! nodes. `lab/test --full reading_the_sources` measures it.
+//! At the default interval, sampling must use less than [`CORE_SHARE_LIMIT`] of one CPU, summed over all nodes, or on
+//! a slow machine less than [`IDLE_USE_LIMIT`] times the idle cluster. `lab/test --full reading_the_sources` measures it.
 
 use std::time::Duration;
 
@@ -11,6 +11,8 @@ pub const INTERVAL: Duration = Duration::from_secs(1);
 pub const COSTLY_ONE_IN: u64 = 10;
 /// The fraction of one CPU that sampling may use, summed over all nodes.
 pub const CORE_SHARE_LIMIT: f64 = 0.05;
+/// The same as a multiple of what the idle cluster uses, which grows alike on a slower processor.
+pub const IDLE_USE_LIMIT: f64 = 2.0;
 
 #[cfg(test)]
 mod tests {

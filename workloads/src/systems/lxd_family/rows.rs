@@ -1,6 +1,6 @@
 //! Converts rows of LXD's databases and member list into members of a view. No I/O.
 //!
-//! Tables and role names vary by version. A cluster may be upgraded mid-run, so each read checks the schema:
+//! Tables and role names vary by version. A cluster may be upgraded mid-run, so no read relies on the schema of an earlier one:
 //!
 //! | | up to 5.20 | from 5.21 on | from 6.7 on | from 6.8 on |
 //! | --- | --- | --- | --- | --- |
@@ -27,21 +27,14 @@ pub(super) const MEMBERS: Query = ("name, address, state", "nodes");
 pub(super) const SERVERS: Query = ("id, address, role, name", "raft_nodes");
 /// For a local database, or a global one without an `identities` table.
 pub(super) const CERTIFICATES: Query = ("name, fingerprint", "certificates WHERE type = 2");
-const IDENTITIES: Query = ("name, identifier", "identities WHERE type = 3");
-pub(super) const HAS_IDENTITIES: Query = (
-    "name",
-    "sqlite_master WHERE type = 'table' AND name = 'identities'",
-);
+pub(super) const IDENTITIES: Query = ("name, identifier", "identities WHERE type = 3");
 
 pub(super) type Rows = Result<Vec<Vec<Value>>, SourceReadError>;
 
-/// The query for members' certificates in the global database, from the answer to [`HAS_IDENTITIES`].
-pub(super) fn global_certificates(identities: &[Vec<Value>]) -> Query {
-    if identities.is_empty() {
-        CERTIFICATES
-    } else {
-        IDENTITIES
-    }
+/// Whether the query named a table or column that this version lacks.
+pub(super) fn is_other_schema(error: &SourceReadError) -> bool {
+    let mut answers = ["no such table", "no such column"].into_iter();
+    error.kind == UnreadKind::Refused && answers.any(|answer| error.message.contains(answer))
 }
 
 pub(super) fn all<R>(
@@ -257,11 +250,6 @@ mod tests {
     impl VersionFixture {
         /// The answer of its global database, or sqlite's refusal.
         fn answer(&self, (columns, table): Query) -> Rows {
-            if table.starts_with("sqlite_master WHERE type = 'table' AND name = ") {
-                let asked = table.split('\'').nth(3).unwrap();
-                let has = self.schema.iter().filter(|(name, _)| *name == asked);
-                return Ok(has.map(|(name, _)| vec![json!(name)]).collect());
-            }
             let refused = |message: String| Err(unread(UnreadKind::Refused, message));
             let (table, condition) = table.split_once(" WHERE ").unwrap();
             let Some((_, has)) = self.schema.iter().find(|(name, _)| *name == table) else {
@@ -295,11 +283,11 @@ mod tests {
     #[test]
     fn members_certificates_are_found_in_the_tables_of_each_version() {
         for version in VERSIONS {
-            let answer = |query| {
-                let rows = version.answer(query);
-                rows.unwrap_or_else(|error| panic!("{}: {}", version.name, error.message))
+            let rows = match version.answer(CERTIFICATES) {
+                Err(error) if is_other_schema(&error) => version.answer(IDENTITIES),
+                rows => rows,
             };
-            let rows = answer(global_certificates(&answer(HAS_IDENTITIES)));
+            let rows = rows.unwrap_or_else(|error| panic!("{}: {}", version.name, error.message));
             let found: BTreeSet<(Option<String>, Option<String>)> = all(&rows, |row| trusted(row))
                 .unwrap()
                 .into_iter()

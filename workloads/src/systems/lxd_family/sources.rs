@@ -29,8 +29,8 @@ use super::{
     membership::not_clustered,
     rest::Database,
     rows::{
-        CERTIFICATES, HAS_IDENTITIES, MEMBERS, Query, Rows, SERVERS, all, global_certificates,
-        listed, member, server, trusted,
+        CERTIFICATES, IDENTITIES, MEMBERS, Query, Rows, SERVERS, all, is_other_schema, listed,
+        member, server, trusted,
     },
 };
 use crate::systems::{
@@ -140,9 +140,13 @@ impl<F: Flavor> Cluster<F> {
                 all(&rows(Database::Global, MEMBERS).await?, |row| member(row))?
             }
             (Source::Truststore, Some("global")) => {
-                let identities = rows(Database::Global, HAS_IDENTITIES).await?;
-                let query = global_certificates(&identities);
-                all(&rows(Database::Global, query).await?, |row| trusted(row))?
+                let certificates = match rows(Database::Global, CERTIFICATES).await {
+                    Err(error) if is_other_schema(&error) => {
+                        rows(Database::Global, IDENTITIES).await
+                    }
+                    certificates => certificates,
+                };
+                all(&certificates?, |row| trusted(row))?
             }
             (Source::Truststore, Some("local")) => {
                 all(&rows(Database::Local, CERTIFICATES).await?, |row| {

@@ -8,7 +8,7 @@ use harness_lab::{
     Exec, Node,
     capability::{ReadCost, Sources},
 };
-use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN};
+use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN, IDLE_USE_LIMIT};
 
 /// Rounds of reading in one measurement.
 const ROUNDS: u32 = 20;
@@ -79,7 +79,7 @@ pub async fn assert_within_limit(
         least = least.min(share);
     }
     assert!(
-        least < CORE_SHARE_LIMIT,
+        least < CORE_SHARE_LIMIT.max(IDLE_USE_LIMIT * idle),
         "{system}: reading takes {:.2} % of a core every {interval:?}",
         least * 100.0
     );
