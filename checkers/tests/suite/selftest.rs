@@ -17,7 +17,7 @@ fn every_checker_is_tried() {
 
 #[test]
 fn every_bug_is_found_and_nothing_else() {
-    let (clean, planted) = crate::common::repetitions((4, 2), (40, 15));
+    let (clean, planted) = crate::common::repetitions((2, 1), (40, 15));
     let lines = run(clean, planted, |_| {});
     let expected: usize = families().iter().map(|family| 1 + family.bugs.len()).sum();
     assert_eq!(lines.len(), expected);

@@ -26,7 +26,10 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 /// Histories that are tried.
-const CASES: u64 = 3_000;
+fn cases() -> u32 {
+    crate::common::repetitions(900, 3_000)
+}
+
 /// Histories to check with a small budget, and the most budget checks to allow.
 const BUDGET_CASES: u64 = 1_500;
 const BUDGET_CHECKS: u64 = 8;
@@ -288,7 +291,7 @@ fn assert_confirmed(history: &History, result: &CheckResult) {
 #[test]
 fn verdicts_on_small_histories_are_exact() {
     let mut table: BTreeMap<&str, [u32; 3]> = BTreeMap::new();
-    for seed in 0..CASES {
+    for seed in 0..u64::from(cases()) {
         let history = history(&mut ChaCha8Rng::seed_from_u64(seed), "w");
         if history
             .operations
@@ -317,11 +320,13 @@ fn verdicts_on_small_histories_are_exact() {
     }
     println!("valid, invalid, and of these by the order of versions alone: {table:#?}");
     assert!(
-        table.values().all(|row| row[0] > 1_000 && row[1] > 100),
+        table
+            .values()
+            .all(|row| row[0] > cases() / 3 && row[1] > cases() / 30),
         "{table:?}"
     );
     assert!(
-        table.values().map(|row| row[2]).sum::<u32>() > 40,
+        table.values().map(|row| row[2]).sum::<u32>() > cases() / 75,
         "{table:?}"
     );
 }
@@ -330,7 +335,7 @@ fn verdicts_on_small_histories_are_exact() {
 #[test]
 fn verdicts_on_small_histories_of_lists_are_right() {
     let mut table: BTreeMap<&str, [u32; 2]> = BTreeMap::new();
-    for seed in 0..CASES {
+    for seed in 0..u64::from(cases()) {
         let history = history(&mut ChaCha8Rng::seed_from_u64(seed), "append");
         if history
             .operations
@@ -356,7 +361,9 @@ fn verdicts_on_small_histories_of_lists_are_right() {
         }
     }
     assert!(
-        table.values().all(|row| row[0] > 1_000 && row[1] > 100),
+        table
+            .values()
+            .all(|row| row[0] > cases() / 3 && row[1] > cases() / 30),
         "{table:?}"
     );
 }

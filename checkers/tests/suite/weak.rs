@@ -20,8 +20,6 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-const CASES: u64 = 6_000;
-
 fn checker(model: &str) -> WeakIsolation {
     let model = Some(model.to_owned());
     let options = Options {
@@ -273,7 +271,8 @@ fn plume(rng: &mut ChaCha8Rng) -> String {
 #[test]
 fn small_histories_by_definition() {
     let mut seen = [[0_u32; 2]; 3];
-    for seed in 0..CASES {
+    let cases = crate::common::repetitions(2_000, 6_000);
+    for seed in 0..cases {
         let text = plume(&mut ChaCha8Rng::seed_from_u64(seed));
         let history = format::read(text.as_bytes(), Format::Plume).unwrap();
         let oracle = Oracle::new(transactions(&history));
@@ -291,7 +290,9 @@ fn small_histories_by_definition() {
     }
     println!("invalid and valid by level: {seen:?}");
     assert!(
-        seen.iter().flatten().all(|number| *number > 500),
+        seen.iter()
+            .flatten()
+            .all(|number| u64::from(*number) > cases / 12),
         "{seen:?}"
     );
 }
@@ -343,6 +344,7 @@ fn witnesses_explain_the_anomaly() {
 }
 
 #[test]
+#[ignore = "needs --full"]
 fn results_do_not_depend_on_the_thread_count() {
     let parameters = Parameters {
         processes: 7,

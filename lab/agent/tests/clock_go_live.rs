@@ -29,8 +29,8 @@ fn a_program_in_go_feels_it_and_survives_it() {
         command.arg(readers);
         ClockPrinter::of(command, unique)
     };
-    check_each_shift(&mut start("clock-go", "2"));
     // Each reader keeps a processor busy.
-    let readers = std::env::var_os("HARNESS_TEST_FULL").map_or("2", |_| "8");
-    rounds(&mut start("clock-go-rounds", readers));
+    let readers = std::env::var_os("HARNESS_TEST_FULL").map_or(["1", "2"], |_| ["2", "8"]);
+    check_each_shift(&mut start("clock-go", readers[0]));
+    rounds(&mut start("clock-go-rounds", readers[1]));
 }

@@ -18,14 +18,14 @@ use crate::{Options, discover::Test, execute::Executor, needs::Need, report::Rep
 const LABS_PER_PROCESSOR: usize = 3;
 const LABS_MAX: usize = 12;
 /// Options of `harness lab image build`, the slowest first.
-const IMAGES: [&str; 5] = [
+const IMAGES: [&str; 4] = [
     "--suite trixie --with microcluster@v2.2.4",
-    "--suite trixie --with dqlite,incus",
+    "--suite trixie --with dqlite,incus --packages sudo",
     "--suite bookworm --with dqlite,lxd",
     "--suite bookworm --with dqlite",
-    "--suite trixie --with dqlite --packages sudo",
 ];
-const FULL_IMAGES: [&str; 3] = [
+const FULL_IMAGES: [&str; 4] = [
+    "--suite trixie --with dqlite,incus",
     "--suite trixie --with dqlite,lxd",
     "--suite trixie --with dqlite",
     "--suite forky --with dqlite",

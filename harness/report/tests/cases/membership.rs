@@ -253,12 +253,13 @@ fn a_node_that_alone_is_wrong_is_named() {
 fn one_fact_has_one_time() {
     let mut runs = vec![runs::killed_joiner(), runs::repaired()];
     runs.extend((0..6).map(|seed| of_model(selftest::killed_joiner(seed))));
+    let per_mutation = std::env::var_os("HARNESS_TEST_FULL").map_or(1, |_| 2);
     for mutation in selftest::TABLE {
         let broken = (0..200).filter_map(|seed| {
             let mut run = selftest::run(seed, mutation.layout, mutation.profile);
             (mutation.breaks)(&mut run).then_some(run)
         });
-        runs.extend(broken.take(2).map(of_model));
+        runs.extend(broken.take(per_mutation).map(of_model));
     }
     let mut compared = 0;
     for run in &runs {
@@ -324,7 +325,7 @@ fn one_fact_has_one_time() {
             }
         }
     }
-    assert!(compared > 80, "{compared}");
+    assert!(compared > 40 * per_mutation, "{compared}");
 }
 
 /// The table shows the state that the load left; the repairs are reported separately.

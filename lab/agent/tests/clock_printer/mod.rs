@@ -270,7 +270,7 @@ pub fn check_each_shift(printer: &mut ClockPrinter) {
 
 /// Shifts and heals again and again: 200 times under `lab/test --full`.
 pub fn rounds(printer: &mut ClockPrinter) {
-    let count = std::env::var_os("HARNESS_TEST_FULL").map_or(12, |_| 200);
+    let count = std::env::var_os("HARNESS_TEST_FULL").map_or(6, |_| 200);
     let own = printer.vdso();
     for round in 0..count {
         let how: &[&str] = match round % 3 {

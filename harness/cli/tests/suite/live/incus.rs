@@ -15,9 +15,12 @@ fn runs_dqlite() -> bool {
 /// dqlite is first left running on the same nodes, with a file system of its own, which trixie's base cannot make.
 #[test]
 fn joins_and_removes_without_faults_are_judged() {
-    let up = harness()
-        .args(["lab", "up", "--with", "dqlite,incus"])
-        .output();
+    // With sudo, this is the image of the test of locked-down machines too.
+    let lab = Folder::new();
+    let file = lab.path().join("lab.yaml");
+    let text = "provider: lxc\nsuite: trixie\nwith: [dqlite, incus]\npackages: [sudo]\n";
+    std::fs::write(&file, text).expect("written");
+    let up = harness().args(["lab", "up", "--lab"]).arg(file).output();
     expect_code(&up.expect("the binary starts"), 0);
     let earlier = "--workload set --time-limit 1 --data-size 64MiB --leave-running";
     expect_code(&run(&Folder::new(), &Vec::from_iter(earlier.split(' '))), 0);

@@ -52,7 +52,9 @@ impl Site {
         let folder = Folder::new();
         let containers = folder.path().join("containers.yaml");
         let nodes = MACHINES + 1;
-        let text = format!("provider: lxc\nsuite: trixie\nnodes: {nodes}\npackages: [sudo]\n");
+        // Incus is there only so that its test and this one need one image.
+        let image = "suite: trixie\nwith: [dqlite, incus]\npackages: [sudo]";
+        let text = format!("provider: lxc\nnodes: {nodes}\n{image}\n");
         fs::write(&containers, text).unwrap();
         succeed(harness().args(["lab", "up", "--lab"]).arg(&containers));
         let status = succeed(harness().args(["lab", "status", "--json"]));
