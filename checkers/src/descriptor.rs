@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::{selftest::family::Family, verify::Verifier};
 
 /// A checker, or what is wrong with its options.
-pub(crate) type MakeResult = Result<Box<dyn Checker>, String>;
+pub type MakeResult = Result<Box<dyn Checker>, String>;
 
 pub struct CheckerInfo {
     /// As in `--checker` and in verdict files.
@@ -51,6 +51,21 @@ impl Alias {
 }
 
 impl CheckerInfo {
+    /// A checker of another crate, without verifier or selftest. `make` takes the name and the options; set
+    /// [`Self::options`] if it has any.
+    pub const fn new(name: &'static str, about: &'static str, make: fn(&'static str, &Value) -> MakeResult) -> Self {
+        Self {
+            name,
+            about,
+            aliases: Vec::new,
+            options: Vec::new,
+            models: Vec::new,
+            make,
+            verifier: Verifier::None,
+            planted: Vec::new,
+        }
+    }
+
     /// The names that its results can carry.
     pub(crate) fn result_names(&self) -> impl Iterator<Item = &'static str> {
         let aliases = (self.aliases)().into_iter();

@@ -1,8 +1,8 @@
-//! Finds a checker or its verifier by name in [`CHECKERS`].
+//! Finds a checker or its verifier by name, among [`CHECKERS`] and those that the program added.
 //!
 //! Options are JSON objects, as `--options` gives them. An unknown option is an error.
 
-use harness_core::verdict::{CheckInput, CheckResult, Checker};
+use harness_core::{registered::Registered, verdict::{CheckInput, CheckResult, Checker}};
 use serde_json::Value;
 use thiserror::Error;
 
@@ -21,10 +21,18 @@ pub enum RegistryError {
     Options { name: String, detail: String },
 }
 
+/// The checkers that the program added.
+pub static ADDED: Registered<CheckerInfo> = Registered::new(Vec::new);
+
+/// The built-in checkers, then the added ones.
+pub fn all() -> impl Iterator<Item = &'static CheckerInfo> {
+    CHECKERS.iter().chain(ADDED.all().iter().copied())
+}
+
 /// The names of all checkers, sorted, without aliases.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
-    let mut names: Vec<_> = CHECKERS.iter().map(|info| info.name).collect();
+    let mut names: Vec<_> = all().map(|info| info.name).collect();
     names.sort_unstable();
     names
 }
@@ -36,15 +44,14 @@ pub fn info(name: &str) -> Option<&'static CheckerInfo> {
 }
 
 fn find(name: &str) -> Option<(&'static CheckerInfo, &'static str)> {
-    CHECKERS
-        .iter()
+    all()
         .find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
 }
 
 /// Turns a name that a user typed into one that [`checker`] takes, and the model if the name implies one.
 #[must_use]
 pub fn resolve(name: &str) -> (&str, Option<&str>) {
-    let resolved = CHECKERS.iter().find_map(|info| {
+    let resolved = all().find_map(|info| {
         let mut aliases = (info.aliases)().into_iter();
         match aliases.find(|alias| alias.name() == name)? {
             Alias::Synonym(_) => Some((info.name, None)),

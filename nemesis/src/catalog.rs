@@ -53,7 +53,7 @@ pub fn name_dependent_faults(checks: &mut [Check]) {
                 .iter()
                 .any(|feature| feature.name() == check.name)
         };
-        let names: Vec<&str> = faults::ALL
+        let names: Vec<&str> = faults::FAULTS.all()
             .iter()
             .filter(depends)
             .map(|fault| fault.name)
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn every_kind_and_target_is_described() {
-        for kind in faults::ALL {
+        for kind in faults::FAULTS.all() {
             assert_eq!(targets(kind)[0].word, "random", "the default comes first");
             for target in targets(kind) {
                 assert!(!target.meaning.is_empty());

@@ -8,8 +8,11 @@
 //!   `info`, and the abandoned call must not disturb later clients;
 //! - if a client cannot be opened, nothing was sent, so the operation is `fail` with kind `no-client`.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use harness_core::event::OpError;
+use harness_lab::Node;
 use serde_json::Value;
 use thiserror::Error;
 
@@ -34,6 +37,24 @@ pub enum Completion {
     Info(OpError),
 }
 
+impl Completion {
+    /// `kind` is a short stable word, such as `not-leader`.
+    pub fn fail(kind: &str, message: impl ToString) -> Self {
+        Self::Fail(op_error(kind, message.to_string()))
+    }
+
+    pub fn info(kind: &str, message: impl ToString) -> Self {
+        Self::Info(op_error(kind, message.to_string()))
+    }
+}
+
+pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
+    OpError {
+        kind: kind.to_owned(),
+        message: message.into(),
+    }
+}
+
 /// Why no client could be opened.
 #[derive(Debug, Error)]
 #[error("{kind}: {message}")]
@@ -54,8 +75,49 @@ pub trait Client: Send {
 #[async_trait]
 pub trait Clients: Send + Sync {
     /// The node that this thread's clients are bound to, if any. Recorded in the history.
-    fn node_of_thread(&self, thread: usize) -> Option<std::sync::Arc<str>>;
+    fn node_of_thread(&self, thread: usize) -> Option<Arc<str>>;
 
     /// Opens a client for a process on a thread.
     async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError>;
+}
+
+/// Clients whose threads are bound to the nodes in turn.
+pub struct PerNode<F> {
+    nodes: Arc<[Node]>,
+    client: F,
+}
+
+impl<F> PerNode<F>
+where
+    F: Fn(Node, u64) -> Box<dyn Client> + Send + Sync,
+{
+    /// `client` makes the client of a process on a node.
+    pub fn new(nodes: &[Node], client: F) -> Self {
+        Self {
+            nodes: nodes.into(),
+            client,
+        }
+    }
+
+    fn node(&self, thread: usize) -> Option<&Node> {
+        self.nodes.get(thread.checked_rem(self.nodes.len())?)
+    }
+}
+
+#[async_trait]
+impl<F> Clients for PerNode<F>
+where
+    F: Fn(Node, u64) -> Box<dyn Client> + Send + Sync,
+{
+    fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
+        self.node(thread).map(|node| node.name.as_str().into())
+    }
+
+    async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
+        let node = self.node(thread).ok_or_else(|| OpenError {
+            kind: "no-node".to_owned(),
+            message: format!("there is no node for thread {thread}"),
+        })?;
+        Ok((self.client)(node.clone(), process))
+    }
 }

@@ -12,7 +12,7 @@ use harness_core::{
 use serde_json::{Value, json};
 
 use crate::{
-    systems::{self, Symptom},
+    systems::{self, Symptom, SystemDescriptor},
     workload::{self, Checkers},
 };
 
@@ -83,13 +83,21 @@ pub fn checker_options(meta: &Meta) -> Checkers {
                 "crashes",
                 explained("explanation_for_sigsegv", Symptom::Segfault),
             ),
-            ("logs", Value::Null),
+            ("logs", log_options(system)),
         ]);
     }
     if !meta.replicas.is_empty() {
         all.push((replicas::NAME, Value::Null));
     }
+    all.extend(system.into_iter().flat_map(|system| (system.checkers)(meta)));
     all
+}
+
+fn log_options(system: Option<&SystemDescriptor>) -> Value {
+    match system.map_or(&[][..], |system| system.log_errors) {
+        [] => Value::Null,
+        errors => json!({ "errors": errors.iter().copied().collect::<Value>() }),
+    }
 }
 
 #[cfg(test)]
@@ -101,7 +109,7 @@ mod tests {
 
     #[test]
     fn every_workload_has_a_checker_of_its_own() {
-        for descriptor in workload::ALL {
+        for descriptor in workload::BUILT_IN {
             let name = descriptor.name;
             let kind = (descriptor.configure)(&mut Values::default()).unwrap();
             let meta = Meta {

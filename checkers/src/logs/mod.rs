@@ -1,6 +1,6 @@
 //! Searches the system's logs for evidence of bugs.
 //!
-//! Every line is matched against a static [table](patterns). Lines that only a broken program prints give
+//! Every line is matched against a static [table](patterns), and the option `errors`. Lines that only a broken program prints give
 //! `invalid`; lines that also appear without a bug are warnings. Logs are untrusted, so excerpts are escaped
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
@@ -14,23 +14,24 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker, LogText, Severity, Verdict, Witness},
 };
 use regex::bytes::RegexSet;
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::{
-    descriptor::CheckerInfo,
+    descriptor::{CheckerInfo, MakeResult, option_names, parse_options},
     reach,
     verify::{self, Verifier},
     words,
 };
-use patterns::{PATTERNS, Pattern};
+use patterns::PATTERNS;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "logs",
     about: "no log holds a failed assertion, a panic or a sanitizer report",
     aliases: Vec::new,
-    options: Vec::new,
+    options: option_names::<Options>,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(Logs)),
+    make,
     verifier: Verifier::Each(verify::nodes::log),
     planted: || vec![planted::family()],
 };
@@ -44,12 +45,72 @@ const FOLLOWING_LINES: usize = 3;
 /// Maximum locations in a note.
 const LOCATIONS_SHOWN: usize = 5;
 
-static SET: LazyLock<Result<RegexSet, String>> = LazyLock::new(|| {
-    RegexSet::new(PATTERNS.iter().map(|pattern| pattern.regex)).map_err(|error| error.to_string())
-});
+static BUILT_IN: LazyLock<Result<LogSearch, String>> = LazyLock::new(|| LogSearch::new(Options::default()));
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Options {
+    /// The system's own errors: a regular expression for each kind.
+    errors: BTreeMap<String, String>,
+}
+
+fn make(_name: &'static str, options: &Value) -> MakeResult {
+    Ok(Box::new(LogSearch::new(parse_options(options)?)?))
+}
+
+/// The checker with the built-in patterns alone.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Logs;
+
+impl Checker for Logs {
+    fn name(&self) -> &'static str {
+        CHECKER.name
+    }
+
+    fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        match &*BUILT_IN {
+            Ok(search) => search.check(input, budget),
+            Err(error) => CheckResult::new(self.name(), Verdict::Unknown, error.as_str()),
+        }
+    }
+}
+
+struct LogSearch {
+    /// In the order of `set`.
+    kinds: Vec<LineKind>,
+    set: RegexSet,
+}
+
+struct LineKind {
+    kind: String,
+    severity: Severity,
+    title: &'static str,
+    why: &'static str,
+}
+
+impl LogSearch {
+    fn new(options: Options) -> Result<Self, String> {
+        let own = options.errors.values().map(String::as_str);
+        let set = RegexSet::new(own.chain(PATTERNS.iter().map(|pattern| pattern.regex)))
+            .map_err(|error| format!("the patterns do not compile: {error}"))?;
+        let own = options.errors.into_keys().map(|kind| LineKind {
+            kind,
+            severity: Severity::Error,
+            title: "The program logged an error.",
+            why: "the system's description names it as one",
+        });
+        let built_in = PATTERNS.iter().map(|pattern| LineKind {
+            kind: pattern.kind.to_owned(),
+            severity: pattern.severity,
+            title: pattern.title,
+            why: pattern.why,
+        });
+        Ok(Self {
+            kinds: own.chain(built_in).collect(),
+            set,
+        })
+    }
+}
 
 #[derive(Default)]
 struct PatternMatches {
@@ -63,22 +124,12 @@ struct FirstMatch {
     lines: String,
 }
 
-impl Checker for Logs {
+impl Checker for LogSearch {
     fn name(&self) -> &'static str {
         CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let set = match &*SET {
-            Ok(set) => set,
-            Err(error) => {
-                return CheckResult::new(
-                    self.name(),
-                    Verdict::Unknown,
-                    format!("the patterns do not compile: {error}"),
-                );
-            }
-        };
         if input.logs.iter().all(|log| log.bytes.is_empty()) {
             let summary = "no log was collected";
             let mut result = CheckResult::new(self.name(), Verdict::Unknown, summary);
@@ -90,14 +141,14 @@ impl Checker for Logs {
         let mut lines = 0;
         let mut limit = None;
         for log in input.logs {
-            if let Err(exhausted) = scan(log, set, budget, &mut lines, &mut found) {
+            if let Err(exhausted) = scan(log, &self.set, budget, &mut lines, &mut found) {
                 limit = Some(exhausted);
                 break;
             }
         }
         let errors: u64 = found
             .iter()
-            .filter(|(at, _)| PATTERNS[**at].severity == Severity::Error)
+            .filter(|(at, _)| self.kinds[**at].severity == Severity::Error)
             .map(|(_, found)| found.count)
             .sum();
         let size = words::plural(
@@ -113,8 +164,8 @@ impl Checker for Logs {
         let (verdict, summary) = if errors > 0 {
             let kinds: Vec<&str> = found
                 .keys()
-                .filter(|at| PATTERNS[**at].severity == Severity::Error)
-                .map(|at| PATTERNS[*at].kind)
+                .filter(|at| self.kinds[**at].severity == Severity::Error)
+                .map(|at| self.kinds[*at].kind.as_str())
                 .collect();
             (
                 Verdict::Invalid,
@@ -147,8 +198,8 @@ impl Checker for Logs {
         }
         let mut counts = serde_json::Map::new();
         for (at, found) in found {
-            let pattern = &PATTERNS[at];
-            counts.insert(pattern.kind.to_owned(), json!(found.count));
+            let pattern = &self.kinds[at];
+            counts.insert(pattern.kind.clone(), json!(found.count));
             report_matches(&mut result, pattern, found);
         }
         result
@@ -206,7 +257,7 @@ fn scan(
     Ok(())
 }
 
-fn report_matches(result: &mut CheckResult, pattern: &Pattern, found: PatternMatches) {
+fn report_matches(result: &mut CheckResult, pattern: &LineKind, found: PatternMatches) {
     let Some(first) = found.first else { return };
     let times = words::plural(
         usize::try_from(found.count).unwrap_or(usize::MAX),
@@ -215,7 +266,7 @@ fn report_matches(result: &mut CheckResult, pattern: &Pattern, found: PatternMat
     );
     let locations = found.locations.join(", ");
     result.notes.push(words::note(
-        pattern.kind,
+        &pattern.kind,
         pattern.severity,
         format!(
             "{} {times} ({locations}): {} ({})",
@@ -224,7 +275,7 @@ fn report_matches(result: &mut CheckResult, pattern: &Pattern, found: PatternMat
     ));
     if pattern.severity == Severity::Error {
         result.witnesses.push(Witness {
-            kind: pattern.kind.to_owned(),
+            kind: pattern.kind.clone(),
             title: pattern.title.to_owned(),
             story: format!(
                 "{} says: {}. It is an error because {}.",

@@ -92,9 +92,10 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
 }
 
 /// The cited log line exists and matches the pattern.
-pub(crate) fn log(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let mut patterns = PATTERNS.iter().filter(|one| one.kind == witness.kind);
-    let Some(pattern) = patterns.find_map(|one| Regex::new(one.regex).ok()) else {
+pub(crate) fn log(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+    let built_in = || Some(PATTERNS.iter().find(|one| one.kind == witness.kind)?.regex);
+    let pattern = options["errors"][&witness.kind].as_str().or_else(built_in);
+    let Some(pattern) = pattern.and_then(|pattern| Regex::new(pattern).ok()) else {
         return Finding::NotTried(format!("{} is unknown to the verifier", witness.kind));
     };
     let logs = input.logs.iter();

@@ -171,18 +171,15 @@ fn configure_workload(
     system: &SystemDescriptor,
     values: &mut Values,
 ) -> Result<Arc<dyn Workload>, OptionError> {
-    values.set_default("workload", system.workloads[0].name);
+    let offered = system.offered_workloads();
+    values.set_default("workload", offered.first().map(|first| first.name));
     let chosen = system::find_workload(values.text("workload").unwrap_or_default())?;
-    if system
-        .workloads
-        .iter()
-        .all(|offered| offered.name != chosen.name)
-    {
+    if offered.iter().all(|offered| offered.name != chosen.name) {
         let message = format!(
             "{} does not offer {}; it has {}",
             system.name,
             chosen.name,
-            workload::names(system.workloads)
+            workload::names(&offered)
         );
         return Err(OptionError::new("workload", message));
     }

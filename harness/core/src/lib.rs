@@ -45,6 +45,8 @@ mod pieces;
 #[cfg(feature = "model")]
 pub mod rate;
 #[cfg(feature = "model")]
+pub mod registered;
+#[cfg(feature = "model")]
 pub mod replica;
 #[cfg(feature = "model")]
 pub mod seed;

@@ -111,7 +111,7 @@ impl OpenFault {
 
     fn heal_scripts(&self) -> Vec<Heal> {
         let Injection { kind, cluster, .. } = &self.injection;
-        let mut heals = kind.method.heal_scripts(&self.injection);
+        let mut heals = kind.method.0.heal_scripts(&self.injection);
         heals.extend(
             cluster
                 .processes
@@ -231,7 +231,7 @@ impl LaneContext {
             resolved => resolved,
         };
         let resolved = resolved.map_err(|error| error.to_string())?;
-        kind.method.permit(cluster, &resolved.nodes).await?;
+        kind.method.0.permit(cluster, &resolved.nodes).await?;
         Ok(resolved)
     }
 

@@ -394,7 +394,7 @@ impl CrashSite<'_> {
         if fault.frozen().is_empty() {
             return Ok(evidence);
         }
-        let method = fault.injection.kind.method;
+        let method = fault.injection.kind.method.0;
         let injected = method.inject(&fault.injection).await;
         // The process resumes even if the injection failed.
         let processes = &self.context.cluster.processes;

@@ -240,7 +240,7 @@ impl Runner {
         triggered: Option<Triggered>,
     ) -> Observation {
         let (context, injection) = (&self.context, &fault.injection);
-        let (cluster, method) = (&context.cluster, injection.kind.method);
+        let (cluster, method) = (&context.cluster, injection.kind.method.0);
         let turn = match injection.kind.changes_membership {
             true => Some(cluster.wiping.lock().await),
             false => None,
@@ -335,7 +335,7 @@ pub(super) async fn heal(
     deadline: Instant,
 ) -> HealOutcome {
     let (injection, id) = (&fault.injection, fault.head.id);
-    let method = injection.kind.method;
+    let method = injection.kind.method.0;
     // A node that hangs must leave time to heal the others, so the recheck gets only a quarter.
     let now = Instant::now();
     let recheck_by = now + deadline.saturating_duration_since(now) / 4;

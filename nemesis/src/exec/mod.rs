@@ -230,7 +230,7 @@ async fn check(setup: &Setup, faults: &[Planned]) -> Result<(), PrepareError> {
     }
     check_each(&setup.nodes, |node| check_node(node, setup.guard.is_some())).await?;
     for kind in kinds {
-        kind.method.check(&setup.nodes).await?;
+        kind.method.0.check(&setup.nodes).await?;
         check_offers(setup, kind, faults).await?;
     }
     crash_point::check(setup, faults).await?;

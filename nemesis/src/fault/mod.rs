@@ -61,8 +61,12 @@ pub struct Fault {
     pub heal_limit: Duration,
     /// Its colour and pattern in plots, 0 to 7. `None` takes one that is free in that report.
     pub hatch: Option<u8>,
-    pub(crate) method: &'static dyn Method,
+    pub method: FaultMethod,
 }
+
+/// How a fault acts on nodes. Another crate gets one from [`Fault::of_scripts`].
+#[derive(Clone, Copy)]
+pub struct FaultMethod(pub(crate) &'static dyn Method);
 
 impl Fault {
     /// The defaults, for use as `Fault { summary, ..Fault::new(name, method) }`.
@@ -85,8 +89,13 @@ impl Fault {
             ),
             heal_limit: LANE_HEAL_LIMIT,
             hatch: None,
-            method,
+            method: FaultMethod(method),
         }
+    }
+
+    /// The defaults of a fault that is shell scripts, for use as `Fault { summary, ..Fault::of_scripts(name, &SCRIPTS) }`.
+    pub const fn of_scripts(name: &'static str, scripts: &'static Scripted) -> Self {
+        Self::new(name, scripts)
     }
 
     /// Parses `NAME=VALUE` pieces; the other options get their defaults.
@@ -124,13 +133,13 @@ impl Fault {
         nodes: &'a [Node],
         can: &'a Capabilities,
     ) -> BoxFuture<'a, Vec<(String, Offer)>> {
-        self.method.offers(self, nodes, can)
+        self.method.0.offers(self, nodes, can)
     }
 
     /// Its shell scripts, if it is a scripted fault.
     #[must_use]
     pub fn scripted(&self) -> Option<&'static Scripted> {
-        self.method.as_scripted()
+        self.method.0.as_scripted()
     }
 }
 
@@ -169,9 +178,9 @@ pub struct FaultNeeds {
 }
 
 impl FaultNeeds {
-    pub(crate) const NOTHING: Self = Self::system(&[]);
+    pub const NOTHING: Self = Self::system(&[]);
 
-    pub(crate) const fn system(system: &'static [Capability]) -> Self {
+    pub const fn system(system: &'static [Capability]) -> Self {
         Self {
             system,
             option: None,
@@ -272,7 +281,7 @@ pub struct ExitAfterFault {
 }
 
 impl ExitAfterFault {
-    pub(crate) fn killed_before_healed(&self) -> bool {
+    pub fn killed_before_healed(&self) -> bool {
         self.by_sigkill && self.before_healed
     }
 }

@@ -90,7 +90,7 @@ pub struct OptionInfo {
     pub only_with: Option<(&'static str, &'static [&'static str])>,
 }
 
-pub(crate) const fn option(
+pub const fn option(
     name: &'static str,
     shape: OptionType,
     default: &'static str,

@@ -40,7 +40,7 @@ pub struct ScriptEnv {
 
 impl ScriptEnv {
     /// The data folder, quoted for a shell.
-    pub(crate) fn folder(&self) -> String {
+    pub fn folder(&self) -> String {
         quote(self.data_folder.as_deref().unwrap_or(Path::new("")))
     }
 }
@@ -60,12 +60,12 @@ pub struct Scripts {
 #[derive(Clone, Copy)]
 pub struct Scripted {
     /// Renders the check script, which must change nothing.
-    pub(crate) check: fn(&ScriptEnv) -> String,
+    pub check: fn(&ScriptEnv) -> String,
     /// Renders the scripts for the fault with this number. The heal must not depend on the node.
-    pub(crate) render: fn(&FaultOptions, u32, &ScriptEnv) -> Scripts,
+    pub render: fn(&FaultOptions, u32, &ScriptEnv) -> Scripts,
     /// For a fault that a service on the node could undo: renders, given the observe script, one
     /// that confirms before the heal that it is still in effect. It may rely only on the notes.
-    pub(crate) recheck: Option<fn(&str) -> String>,
+    pub recheck: Option<fn(&str) -> String>,
 }
 
 impl Scripted {
@@ -164,7 +164,7 @@ pub(crate) const START_TIME: &str = r#"begun() {
 pub(crate) const STARTER: &str = "\"/proc/$PPID/exe\"";
 
 /// Sets `$pid`, and refuses if there is no such process.
-pub(crate) fn process(env: &ScriptEnv) -> String {
+pub fn process(env: &ScriptEnv) -> String {
     match env.process {
         None => "fail 'no process of the system was ever started here'\n".to_owned(),
         Some(pid) => format!(
@@ -174,7 +174,7 @@ pub(crate) fn process(env: &ScriptEnv) -> String {
 }
 
 /// Reads the notes: `$pid $start` and more, and sets `$there` if that process still runs.
-pub(crate) fn noted(more: &str) -> String {
+pub fn noted(more: &str) -> String {
     format!(
         "{START_TIME}pid= there=\n[ -s \"$notes/process\" ] && read -r pid start {more} <\"$notes/process\"\n\
          [ -n \"$pid\" ] && [ \"$(begun \"$pid\")\" = \"$start\" ] && there=yes\n"

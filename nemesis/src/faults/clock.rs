@@ -53,7 +53,7 @@ pub static FAULT: Fault = Fault {
     ],
     exclusive: Some("clock"),
     hatch: Some(4),
-    ..Fault::new("clock", &SCRIPTS)
+    ..Fault::of_scripts("clock", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -22,7 +22,7 @@ pub static FAULT: Fault = Fault {
         "share of one CPU; the default is lowered until the process is throttled",
     )],
     exclusive: Some("cpu cgroup"),
-    ..Fault::new("cpu", &SCRIPTS)
+    ..Fault::of_scripts("cpu", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -26,7 +26,7 @@ pub static FAULT: Fault = Fault {
         "how many bytes are left free",
     )],
     exclusive: Some(MOUNT),
-    ..Fault::new("disk-full", &SCRIPTS)
+    ..Fault::of_scripts("disk-full", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

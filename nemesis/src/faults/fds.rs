@@ -21,7 +21,7 @@ pub static FAULT: Fault = Fault {
         "how many more files the process may open",
     )],
     exclusive: Some("file descriptors"),
-    ..Fault::new("fds", &SCRIPTS)
+    ..Fault::of_scripts("fds", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

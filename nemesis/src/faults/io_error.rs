@@ -35,7 +35,7 @@ pub static FAULT: Fault = Fault {
         option("share", OptionType::Share, "100%", "share of those calls"),
     ],
     exclusive: Some(LAYER),
-    ..Fault::new("io-error", &SCRIPTS)
+    ..Fault::of_scripts("io-error", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -22,7 +22,7 @@ pub static FAULT: Fault = Fault {
     exclusive: Some(LAYER),
     keeps_node_down: true,
     explains_exit: ExitAfterFault::killed_before_healed,
-    ..Fault::new("lose-writes", &SCRIPTS)
+    ..Fault::of_scripts("lose-writes", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

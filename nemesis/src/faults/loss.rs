@@ -28,7 +28,7 @@ pub static FAULT: Fault = Fault {
         "30%",
         "share of the packets",
     )],
-    ..Fault::new("loss", &SCRIPTS)
+    ..Fault::of_scripts("loss", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -23,7 +23,7 @@ pub static FAULT: Fault = Fault {
     )],
     exclusive: Some("memory cgroup"),
     explains_exit: ExitAfterFault::killed_before_healed,
-    ..Fault::new("memory", &SCRIPTS)
+    ..Fault::of_scripts("memory", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

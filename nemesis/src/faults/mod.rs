@@ -29,10 +29,15 @@ pub mod wipe;
 
 mod shared;
 
+use harness_core::registered::Registered;
+
 use crate::fault::Fault;
 
+/// The built-in faults, and those that the program added.
+pub static FAULTS: Registered<Fault> = Registered::new(|| BUILT_IN.to_vec());
+
 /// In the order in which help lists them.
-pub static ALL: &[&Fault] = &[
+static BUILT_IN: &[&Fault] = &[
     &partition::FAULT,
     &kill::FAULT,
     &stop::FAULT,
@@ -63,7 +68,7 @@ pub static ALL: &[&Fault] = &[
 
 #[must_use]
 pub fn named(name: &str) -> Option<&'static Fault> {
-    ALL.iter().copied().find(|fault| fault.name == name)
+    FAULTS.all().iter().copied().find(|fault| fault.name == name)
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub static FAULT: Fault = Fault {
         "total bandwidth to all other nodes",
     )],
     exclusive: Some(QUEUE),
-    ..Fault::new("rate", &SCRIPTS)
+    ..Fault::of_scripts("rate", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -37,7 +37,7 @@ pub static FAULT: Fault = Fault {
         ),
     ],
     exclusive: Some(MOUNT),
-    ..Fault::new("slow-io", &SCRIPTS)
+    ..Fault::of_scripts("slow-io", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

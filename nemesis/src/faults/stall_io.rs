@@ -26,7 +26,7 @@ pub static FAULT: Fault = Fault {
         "the names of the files whose writes wait",
     )],
     exclusive: Some(LAYER),
-    ..Fault::new("stall-io", &SCRIPTS)
+    ..Fault::of_scripts("stall-io", &SCRIPTS)
 };
 
 static SCRIPTS: Scripted = Scripted {

@@ -28,7 +28,7 @@ fn options(fault: &Fault, given: &[&str]) -> FaultOptions {
 }
 
 fn scripted() -> impl Iterator<Item = &'static Fault> {
-    faults::ALL
+    faults::FAULTS.all()
         .iter()
         .copied()
         .filter(|fault| fault.scripted().is_some())
@@ -40,7 +40,7 @@ fn scripts_of(fault: &Fault) -> &'static Scripted {
 
 #[test]
 fn every_fault_has_its_own_name_and_hatch_and_is_described() {
-    for (at, fault) in faults::ALL.iter().enumerate() {
+    for (at, fault) in faults::FAULTS.all().iter().enumerate() {
         assert!(
             ![fault.summary, fault.evidence, fault.heal].contains(&""),
             "{fault}"
@@ -49,7 +49,7 @@ fn every_fault_has_its_own_name_and_hatch_and_is_described() {
             fault.exclusive.is_none() || fault.scripted().is_some(),
             "{fault}"
         );
-        for other in &faults::ALL[..at] {
+        for other in &faults::FAULTS.all()[..at] {
             assert_ne!(fault.name, other.name);
             assert!(
                 fault.hatch.is_none() || fault.hatch != other.hatch,
@@ -86,7 +86,7 @@ fn ledgers_without_the_field_are_read_as_the_kind_says() {
 
 #[test]
 fn every_default_is_a_value_and_every_option_is_read() {
-    for fault in faults::ALL {
+    for fault in faults::FAULTS.all() {
         let usual = options(fault, &[]);
         for option in fault.options {
             let piece = format!("{}={}", option.name, option.default);

@@ -5,7 +5,7 @@
 //! ```text
 //! nemesis = "none" | part { "," part }
 //! part    = kind { option } [ ":" target ] [ "@" trigger ]      without a target: random
-//! kind    = "partition" | "kill" | "stop" | "pause" | …      one of faults::ALL
+//! kind    = "partition" | "kill" | "stop" | "pause" | …      one of faults::FAULTS
 //! option  = "/" name "=" value                      see fault::options
 //! target  = word | group { "|" group }      several groups: partition only
 //!         | ( "mute:" | "deaf:" ) ( word | group )    one direction: partition only
@@ -238,7 +238,7 @@ fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), 
         })
     };
     if let AtFunction::Refused(why) = kind.at_function {
-        let usable = faults::ALL
+        let usable = faults::FAULTS.all()
             .iter()
             .filter(|other| !matches!(other.at_function, AtFunction::Refused(_)));
         let names: Vec<&str> = usable.map(|other| other.name).collect();
@@ -290,7 +290,7 @@ pub fn parse_target(kind: &'static Fault, text: &str) -> Result<Target, ParseErr
             possible: possible_targets(kind),
         }
     };
-    if faults::ALL.iter().any(|other| {
+    if faults::FAULTS.all().iter().any(|other| {
         other
             .targets
             .words()
@@ -414,7 +414,7 @@ fn hint(near: Option<&str>) -> String {
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    faults::ALL.iter().map(|fault| fault.name)
+    faults::FAULTS.all().iter().map(|fault| fault.name)
 }
 
 fn possible_kinds() -> String {

@@ -54,6 +54,7 @@ pub async fn prepare(
     nodes: &[Node],
     workload: &Arc<dyn Workload>,
 ) -> Result<(), String> {
+    let sql = workload.sql().ok_or("the workload has no SQL")?;
     let node = nodes.first().ok_or("there is no node")?;
     let mut leader = connector
         .to_leader(node, nodes, scaled(PREPARE_TIMEOUT))
@@ -66,7 +67,7 @@ pub async fn prepare(
         .open(DATABASE, deadline)
         .await
         .map_err(describe)?;
-    for statement in workload.schema() {
+    for statement in sql.schema() {
         connection
             .exec_sql(&statement, &[], deadline)
             .await
@@ -224,7 +225,8 @@ impl SqlClient {
             connection,
             deadline,
         };
-        self.workload.execute(session, invocation).await
+        let sql = self.workload.sql().ok_or_else(|| SqlError::malformed(invocation))?;
+        sql.execute(session, invocation).await
     }
 }
 

@@ -1,10 +1,24 @@
 //! SQL over dqlite's wire protocol, for every system that embeds dqlite.
 //!
-//! A system supplies a [`LeaderConnector`], a workload its statements, and [`SqlClients`] turns errors into
+//! A system supplies a [`LeaderConnector`], a workload its [statements](SqlWorkload), and [`SqlClients`] turns errors into
 //! outcomes.
 
 mod client;
 pub mod session;
 
+use async_trait::async_trait;
+use serde_json::Value;
+
+use crate::client::Invocation;
 pub use client::{DATABASE, LeaderConnector, SqlClients, prepare};
 pub use session::Stream;
+use session::{SqlError, SqlSession};
+
+#[async_trait]
+pub trait SqlWorkload: Sync {
+    /// Idempotent statements that create its tables and initial rows.
+    fn schema(&self) -> Vec<String>;
+
+    /// One attempt at an operation; returns the value of its `ok`.
+    async fn execute(&self, session: SqlSession<'_>, invocation: &Invocation<'_>) -> Result<Value, SqlError>;
+}

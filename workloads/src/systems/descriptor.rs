@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::{System, sampling};
 use crate::{
     options::{OptionError, OptionSpec, Values},
-    workload,
+    workload::{self, Checkers, WorkloadDescriptor},
 };
 
 /// A system under test. Everything that depends on options or nodes is in [`System`]: capabilities, timing,
@@ -29,7 +29,7 @@ pub struct SystemDescriptor {
     /// The installable software: one entry for each version, the default first.
     pub software: &'static [Software],
     /// The workloads that it offers; the first is the default.
-    pub workloads: &'static [&'static workload::WorkloadDescriptor],
+    pub workloads: &'static [&'static WorkloadDescriptor],
     /// The values of `--fail-by` that it offers; the first is the default.
     pub join_failures: &'static [FailBy],
     /// The share of each node in the default `--sample-interval`; zero if its sources are cheap to read.
@@ -43,6 +43,11 @@ pub struct SystemDescriptor {
     pub known_behaviour: fn() -> KnownBehaviour,
     /// A known cause of a symptom in this run, shown beside the witness.
     pub explain: fn(&Meta, Symptom) -> Option<&'static str>,
+    /// Lines of its logs that only a broken program prints, each a kind and a regular expression. The checker `logs`
+    /// knows those of the C library, Go, Rust and dqlite.
+    pub log_errors: &'static [(&'static str, &'static str)],
+    /// Further checkers of its runs.
+    pub checkers: fn(&Meta) -> Checkers,
     /// For bug reports: what a user of the product types for what the harness does.
     pub by_hand: &'static [ByHand],
 }
@@ -75,6 +80,15 @@ pub struct Configured {
 }
 
 impl Configured {
+    /// A system that needs no software beyond the lab's image, and stores nothing.
+    pub fn new<S: System + 'static>(make: impl Fn(&[Node]) -> S + Send + Sync + 'static) -> Self {
+        Self {
+            software: None,
+            stored: Value::Null,
+            make: Arc::new(move |nodes, _| Arc::new(make(nodes))),
+        }
+    }
+
     /// The system on these nodes, outside a seeded run.
     #[must_use]
     pub fn on(&self, nodes: &[Node]) -> Arc<dyn System> {
@@ -83,6 +97,39 @@ impl Configured {
 }
 
 impl SystemDescriptor {
+    /// The defaults, for use as `SystemDescriptor { workloads, ..SystemDescriptor::new(…) }`.
+    pub const fn new(
+        name: &'static str,
+        description: &'static str,
+        configure: fn(&mut Values) -> Result<Configured, OptionError>,
+    ) -> Self {
+        Self {
+            name,
+            description,
+            simulated: false,
+            options: &[],
+            software: &[],
+            workloads: &[],
+            join_failures: &[],
+            sample_interval_per_node: Duration::ZERO,
+            configure,
+            restore: |_| None,
+            known_behaviour: KnownBehaviour::default,
+            explain: |_, _| None,
+            log_errors: &[],
+            checkers: |_| Vec::new(),
+            by_hand: &[],
+        }
+    }
+
+    /// Its own workloads, then those that name it.
+    #[must_use]
+    pub fn offered_workloads(&self) -> Vec<&'static WorkloadDescriptor> {
+        let others = workload::WORKLOADS.all().iter();
+        let others = others.filter(|workload| workload.also_on.contains(&self.name));
+        self.workloads.iter().chain(others).copied().collect()
+    }
+
     /// The values of `--system` that mean it: its name, then `NAME@VERSION` for each version.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         let versions = self.software.iter().map(|software| software.name);

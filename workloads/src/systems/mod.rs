@@ -1,6 +1,6 @@
 //! The systems under test: how each is installed, formed, observed and torn down.
 //!
-//! Each is a folder with a [`SystemDescriptor`], listed in [`ALL`]. The other modules here are shared by them.
+//! Each is a folder with a [`SystemDescriptor`], listed in [`SYSTEMS`]. The other modules here are shared by them.
 //!
 //! Contract:
 //! - a system only performs actions and reports observations; it never chooses faults or verdicts;
@@ -10,13 +10,13 @@
 use std::{
     collections::BTreeMap,
     path::PathBuf,
-    sync::{Arc, LazyLock},
+    sync::Arc,
     time::Duration,
 };
 
 use async_trait::async_trait;
 use harness_checkers::membership::RestRule;
-use harness_core::meta::{Meta, ProcessExit};
+use harness_core::{meta::{Meta, ProcessExit}, registered::Registered};
 use harness_lab::{
     Node,
     capability::{Capabilities, CapabilityError},
@@ -52,8 +52,14 @@ pub mod lxd;
 pub mod microcluster;
 pub mod sim;
 
-/// Every system. The default of a command is the first that can do what the command needs.
-pub static ALL: &[&SystemDescriptor] = &[
+/// The built-in systems, and those that the program added.
+pub static SYSTEMS: Registered<SystemDescriptor> = Registered::new(|| BUILT_IN.to_vec());
+/// Their software.
+pub static SOFTWARE: Registered<Software> =
+    Registered::new(|| BUILT_IN.iter().flat_map(|system| system.software).collect());
+
+/// The default of a command is the first that can do what the command needs.
+static BUILT_IN: &[&SystemDescriptor] = &[
     &dqlite::DESCRIPTOR,
     &lxd::DESCRIPTOR,
     &incus::DESCRIPTOR,
@@ -63,11 +69,10 @@ pub static ALL: &[&SystemDescriptor] = &[
 
 /// The system that `NAME` or `NAME@VERSION` means.
 pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
-    let found = ALL
-        .iter()
+    let found = SYSTEMS.all().iter()
         .find(|system| system.names().any(|known| known == name));
     found.copied().ok_or_else(|| {
-        let names: Vec<&str> = ALL.iter().flat_map(|system| system.names()).collect();
+        let names: Vec<&str> = SYSTEMS.all().iter().flat_map(|system| system.names()).collect();
         let names = names.join(", ");
         OptionError::new(
             "system",
@@ -79,9 +84,7 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
 /// Everything that an image can hold.
 #[must_use]
 pub fn catalog() -> Catalog {
-    static CATALOG: LazyLock<Vec<&Software>> =
-        LazyLock::new(|| ALL.iter().flat_map(|system| system.software).collect());
-    &CATALOG
+    SOFTWARE.all()
 }
 
 /// Adds the facts about a run's system that older versions did not store.
@@ -183,7 +186,9 @@ pub trait System: Send + Sync {
     }
 
     /// Checks that it is installed, and returns versions by package or program.
-    async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError>;
+    async fn versions(&self, _node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
+        Ok(BTreeMap::new())
+    }
 
     /// Kills the system and removes its data.
     async fn wipe(&self, node: &Node) -> Result<(), SystemError>;
@@ -192,12 +197,14 @@ pub trait System: Send + Sync {
     /// The lab may have further nodes.
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError>;
 
-    /// Creates a workload's tables.
+    /// Creates what a workload needs, such as tables.
     async fn prepare(
         &self,
-        nodes: &[Node],
-        workload: &Arc<dyn Workload>,
-    ) -> Result<(), SystemError>;
+        _nodes: &[Node],
+        _workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
+        Ok(())
+    }
 
     /// Clients that do a workload's operations.
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
@@ -207,10 +214,14 @@ pub trait System: Send + Sync {
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients>;
 
     /// The process exits on a node so far. `expected` is left false: only the caller knows the faults.
-    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError>;
+    async fn exits(&self, _node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
+        Ok(Vec::new())
+    }
 
     /// The core dumps on the node, including those of earlier runs.
-    async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError>;
+    async fn core_dumps(&self, _node: &Node) -> Result<Vec<CoreDump>, SystemError> {
+        Ok(Vec::new())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,14 +1,12 @@
 //! System-independent helpers for querying nodes.
 
-use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
-use async_trait::async_trait;
 use harness_lab::{Address, Node, capability::CapabilityError};
 use hyper::Method;
 use tokio::task::JoinSet;
 
 use super::http;
-use crate::client::{Client, Clients, OpenError};
 
 const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
@@ -69,47 +67,6 @@ pub(super) fn query_failed(node: &str, detail: &str) -> CapabilityError {
 pub(super) fn socket_address(text: &str) -> io::Result<SocketAddr> {
     text.parse()
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "not an address and a port"))
-}
-
-/// A client factory that binds thread `i` to node `i`.
-pub(super) struct OnePerNode<F> {
-    nodes: Arc<[Node]>,
-    client: F,
-}
-
-impl<F> OnePerNode<F>
-where
-    F: Fn(Node, u64) -> Box<dyn Client> + Send + Sync,
-{
-    /// `client` makes the client of a process on a node.
-    pub fn new(nodes: &[Node], client: F) -> Self {
-        Self {
-            nodes: nodes.into(),
-            client,
-        }
-    }
-}
-
-#[async_trait]
-impl<F> Clients for OnePerNode<F>
-where
-    F: Fn(Node, u64) -> Box<dyn Client> + Send + Sync,
-{
-    fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
-        self.nodes
-            .get(thread)
-            .map(|node| Arc::from(node.name.as_str()))
-    }
-
-    async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
-        match self.nodes.get(thread) {
-            Some(node) => Ok((self.client)(node.clone(), process)),
-            None => Err(OpenError {
-                kind: "no-node".to_owned(),
-                message: format!("there is no node for thread {thread}"),
-            }),
-        }
-    }
 }
 
 #[cfg(test)]

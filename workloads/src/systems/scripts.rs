@@ -12,6 +12,8 @@
 pub const KILL_WAIT_S: u32 = 10;
 /// How long SIGSTOP and SIGCONT may take to change the process state.
 pub const PAUSE_WAIT_S: u32 = 5;
+/// The usual command for [`stop`].
+pub const TERM: &str = "kill -TERM \"$pid\"";
 
 /// `mount_data`: mounts `$base/data.img` on `$base/data` if it exists and is not mounted. It retries, because
 /// nodes that share a kernel race for loop devices.

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction},
+    sql::{SqlWorkload, session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction}},
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
@@ -24,6 +24,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     description: "transactions that append to lists and read them",
     options: &[],
     operations: &["txn"],
+    also_on: &[],
     rate: DATA_RATE,
     configure: |_| Ok(Arc::new(Append)),
     checkers: |_, stale_reads| checkers(stale_reads),
@@ -49,7 +50,6 @@ fn checkers(stale_reads: Option<&str>) -> Checkers {
 #[derive(Debug)]
 pub struct Append;
 
-#[async_trait]
 impl Workload for Append {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
@@ -78,6 +78,13 @@ impl Workload for Append {
         super::paced(all.boxed(), load)
     }
 
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl SqlWorkload for Append {
     fn schema(&self) -> Vec<String> {
         vec!["CREATE TABLE IF NOT EXISTS lists (k INTEGER PRIMARY KEY, v TEXT NOT NULL)".into()]
     }

@@ -20,7 +20,7 @@ use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer},
+    sql::{SqlWorkload, session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer}},
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
@@ -33,6 +33,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     )
     .default("false")],
     operations: &["transfer", "read"],
+    also_on: &[],
     rate: DATA_RATE,
     configure: |values| {
         Ok(Arc::new(BankParameters {
@@ -106,7 +107,6 @@ async fn read_balance(transaction: &mut SqlTransaction<'_>, account: i64) -> Res
     })
 }
 
-#[async_trait]
 impl Workload for BankParameters {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
@@ -152,6 +152,13 @@ impl Workload for BankParameters {
         Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
     }
 
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl SqlWorkload for BankParameters {
     fn schema(&self) -> Vec<String> {
         let table = "CREATE TABLE IF NOT EXISTS accounts (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)";
         let rows = self.initial().map(|(account, balance)| {

@@ -1,20 +1,19 @@
-//! Workloads. Each is one file with a [`WorkloadDescriptor`] (name, options, checkers) and a [`Workload`] (generator,
-//! SQL), and one name in the list below.
+//! Workloads. Each is one file with a [`WorkloadDescriptor`] (name, options, checkers) and a [`Workload`] (generator),
+//! and one name in the list below. What an operation does is the business of the system's client.
 
 use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
     meta::Meta,
+    registered::Registered,
     seed::Seed,
 };
 use serde_json::{Value, json};
 
 use crate::{
-    client::Invocation,
     options::{OptionError, OptionSpec, Values},
-    sql::session::{SqlError, SqlSession},
+    sql::SqlWorkload,
 };
 
 pub mod append;
@@ -23,8 +22,11 @@ pub mod membership;
 pub mod register;
 pub mod set;
 
-/// Every workload; the first is the default.
-pub static ALL: &[&WorkloadDescriptor] = &[
+/// The built-in workloads, and those that the program added.
+pub static WORKLOADS: Registered<WorkloadDescriptor> = Registered::new(|| BUILT_IN.to_vec());
+
+/// The first is the default.
+pub static BUILT_IN: &[&WorkloadDescriptor] = &[
     &membership::DESCRIPTOR,
     &register::DESCRIPTOR,
     &set::DESCRIPTOR,
@@ -33,7 +35,7 @@ pub static ALL: &[&WorkloadDescriptor] = &[
 ];
 
 /// The default `--rate` of data workloads, in operations per second.
-const DATA_RATE: f64 = 100.0;
+pub const DATA_RATE: f64 = 100.0;
 
 /// Names of checkers, each with its options.
 pub type Checkers = Vec<(&'static str, Value)>;
@@ -50,6 +52,8 @@ pub struct WorkloadDescriptor {
     pub options: &'static [OptionSpec],
     /// The operations that a client must offer, and that a fault can wait for.
     pub operations: &'static [&'static str],
+    /// Systems that offer it although their descriptors do not list it: a program cannot change the built-in ones.
+    pub also_on: &'static [&'static str],
     /// The default of `--rate`.
     pub rate: f64,
     /// Reads its options, whose declared defaults are set.
@@ -60,11 +64,11 @@ pub struct WorkloadDescriptor {
 
 /// The workload of that name.
 pub fn named(name: &str) -> Result<&'static WorkloadDescriptor, OptionError> {
-    let found = ALL.iter().find(|workload| workload.name == name);
+    let found = WORKLOADS.all().iter().find(|workload| workload.name == name);
     found.copied().ok_or_else(|| {
         OptionError::new(
             "workload",
-            format!("there is no workload {name:?}; there are {}", names(ALL)),
+            format!("there is no workload {name:?}; there are {}", names(WORKLOADS.all())),
         )
     })
 }
@@ -77,7 +81,6 @@ pub fn names(workloads: &[&WorkloadDescriptor]) -> String {
 }
 
 /// A workload with its parameters. A system without SQL downcasts it to read them.
-#[async_trait]
 pub trait Workload: Any + Debug + Send + Sync {
     fn descriptor(&self) -> &'static WorkloadDescriptor;
 
@@ -108,15 +111,10 @@ pub trait Workload: Any + Debug + Send + Sync {
         None
     }
 
-    /// Idempotent statements that create its tables and initial rows.
-    fn schema(&self) -> Vec<String>;
-
-    /// One attempt at an operation as SQL; returns the value of its `ok`.
-    async fn execute(
-        &self,
-        session: SqlSession<'_>,
-        invocation: &Invocation<'_>,
-    ) -> Result<Value, SqlError>;
+    /// Its operations as SQL, for the systems that embed dqlite.
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        None
+    }
 }
 
 /// The parameters of every generator.
@@ -136,7 +134,7 @@ pub struct Load {
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Applies the load's rate and time limit.
-fn paced(generator: BoxGenerator, load: &Load) -> BoxGenerator {
+pub fn paced(generator: BoxGenerator, load: &Load) -> BoxGenerator {
     let stream = load.seed.stream("workload/stagger");
     match load.rate {
         Some(rate) => generator
@@ -148,7 +146,7 @@ fn paced(generator: BoxGenerator, load: &Load) -> BoxGenerator {
 }
 
 /// The same read on every thread, until each has succeeded once.
-fn read_on_every_thread(read: OpSpec, load: &Load) -> BoxGenerator {
+pub fn read_on_every_thread(read: OpSpec, load: &Load) -> BoxGenerator {
     let streams = load.seed;
     each_thread(move |thread| {
         repeat(read.clone())

@@ -27,7 +27,7 @@ use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::session::{BeginMode, Row, Sql, SqlError, SqlSession, integer},
+    sql::{SqlWorkload, session::{BeginMode, Row, Sql, SqlError, SqlSession, integer}},
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
@@ -40,6 +40,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     )
     .default("leader")],
     operations: &["read", "write", "cas"],
+    also_on: &[],
     rate: DATA_RATE,
     configure: |values| {
         Ok(Arc::new(RegisterParameters {
@@ -118,7 +119,6 @@ fn last_written(stream: &Stream, number: u64) -> u64 {
         .map_or(0, |earlier| earlier + 1)
 }
 
-#[async_trait]
 impl Workload for RegisterParameters {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
@@ -152,6 +152,13 @@ impl Workload for RegisterParameters {
         super::paced(keys.boxed(), load)
     }
 
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl SqlWorkload for RegisterParameters {
     fn schema(&self) -> Vec<String> {
         vec![
             "CREATE TABLE IF NOT EXISTS ticks (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)".into(),

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::session::{Sql, SqlError, SqlSession, integer},
+    sql::{SqlWorkload, session::{Sql, SqlError, SqlSession, integer}},
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
@@ -26,6 +26,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     description: "adds of distinct elements, and reads of all",
     options: &[],
     operations: &["add", "read"],
+    also_on: &[],
     rate: DATA_RATE,
     configure: |_| Ok(workload()),
     checkers: |_, _| vec![("set-full", Value::Null)],
@@ -42,7 +43,6 @@ pub fn workload() -> Arc<dyn Workload> {
     Arc::new(Set)
 }
 
-#[async_trait]
 impl Workload for Set {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
@@ -63,6 +63,13 @@ impl Workload for Set {
         Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
     }
 
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl SqlWorkload for Set {
     fn schema(&self) -> Vec<String> {
         // No unique index: an element that was added twice must be seen twice.
         vec!["CREATE TABLE IF NOT EXISTS elements (v INTEGER NOT NULL)".into()]

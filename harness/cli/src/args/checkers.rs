@@ -1,13 +1,13 @@
 //! The list of checkers in `harness check --help`.
 
-use harness_checkers::{CHECKERS, descriptor::Alias};
+use harness_checkers::{descriptor::Alias, registry};
 
 /// Under 80 columns, so that clap does not wrap a line again and lose its indentation.
 const WIDTH_COLUMNS: usize = 78;
 
 pub fn help() -> String {
     let mut text = "Checkers:".to_owned();
-    for info in CHECKERS {
+    for info in registry::all() {
         text += &format!("\n  {}", info.name);
         text += &indented(info.about);
         let aliases = (info.aliases)().into_iter().map(Alias::name).collect();

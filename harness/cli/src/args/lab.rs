@@ -135,7 +135,7 @@ pub enum ImageCommand {
 
 /// For each value of `--with` that the default suite lacks, the suite to take instead.
 fn default_suites() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    let names = systems::ALL.iter().flat_map(|system| system.names());
+    let names = systems::SYSTEMS.all().iter().flat_map(|system| system.names());
     names.filter_map(|name| {
         let software = Software::named(name, systems::catalog()).ok()?;
         let lacking = software.packages_in(Suite::default()).is_none();

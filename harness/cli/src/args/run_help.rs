@@ -89,8 +89,8 @@ pub fn shortened(run: Command) -> Command {
 fn summary(id: &str) -> Option<String> {
     let choices = |names: Vec<&str>| Some(names.join(", ").replacen(',', " (default),", 1));
     let text = match id {
-        "system" => return choices(systems::ALL.iter().map(|it| it.name).collect()),
-        "workload" => return choices(workload::ALL.iter().map(|it| it.name).collect()),
+        "system" => return choices(systems::SYSTEMS.all().iter().map(|it| it.name).collect()),
+        "workload" => return choices(workload::WORKLOADS.all().iter().map(|it| it.name).collect()),
         "time-limit" => "Duration of the load, such as 5m",
         "seed" => "Repeat the fault plan of an earlier run",
         "repeat" => "Run N times, with consecutive seeds",

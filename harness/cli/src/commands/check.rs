@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use harness_checkers::{CHECKERS, registry, verify::Finding};
+use harness_checkers::{registry, verify::Finding};
 use harness_core::{
     exit::Exit,
     verdict::{Verdict, VerdictFile, Witness},
@@ -290,7 +290,7 @@ fn options(args: &CheckArgs, resolved: Option<(&str, Option<&str>)>) -> Result<V
         .as_deref()
         .or(resolved.and_then(|(_, model)| model));
     if let Some(model) = model {
-        let with_models = CHECKERS.iter().filter(|info| !(info.models)().is_empty());
+        let with_models = registry::all().filter(|info| !(info.models)().is_empty());
         let with_models: Vec<&str> = with_models.map(|info| info.name).collect();
         let info = resolved.and_then(|(name, _)| registry::info(name));
         if !info.is_some_and(|info| with_models.contains(&info.name)) {

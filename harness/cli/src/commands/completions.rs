@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use harness_checkers::{CHECKERS, generate};
+use harness_checkers::{generate, registry};
 use harness_core::exit::Exit;
 use harness_nemesis::faults;
 use harness_workloads::{systems, workload};
@@ -116,7 +116,7 @@ fn complete(line: &str) -> Exit {
     };
     match (command.get_name(), flag.and_then(clap::Arg::get_long)) {
         _ if value.starts_with(['-', '@']) => return Exit::Unknown,
-        (_, Some("system")) => systems::ALL
+        (_, Some("system")) => systems::SYSTEMS.all()
             .iter()
             .flat_map(|it| it.names())
             .for_each(offer),
@@ -124,11 +124,11 @@ fn complete(line: &str) -> Exit {
         ("generate", Some("workload")) => generate::GeneratedWorkload::ALL
             .iter()
             .for_each(|(_, name)| offer(name)),
-        (_, Some("workload")) => workload::ALL.iter().for_each(|it| offer(it.name)),
+        (_, Some("workload")) => workload::WORKLOADS.all().iter().for_each(|it| offer(it.name)),
         ("explain", None) => super::explain::topics()
             .iter()
             .for_each(|it| offer(&it.name)),
-        (_, Some("checker")) => CHECKERS.iter().for_each(|it| offer(it.name)),
+        (_, Some("checker")) => registry::all().for_each(|it| offer(it.name)),
         (_, Some("nemesis")) => nemesis_items(item).iter().for_each(|it| offer(it)),
         (name, flag)
             if flag == Some("scenario")
@@ -139,7 +139,7 @@ fn complete(line: &str) -> Exit {
                 .for_each(|(name, _)| offer(name));
             return Exit::Unknown;
         }
-        ("faults", None) => faults::ALL.iter().for_each(|it| offer(it.name)),
+        ("faults", None) => faults::FAULTS.all().iter().for_each(|it| offer(it.name)),
         (
             "show" | "report" | "check" | "compare" | "export" | "issue" | "replay" | "shrink",
             None,
@@ -154,7 +154,7 @@ fn complete(line: &str) -> Exit {
 
 /// Fault names or, after a colon, that fault's targets.
 fn nemesis_items(item: &str) -> Vec<String> {
-    let all = faults::ALL.iter();
+    let all = faults::FAULTS.all().iter();
     let Some((kind, _)) = item.split_once(':') else {
         return all.map(|fault| fault.name.to_owned()).collect();
     };

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use harness_checkers::{CHECKERS, logs::patterns::PATTERNS, registry, txn};
+use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
 use harness_core::{exit::Exit, membership::invariants::INVARIANTS, suggest, verdict::Severity};
 use harness_nemesis::{catalog, faults};
 use harness_report::{
@@ -211,7 +211,7 @@ pub(super) fn topics() -> Vec<Topic> {
     all.extend(EXITS.iter().map(|(exit, meaning, next)| {
         Topic::new("exit-code", exit.code(), meaning).with("next_step", *next)
     }));
-    all.extend(faults::ALL.iter().map(|fault| {
+    all.extend(faults::FAULTS.all().iter().map(|fault| {
         Topic::new("fault", fault.name, fault.summary)
             .with("evidence", fault.evidence)
             .with("heal", fault.heal)
@@ -230,7 +230,7 @@ pub(super) fn topics() -> Vec<Topic> {
             .with("command", format!("harness faults {}", fault.name))
     }));
     all.extend(anomalies());
-    all.extend(CHECKERS.iter().map(|info| {
+    all.extend(registry::all().map(|info| {
         Topic::new("checker", info.name, info.about)
             .with("models", list((info.models)()))
             .with("options", list((info.options)()))

@@ -94,7 +94,7 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
 
 fn select_faults(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
     if only.is_empty() {
-        return Ok(faults::ALL.to_vec());
+        return Ok(faults::FAULTS.all().to_vec());
     }
     let one = |word: &String| {
         // Use the parser of `--nemesis`, for the same suggestions.

@@ -96,8 +96,8 @@ fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
 
 /// Rejects a misspelt system or workload, whose empty list would read as "nothing failed".
 fn check_names(args: &ListArgs, runs: &[IndexedRun]) -> Result<(), Failure> {
-    let mut systems: Vec<&str> = systems::ALL.iter().map(|system| system.name).collect();
-    let mut workloads: Vec<&str> = workload::ALL.iter().map(|workload| workload.name).collect();
+    let mut systems: Vec<&str> = systems::SYSTEMS.all().iter().map(|system| system.name).collect();
+    let mut workloads: Vec<&str> = workload::WORKLOADS.all().iter().map(|workload| workload.name).collect();
     systems.extend(runs.iter().filter_map(|run| run.system.as_deref()));
     workloads.extend(runs.iter().filter_map(|run| run.workload.as_deref()));
     for (option, given, mut names) in [

@@ -35,7 +35,7 @@ pub fn lacking_option(system: &SystemDescriptor, fault: &Fault) -> Option<(Strin
     if has_it(system) {
         return None;
     }
-    let others = systems::ALL.iter().filter(|other| has_it(other));
+    let others = systems::SYSTEMS.all().iter().filter(|other| has_it(other));
     let others: Vec<&str> = others.map(|other| other.name).collect();
     Some((
         format!(
@@ -137,7 +137,7 @@ impl RequestedFaults {
                 continue;
             };
             // All such options provide the data folder, so a run can have only one of them.
-            let mut options = faults::ALL.iter().filter_map(|other| other.needs.option);
+            let mut options = faults::FAULTS.all().iter().filter_map(|other| other.needs.option);
             let (reason, remedy) = match (
                 lacking_option(config.system, kind),
                 options.find(|other| is_set(other.name)),

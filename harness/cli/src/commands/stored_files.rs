@@ -43,7 +43,7 @@ pub fn is_recorded_by_a_run(name: &Path) -> bool {
             .any(|part| part.as_encoded_bytes().starts_with(b"."));
         return log.iter().count() > 1 && !is_hidden;
     }
-    let mut options = systems::ALL.iter().flat_map(|system| system.options);
+    let mut options = systems::SYSTEMS.all().iter().flat_map(|system| system.options);
     RUN_FILES.iter().any(|file| name == Path::new(file))
         || options.any(|option| {
             matches!(option.value, Type::File)

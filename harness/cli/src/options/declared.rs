@@ -132,13 +132,13 @@ pub fn common_default(name: &str) -> Option<&'static str> {
 pub type OwnedOption = (&'static str, &'static OptionSpec);
 
 pub fn of_systems() -> impl Iterator<Item = OwnedOption> {
-    systems::ALL
+    systems::SYSTEMS.all()
         .iter()
         .flat_map(|system| system.options.iter().map(|option| (system.name, option)))
 }
 
 pub fn of_workloads() -> impl Iterator<Item = OwnedOption> {
-    workload::ALL.iter().flat_map(|workload| {
+    workload::WORKLOADS.all().iter().flat_map(|workload| {
         workload
             .options
             .iter()

@@ -125,14 +125,14 @@ fn help(option: &OptionSpec) -> String {
 /// The systems and workloads, for the end of `harness run --help`.
 pub fn choices_help() -> String {
     let mut text = "Systems (the first is the default):\n".to_owned();
-    for system in systems::ALL {
+    for system in systems::SYSTEMS.all() {
         text += &format!("  {:<14}{}\n", system.name, system.description);
         for version in system.names().skip(1) {
             text += &format!("    {version}\n");
         }
     }
     text += "\nWorkloads (the first is the default):\n";
-    for workload in workload::ALL {
+    for workload in workload::WORKLOADS.all() {
         text += &format!("  {:<14}{}\n", workload.name, workload.description);
     }
     text
@@ -142,14 +142,14 @@ pub fn choices_help() -> String {
 pub fn hide_foreign(command: Command) -> Command {
     let system = chosen(&command, "system")
         .and_then(|name| systems::named(&name).ok())
-        .unwrap_or(systems::ALL[0]);
+        .unwrap_or(systems::SYSTEMS.all()[0]);
     let workload = chosen(&command, "workload")
         .and_then(|name| workload::named(&name).ok())
-        .unwrap_or(system.workloads[0]);
+        .or(system.offered_workloads().first().copied());
     command.mut_args(|flag| {
         let own = match flag.get_help_heading() {
             Some(OF_SYSTEM) => system.options,
-            Some(OF_WORKLOAD) => workload.options,
+            Some(OF_WORKLOAD) => workload.map_or(&[][..], |workload| workload.options),
             _ => return flag,
         };
         match own.iter().find(|option| flag.get_id() == option.name) {

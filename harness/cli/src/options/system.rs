@@ -67,7 +67,7 @@ impl ChosenSystem {
 }
 
 fn restorable_systems() -> impl Iterator<Item = &'static str> {
-    let names = systems::ALL.iter().map(|system| system.name);
+    let names = systems::SYSTEMS.all().iter().map(|system| system.name);
     names.filter(|name| {
         SystemOptions::default()
             .configure(name)
@@ -76,14 +76,14 @@ fn restorable_systems() -> impl Iterator<Item = &'static str> {
 }
 
 pub(super) fn find_system(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
-    let names = systems::ALL.iter().flat_map(|system| system.names());
+    let names = systems::SYSTEMS.all().iter().flat_map(|system| system.names());
     systems::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
 }
 
 pub(super) fn find_workload(
     name: &str,
 ) -> Result<&'static workload::WorkloadDescriptor, OptionError> {
-    let names = workload::ALL.iter().map(|workload| workload.name);
+    let names = workload::WORKLOADS.all().iter().map(|workload| workload.name);
     workload::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
 }
 
@@ -95,7 +95,7 @@ fn with_suggestion(mut error: OptionError, suggestion: Option<&str>) -> OptionEr
 }
 
 pub fn default_system() -> &'static str {
-    systems::ALL[0].name
+    systems::SYSTEMS.all()[0].name
 }
 
 /// The default of `sweep` and `trace --op`.

@@ -13,10 +13,10 @@ use serde_json::Value;
 
 #[test]
 fn help_shows_the_common_options_and_those_of_the_chosen_system_and_workload() {
-    let of_systems = systems::ALL
+    let of_systems = systems::SYSTEMS.all()
         .iter()
         .map(|it| (it.name, it.description, it.options));
-    let of_workloads = workload::ALL
+    let of_workloads = workload::WORKLOADS.all()
         .iter()
         .map(|it| (it.name, it.description, it.options));
     for (flag, all) in [
@@ -43,10 +43,10 @@ fn help_shows_the_common_options_and_those_of_the_chosen_system_and_workload() {
 #[test]
 fn every_system_takes_its_workloads_and_is_restored_from_what_a_run_stores() {
     let folder = Folder::new();
-    for system in systems::ALL {
+    for system in systems::SYSTEMS.all() {
         for (name, workload) in system
             .names()
-            .flat_map(|name| workload::ALL.iter().map(move |it| (name, it.name)))
+            .flat_map(|name| workload::WORKLOADS.all().iter().map(move |it| (name, it.name)))
         {
             let output = harness()
                 .args(["run", "--dry-run", "--json"])
@@ -116,7 +116,7 @@ fn no_code_outside_its_folder_names_a_system() {
     assert!(files.len() > 100, "{files:?}");
     let test_module = Regex::new(r"#\[cfg\(test\)\]\n.*mod \w+ \{").unwrap();
     let mut found = Vec::new();
-    for name in systems::ALL.iter().map(|system| system.name) {
+    for name in systems::SYSTEMS.all().iter().map(|system| system.name) {
         let spelt = Regex::new(&format!(r#""{name}["@]|(?-u:\b){name}::"#)).unwrap();
         for file in &files {
             let path = file.strip_prefix(&top).unwrap().to_str().unwrap();

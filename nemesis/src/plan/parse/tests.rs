@@ -85,7 +85,7 @@ fn lanes_round_trip() {
 
 #[test]
 fn every_word_reads_back() {
-    for kind in faults::ALL {
+    for kind in faults::FAULTS.all() {
         for target in kind.targets.words() {
             assert_eq!(parse_target(kind, &target.to_string()).as_ref(), Ok(target));
             assert!(kind.targets.accepts(target) && !target.meaning(kind.targets).is_empty());

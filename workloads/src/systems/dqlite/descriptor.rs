@@ -50,12 +50,14 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
         app::SOFTWARE,
     ],
     join_failures: &[],
-    workloads: workload::ALL,
+    workloads: workload::BUILT_IN,
     sample_interval_per_node: Duration::ZERO,
     configure,
     restore: |config| DqliteOptions::deserialize(config).ok().map(configured),
     known_behaviour: facts::known_behaviour,
     explain,
+    log_errors: &[],
+    checkers: |_| Vec::new(),
     by_hand: &[
         [
             "join",

@@ -14,8 +14,8 @@ use thiserror::Error;
 
 use super::paths;
 use crate::{
-    client::{Client, Clients, Completion, Invocation},
-    systems::{http, node_queries::OnePerNode},
+    client::{Client, Clients, Completion, Invocation, PerNode},
+    systems::http,
 };
 
 const BODY_LIMIT_BYTES: usize = 64 * 1024;
@@ -53,7 +53,7 @@ pub async fn put(
 
 /// One `availability` client per node, which writes through that node's interface.
 pub(super) fn probes(nodes: &[Node]) -> Arc<dyn Clients> {
-    Arc::new(OnePerNode::new(nodes, |node, process| {
+    Arc::new(PerNode::new(nodes, |node, process| {
         Box::new(AvailabilityClient { node, process })
     }))
 }

@@ -99,7 +99,7 @@ pub fn retire_script(wait_s: u32) -> String {
     format!(
         "said=$({stop})\necho \"$said\"\ncase \"$said\" in *alive*) exit 0 ;; esac\n\
          rm -f {BASE}/origin {BASE}/stopping\n",
-        stop = scripts::stop(BASE, TERM, wait_s)
+        stop = scripts::stop(BASE, scripts::TERM, wait_s)
     )
 }
 
@@ -112,9 +112,6 @@ pub fn end_join_script(node: &Node) -> String {
         kill = scripts::kill(BASE),
     )
 }
-
-/// Asks it to stop; see [`scripts::stop`].
-pub const TERM: &str = "kill -TERM \"$pid\"";
 
 /// Prints the output of [`scripts::probe`], then `identity ID` from go-dqlite's `info.yaml`, `joining` if a
 /// join is incomplete, and `log BYTES`.

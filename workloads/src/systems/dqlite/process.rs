@@ -95,7 +95,7 @@ impl Stop for Dqlite {
         at_ns: Option<i64>,
     ) -> Result<ProcessEvidence, CapabilityError> {
         paths::PROCESS
-            .stop(node, "SIGTERM", paths::TERM, at_ns)
+            .stop(node, "SIGTERM", scripts::TERM, at_ns)
             .await
     }
 }

@@ -25,13 +25,15 @@ pub(crate) const fn descriptor<F: Flavor>(
         options,
         software: F::SOFTWARE,
         join_failures: F::JOIN_FAILURES,
-        workloads: workload::ALL,
+        workloads: workload::BUILT_IN,
         // Most sources are read through the daemon, over TLS or its socket.
         sample_interval_per_node: Duration::from_millis(500),
         configure: configure::<F>,
         restore: |config| configured(Options::<F>::deserialize(&config[F::NAME]).ok()?).ok(),
         known_behaviour: super::facts::known_behaviour,
         explain: |_, _| None,
+        log_errors: &[],
+        checkers: |_| Vec::new(),
         by_hand: F::BY_HAND,
     }
 }

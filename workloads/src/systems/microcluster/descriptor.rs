@@ -63,7 +63,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
         release!("v2.2.1", "v2.go", Suite::Trixie),
         release!("v3.1.0", "v3.go", Suite::Forky),
     ],
-    workloads: workload::ALL,
+    workloads: workload::BUILT_IN,
     join_failures: &[
         FailBy::PortTaken,
         FailBy::PreInitHook,
@@ -84,6 +84,8 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     known_behaviour: facts::known_behaviour,
     explain: |_, _| None,
     // The commands of the library's own example.
+    log_errors: &[],
+    checkers: |_| Vec::new(),
     by_hand: &[
         ["join", "a member", "microctl tokens add {node}"],
         [

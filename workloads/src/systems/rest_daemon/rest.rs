@@ -18,11 +18,12 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use super::{Product, RestDaemon};
+pub(crate) use crate::client::op_error;
 use crate::{
-    client::{Client, Clients, Completion, Invocation},
+    client::{Client, Clients, Completion, Invocation, PerNode},
     systems::{
         http::{self, HttpError},
-        node_queries::{OnePerNode, get, query_failed},
+        node_queries::{get, query_failed},
     },
 };
 
@@ -42,13 +43,6 @@ pub enum RestError {
     Malformed(String),
     #[error("the daemon is in no cluster, so the write stayed on its node")]
     NotClustered,
-}
-
-pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
 }
 
 impl RestError {
@@ -206,7 +200,7 @@ impl<P: Product> RestDaemon<P> {
     /// One availability client per node.
     pub(crate) fn write_probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
         let daemon = self.clone();
-        Arc::new(OnePerNode::new(nodes, move |node, process| {
+        Arc::new(PerNode::new(nodes, move |node, process| {
             Box::new(WriteProbe {
                 daemon: daemon.clone(),
                 node,

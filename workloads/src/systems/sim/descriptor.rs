@@ -1,6 +1,6 @@
 //! The simulation's options and workloads.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use serde_json::json;
 
@@ -8,29 +8,14 @@ use super::{Sim, SimBug};
 use crate::{
     options::{OptionError, OptionSpec, Type, Values},
     systems::{Configured, SystemDescriptor},
-    workload::{append, bank, membership, register, set},
+    workload,
 };
 
 pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
-    name: "sim",
-    description: "a SIMULATION that needs no lab, for testing the harness",
     simulated: true,
     options: OPTIONS,
-    software: &[],
-    join_failures: &[],
-    workloads: &[
-        &membership::DESCRIPTOR,
-        &register::DESCRIPTOR,
-        &set::DESCRIPTOR,
-        &bank::DESCRIPTOR,
-        &append::DESCRIPTOR,
-    ],
-    sample_interval_per_node: Duration::ZERO,
-    configure,
-    restore: |_| None,
-    known_behaviour: Default::default,
-    explain: |_, _| None,
-    by_hand: &[],
+    workloads: workload::BUILT_IN,
+    ..SystemDescriptor::new("sim", "a SIMULATION that needs no lab, for testing the harness", configure)
 };
 
 const OPTIONS: &[OptionSpec] = &[OptionSpec::new(

@@ -123,14 +123,16 @@ enum SimDataType {
 }
 
 impl SimDataType {
-    fn of(workload: &dyn Workload) -> Self {
-        let workload: &dyn Any = workload;
-        match workload.downcast_ref::<bank::BankParameters>() {
+    /// `None` for a workload that is not modelled.
+    fn of(workload: &dyn Workload) -> Option<Self> {
+        let any: &dyn Any = workload;
+        Some(match any.downcast_ref::<bank::BankParameters>() {
             Some(bank) => Self::Bank(bank.clone()),
-            None if workload.is::<register::RegisterParameters>() => Self::Register,
-            None if workload.is::<Append>() => Self::Append,
-            None => Self::Set,
-        }
+            None if any.is::<register::RegisterParameters>() => Self::Register,
+            None if any.is::<Append>() => Self::Append,
+            None if any.is::<crate::workload::set::Set>() || workload.membership().is_some() => Self::Set,
+            None => return None,
+        })
     }
 }
 
@@ -191,10 +193,6 @@ impl System for Sim {
         })
     }
 
-    async fn versions(&self, _node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        Ok(BTreeMap::new())
-    }
-
     async fn wipe(&self, _node: &Node) -> Result<(), SystemError> {
         Ok(())
     }
@@ -211,7 +209,10 @@ impl System for Sim {
     ) -> Result<(), SystemError> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         *state = SimData::default();
-        if let SimDataType::Bank(parameters) = SimDataType::of(&**workload) {
+        let data_type = SimDataType::of(&**workload).ok_or_else(|| SystemError::NotPrepared {
+            detail: format!("the simulation does not model the workload {}", workload.name()),
+        })?;
+        if let SimDataType::Bank(parameters) = data_type {
             state.accounts = parameters.initial().collect();
         }
         Ok(())
@@ -221,7 +222,7 @@ impl System for Sim {
         Arc::new(SimClients {
             sim: self.clone(),
             nodes: nodes.iter().map(|node| node.name.as_str().into()).collect(),
-            workload: Some(SimDataType::of(&**workload)),
+            workload: SimDataType::of(&**workload),
         })
     }
 
@@ -231,14 +232,6 @@ impl System for Sim {
             nodes: nodes.iter().map(|node| node.name.as_str().into()).collect(),
             workload: None,
         })
-    }
-
-    async fn exits(&self, _node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
-        Ok(Vec::new())
-    }
-
-    async fn core_dumps(&self, _node: &Node) -> Result<Vec<CoreDump>, SystemError> {
-        Ok(Vec::new())
     }
 }
 

@@ -19,6 +19,9 @@ use self::exits::{ExitFile, exits_in};
 use super::scripts;
 
 mod exits;
+mod program;
+
+pub use program::SupervisedProgram;
 
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,7 +100,8 @@ fn unexpected_output(what: &str, node: &Node, text: &str) -> CapabilityError {
 pub struct Supervised {
     /// The program's name, for messages.
     pub program: &'static str,
-    /// Holds everything that the harness puts on a node for it. Must need no shell quoting.
+    /// Holds everything that the harness puts on a node for it: `/srv/harness/NAME`, which `lab down` removes.
+    /// Must need no shell quoting.
     pub base: &'static str,
     /// Name of its log in that folder.
     pub log: &'static str,

@@ -11,7 +11,6 @@
 
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use harness_checkers::membership::INVARIANTS;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
@@ -26,9 +25,8 @@ use super::{
     set::{self, Set},
 };
 use crate::{
-    client::Invocation,
     options::{OptionError, OptionSpec, Type, Values},
-    sql::session::{SqlError, SqlSession},
+    sql::SqlWorkload,
 };
 
 pub mod changes;
@@ -41,6 +39,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     options: OPTIONS,
     operations: &[JOIN, REMOVE, LIST, DATA_WRITE, "read"],
     // Enough to detect lost writes without stressing the system.
+    also_on: &[],
     rate: 10.0,
     configure,
     checkers: |meta, stale_reads| {
@@ -354,7 +353,6 @@ impl MembershipParameters {
     }
 }
 
-#[async_trait]
 impl Workload for MembershipParameters {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
@@ -397,16 +395,8 @@ impl Workload for MembershipParameters {
         Some(self)
     }
 
-    fn schema(&self) -> Vec<String> {
-        Set.schema()
-    }
-
-    async fn execute(
-        &self,
-        session: SqlSession<'_>,
-        invocation: &Invocation<'_>,
-    ) -> Result<Value, SqlError> {
-        Set.execute(session, invocation).await
+    fn sql(&self) -> Option<&dyn SqlWorkload> {
+        Some(&Set)
     }
 }
 

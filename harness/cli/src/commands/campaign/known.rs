@@ -267,7 +267,7 @@ impl KnownSignature {
 
     /// A field that seems mistyped. It is no error, because a file may serve several versions of the harness.
     fn doubt(&self) -> Option<(&'static str, String)> {
-        let systems = systems::ALL.iter().map(|system| system.name);
+        let systems = systems::SYSTEMS.all().iter().map(|system| system.name);
         if let Some(system) = &self.system
             && systems.clone().all(|name| name != system)
         {

@@ -25,7 +25,7 @@ fn every_catalogue_is_explained() {
     let (anomalies, planted) = (txn::anomalies(), selftest::witness_kinds());
     let mut names = BTreeSet::from(["0", "1", "2", "3", "130", "254", "255"]);
     names.extend(INVARIANTS.iter().map(|invariant| invariant.name));
-    names.extend(faults::ALL.iter().map(|fault| fault.name));
+    names.extend(faults::FAULTS.all().iter().map(|fault| fault.name));
     names.extend(CHECKERS.iter().map(|info| info.name));
     names.extend(ANOMALIES.iter().map(|term| term.word));
     names.extend(anomalies.iter().map(|(name, _)| name.as_str()));

@@ -51,7 +51,7 @@ fn every_fault_is_listed_and_described() {
     let folder = Folder::new();
     let list = stdout(&invoke(&folder, "faults", 0));
     assert!(list.ends_with(catalog::SYNTAX), "{list}");
-    for fault in faults::ALL {
+    for fault in faults::FAULTS.all() {
         assert!(list.contains(&format!("\n  {fault} ")), "{list}");
         let page = stdout(&invoke(&folder, &format!("faults {fault}"), 0));
         for target in catalog::targets(fault) {
